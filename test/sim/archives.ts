@@ -104,8 +104,10 @@ export class HostArchives implements VolumeArchives {
       await this.#pass(signal);
       if (!json.endsWith('}')) throw new ClusterError('invalid', 'the archive is cut off');
       const { text } = JSON.parse(json) as Archive;
-      this.#host.disk.import(name, text, replaces);
-      this.#world.files.giveUp(name, { text });
+      const { disk } = this.#host;
+      const hasReplaced = (disk.contents.get(name) ?? text) !== text;
+      disk.import(name, text, replaces);
+      this.#world.restores.arrived(name, text, this.#process.host, hasReplaced);
     };
     return this.#alone([name], async () => {
       const now = this.#process.now();

@@ -52,6 +52,11 @@ export class BackupRun extends Run {
     const process = this.world.leader()?.process;
     let job: BackupJob | undefined;
     const follow = async () => {
+      const end = this.world.restores.begin(work);
+      await poll().catch(refused);
+      end(job);
+    };
+    const poll = async () => {
       const { backend } = process.manager;
       for (job = await backend.call('backups.begin', { work }); !job.IsOver; ) {
         await new Promise((resolve) => process.clock.timer(50, resolve));
@@ -62,7 +67,7 @@ export class BackupRun extends Run {
       if (!(error instanceof ClusterError) || error.kind === 'internal') throw error;
       job = { ID: '', IsOver: true, Lines: [], Warnings: [], Failures: [error.message], Services: [] };
     };
-    if (process?.clock.frozen === false) this.world.run(follow().catch(refused));
+    if (process?.clock.frozen === false) this.world.run(follow());
     await this.world.pass(20);
     return () => job;
   }

@@ -2,14 +2,15 @@
  * Scheduled backups and restores. `Files` checks what each container finds, so a task that starts
  * empty fails a test by itself. `SimRepository` checks what runs offer and retention removes.
  */
-import { describe, expect, test } from 'vitest';
-import { between, seededRandom } from '../../src/lib/random.ts';
+import { describe, expect, test, vi } from 'vitest';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
 import { BackupRun, withBackup } from './backup-run.ts';
 import { specOf } from './run.ts';
+import { invariants } from './violations.ts';
 
 const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
 const empty = () => new BackupRun(2, 5, { hasAgentOnManager: true }).setUp();
@@ -23,75 +24,6 @@ const deleteData = async (run: BackupRun) => {
   run.world.files.giveUp('data', { text: '' });
   expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
 };
-
-/** `BACKUP_SEEDS='1 100'` runs a hundred. */
-const [firstSeed = 1, seedCount = 3] = (process.env['BACKUP_SEEDS'] ?? '').match(/\d+/g)?.map(Number) ?? [];
-
-test.each(Array.from({ length: seedCount }, (_, at) => firstSeed + at))(
-  'under all faults no volume starts empty, and each comes back (seed %i)',
-  async (seed) => {
-    const run = new BackupRun(seed);
-    const { world, repository } = run;
-    const random = seededRandom(seed + 99);
-    const pick = <T>(items: readonly T[]) => items[between(random, 0, items.length - 1)] as T;
-    const [node, volume] = [() => pick(world.agents).name, () => pick(world.files.volumes)];
-    const burnt: string[] = [];
-    const burn = () => {
-      const name = world.files.hostsWith(volume())?.[0]?.name ?? '';
-      if (name.startsWith('a') && burnt.length < 2 && burnt.push(name)) run.burn(name);
-    };
-    const removeBurnt = async () => {
-      for (const id of burnt) await run.call('node.remove', { id, force: true });
-    };
-    const actions: readonly (() => unknown)[] = [
-      ...Array.from({ length: 3 }, () => () => run.begin({ kind: 'run' })),
-      () => run.begin({ kind: 'restore', of: 'all' }),
-      () => run.begin({ kind: 'restore', of: { volume: volume() }, force: pick([true, false]) }),
-      () => run.begin({ kind: 'restore', of: { volume: volume() }, force: true, node: node() }),
-      () => run.move(node(), volume()),
-      () => pick([burn, removeBurnt, removeBurnt])(),
-      () => repository.age(pick([0, 2])),
-      () => (repository.fault = pick(['stalls', 'fails', 'full', 'damaged', ...Array.from({ length: 12 })])),
-      () => (pick(world.agents).volumes.fault = pick(['full', ...Array.from({ length: 5 })])),
-    ];
-    await run.setUp();
-    for (const { volumes } of world.agents) volumes.passMs = 400;
-    repository.add({ host: 'tscluster-other', path: '/volume-data.tar', tags: ['tscluster=1'] }, Buffer.of());
-    await run.put(specOf('db', ['data', 'log']), 0);
-    await run.put(specOf('shards', ['shard-{{.Task.Slot}}'], [], replicas(2)));
-    await run.save();
-
-    world.faults.start();
-    for (const end = world.clock.monotonic() + 90_000; world.clock.monotonic() < end; await world.pass(700))
-      if (world.leader() !== undefined) await pick(actions)();
-    world.faults.stop();
-    world.network.healAll();
-    repository.fault = undefined;
-    await world.until(() => (world.faults.none ? undefined : 'faults go on'), 30_000);
-    for (const manager of world.managers) world.run(manager.start());
-    for (const agent of world.agents) agent.start();
-    for (const { volumes } of world.agents) volumes.fault = undefined;
-    await world.pass(25_000);
-
-    await removeBurnt();
-    await run.until('no work is left', () => !run.view.cluster().backups.running);
-    expect([...run.view.list('service')].filter(({ stopped }) => stopped)).toEqual([]);
-    // A cut restore or move leaves a copy, which may keep the volumes of `db` from joining.
-    for (const { id, volumes = [], claims = [] } of [...run.view.list('node')])
-      for (const { name, mark } of volumes.filter((one) => !claims.some((claim) => claim.volume === one.name)))
-        if (!world.files.hostsWith(name)?.includes(run.host(id)))
-          await run.call('volume.remove', { name, node: id, moveId: mark?.moveId, force: false });
-    await world.pass(5_000);
-    await run.until('moves end', () => run.moves.every(({ phase }) => phase === 'done' || phase === 'failed'));
-    expect((await run.restore('all')).Failures).toEqual([]);
-    await world.until(() => world.wrongService(), 120_000);
-    await run.save();
-    expect(volumesOf(run)?.sort()).toEqual([...world.files.volumes].sort());
-    expect((await run.work({ kind: 'check' })).Failures).toEqual([]);
-    world.files.final();
-    await world.pass(20);
-  },
-);
 
 describe('a run', () => {
   test('begins at its time, once, whoever leads', async () => {
@@ -366,6 +298,12 @@ describe('a restore', () => {
     expect((await run.restore('data', { force: true })).Failures).toEqual([expect.stringContaining('verification')]);
     expect((await run.work({ kind: 'check' })).Failures).toHaveLength(2);
     await run.until('it runs', () => run.at() === 'a1');
+  });
+
+  test('that replaces later files without force is noticed by the checks', async () => {
+    const run = await withBackup();
+    const blind = vi.spyOn(restorePlan, 'liveFolderOf').mockReturnValue(undefined);
+    await expect(run.restore('data').finally(() => blind.mockRestore())).rejects.toThrow(invariants.overwrites);
   });
 
   test('ends a run that is busy with its volume, and then succeeds', async () => {

@@ -5,7 +5,7 @@
 
 import type { CommitEvent } from '../../src/manager/store/port.ts';
 import type { Stamp } from '../../src/model/claim.ts';
-import type { Node, StoreObject, Task } from '../../src/model/objects.ts';
+import { type Node, type StoreObject, type Task, tableNames } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { Addresses } from './addresses.ts';
@@ -101,7 +101,9 @@ export class Checkers {
     this.#raftIsSafe();
     this.#doubles.step();
     this.#oneWriter.step();
+    this.#world.restores.step();
     this.#world.files.step();
+    this.#world.operator?.step();
     this.#world.dataPaths.step();
     this.failovers.step();
     this.#noLongDoubles();
@@ -234,9 +236,9 @@ export class Checkers {
   }
 }
 
-/** Ended tasks, and the addresses of removed services, are kept for a minute. */
+/** Ended tasks, replaced secrets and the addresses of removed services are kept for a minute. */
 function clearsAway(event: ChangeEvent): boolean {
-  if (event.table === 'task') return event.after === undefined;
+  if (event.table === 'task' || event.table === 'secret') return event.after === undefined;
   return event.table === 'network' && event.before !== undefined && event.after !== undefined;
 }
 
@@ -245,7 +247,7 @@ function clearsAway(event: ChangeEvent): boolean {
  * committed.
  */
 function contents(view: ClusterView): string {
-  return (['cluster', 'node', 'service', 'task', 'secret', 'config', 'network', 'revision'] as const)
+  return tableNames
     .map((table) => [...view.list(table)].map(({ id, meta }) => `${id}@${meta.version}`).join(' '))
     .join('\n');
 }

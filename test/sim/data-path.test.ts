@@ -66,3 +66,13 @@ test('once traffic moves, the change waits for a node that dies, and goes on wit
   await settled();
   expect(order().step).toBe('sealed');
 });
+
+test('the test packets of a node that was removed are not missed', async () => {
+  const { run, world, order, settled } = await setUp();
+  world.dataPaths.closed.add(1);
+  world.scrap(run.host('a1'));
+  expect(await run.call('node.remove', { id: 'a1', force: true })).toBe('');
+  expect(await run.call('cluster.dataPath', { mode: 'encrypted' })).toBe('');
+  await settled();
+  expect(order().step).toBe('sealed');
+});

@@ -1,4 +1,5 @@
 /** A user who turns the tunnel on and off, and the invariants of those changes. */
+import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
@@ -22,30 +23,55 @@ export class DataPaths {
   readonly closed = new Set<number>();
   readonly #world: World;
   readonly #random: Random;
+  /** The host that `closed` is about, until its node is removed. */
+  #deaf: string | undefined;
+  /** By host: its order when the cluster was restored. */
+  #lostOrders = new Map<string, DataPathOrder | undefined>();
+  #restoredTurn = 0;
   #isStopped = false;
 
   constructor(world: World, seed: number) {
     this.#world = world;
     this.#random = seededRandom(-seed);
     const [first] = world.agents;
+    this.#deaf = first?.name;
     if (first?.executor.networks !== undefined)
       first.executor.networks.hears = () => !this.closed.has(orderOf(first)?.turn ?? 0);
   }
 
   start(): void {
-    for (let turn = 1; turn < 100; turn++) if (between(this.#random, 0, 5) === 0) this.closed.add(turn);
+    this.closeSomeTurns();
     this.#world.run(this.#toggle());
+  }
+
+  closeSomeTurns(): void {
+    for (let turn = 1; turn < 100; turn++) if (between(this.#random, 0, 5) === 0) this.closed.add(turn);
   }
 
   stop(): void {
     this.#isStopped = true;
   }
 
+  recovered(): void {
+    this.#lostOrders = new Map(this.#world.agents.map((agent) => [agent.name, orderOf(agent)]));
+  }
+
+  /** The host still follows an order that is later than the state which was restored. */
+  followsLostOrder(agent: AgentHost): boolean {
+    const order = this.#lostOrders.get(agent.name);
+    return order !== undefined && order.turn > this.#restoredTurn && isDeepStrictEqual(order, orderOf(agent));
+  }
+
   /** Call once per commit. */
   committed(events: readonly ChangeEvent[]): void {
-    for (const event of events)
+    for (const event of events) {
+      if (event.table === 'node' && event.after === undefined && event.before?.id === this.#deaf)
+        this.#deaf = undefined;
+      if (event.table === 'cluster' && event.before === undefined)
+        this.#restoredTurn = event.after?.dataPath?.turn ?? 0;
       if (event.table === 'cluster' && event.before?.dataPath !== undefined && event.after?.dataPath !== undefined)
         this.#triedFirst(event.before.dataPath, event.after.dataPath);
+    }
   }
 
   /** After every step: each node accepts what each other one sends. A host that is off counts too. */
@@ -55,7 +81,9 @@ export class DataPaths {
     for (const from of nodes) {
       const { sends } = waysOf(from);
       const deaf = nodes.find((to) => !waysOf(to).accepts.some((way) => way === sends));
-      if (deaf !== undefined) this.#world.fail(`${from.name} sends ${sends}, which ${deaf.name} drops`);
+      if (deaf === undefined) continue;
+      const text = `${from.name} sends ${sends}, which ${deaf.name} drops`;
+      this.#world.violate({ invariant: 'drops', text, hosts: [from.name, deaf.name] });
     }
   }
 
@@ -68,7 +96,7 @@ export class DataPaths {
   }
 
   #triedFirst(before: DataPathOrder, after: DataPathOrder): void {
-    if (ways[before.step].sends !== ways[after.step].sends && this.closed.has(before.turn))
+    if (this.#deaf !== undefined && ways[before.step].sends !== ways[after.step].sends && this.closed.has(before.turn))
       this.#world.fail(`traffic moves in turn ${after.turn}, although test packets were lost`);
   }
 

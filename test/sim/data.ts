@@ -1,7 +1,7 @@
 /** Services whose tasks own a volume, the hosts' disks, and the owners' decisions. */
 
 import { sleep } from '../../src/lib/clock.ts';
-import { ClusterError } from '../../src/lib/errors.ts';
+import { ClusterError, isKind } from '../../src/lib/errors.ts';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { volumesOf } from '../../src/tasks/volumes.ts';
@@ -87,7 +87,14 @@ export class HostVolumes {
         return {
           ...controller,
           prepare: (signal) =>
-            archives.whenImported(users.get(task.id) ?? [], async () => (disk.use(task), controller.prepare(signal))),
+            archives.whenImported(users.get(task.id) ?? [], async () => {
+              disk.use(task);
+              return controller.prepare(signal).catch((error: unknown) => {
+                // A task without its image has no container that could use a volume.
+                if (isKind(error, 'not_found')) disk.release(task.id);
+                throw error;
+              });
+            }),
           wait: (signal) => controller.wait(signal).then(release),
           shutdown: () => controller.shutdown().then(release),
           halt: () => controller.halt().then(release),

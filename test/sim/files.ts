@@ -92,6 +92,24 @@ export class Files {
     return last && this.#world.agents.filter(({ volumes }) => volumes.disk.contents.get(volume) === last.text);
   }
 
+  /** Of those, the ones on which no move has marked the folder as a copy. */
+  holdersOf(volume: string): readonly AgentHost[] {
+    const view = this.#world.leader()?.process?.store.view;
+    const markOn = ({ name }: AgentHost) => view?.get('node', name)?.volumes?.find((one) => one.name === volume)?.mark;
+    return (this.hostsWith(volume) ?? []).filter((host) => markOn(host) === undefined);
+  }
+
+  /** A command allows other files in place of the last write. */
+  isGivenUp(volume: string): boolean {
+    const open = this.#of(volume).filter(({ endedAt }) => endedAt === never);
+    return open.length > 1 || open[0]?.isReal !== true;
+  }
+
+  /** No command has ever allowed other files under this name. */
+  hasOneHistory(volume: string): boolean {
+    return this.#of(volume).length === 1;
+  }
+
   /** Whether a container that starts now may find this. */
   isLatest(volume: string, found: string): boolean {
     return this.#of(volume).some(({ endedAt, text = found }) => endedAt === never && text === found);

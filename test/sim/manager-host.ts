@@ -19,6 +19,7 @@ import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import { readableKinds } from '../../src/model/kinds.ts';
 import { recordRecovery } from '../../src/node/recovery/recovery.ts';
 import { openBackup } from '../../src/pki/backup.ts';
+import { createAuthority } from '../../src/pki/root.ts';
 import { memoryDescription } from '../../src/worker/executor/memory.ts';
 import type { HostBlobs } from './blobs.ts';
 import { clusterId, createDialer } from './dialer.ts';
@@ -296,12 +297,15 @@ export class ManagerHost {
   }
 
   async #bootstrap(store: Store): Promise<void> {
+    const { root, hasOperator, clock } = this.#world;
+    // The operator's notifier reads the root's certificate.
+    const authority = root ?? (hasOperator ? createAuthority(clock.now()) : noRoot);
     await store.transact((tx) => {
       if (tx.cluster() !== undefined) return;
       tx.create('cluster', {
         id: clusterId,
         spec: defaultClusterSpec,
-        rootCa: { ...(this.#world.root ?? noRoot), joinTokens: { worker: 'w', manager: managerToken } },
+        rootCa: { ...authority, joinTokens: { worker: 'w', manager: managerToken } },
         removedNodes: {},
         nextRaftId: 2,
       });

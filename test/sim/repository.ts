@@ -31,6 +31,7 @@ export class SimRepository {
   snapshots: readonly Snapshot[] = [];
   readonly #world: World;
   readonly #bytes = new Map<string, Buffer>();
+  readonly #beganAt = new Map<string, number>();
 
   constructor(world: World) {
     this.#world = world;
@@ -46,6 +47,11 @@ export class SimRepository {
       .flatMap(({ volumes }) => volumes.map(({ snapshot: { id } }) => ({ id, ...this.#archiveIn(id) })))
       .filter((archive) => archive.volume === (volume ?? archive.volume))
       .sort((one, other) => one.copiedAt - other.copiedAt);
+  }
+
+  /** By the world's monotonic clock, whatever the leader's said. */
+  beganAt(runId: string): number {
+    return this.#beganAt.get(runId) ?? 0;
   }
 
   add(header: Omit<Snapshot, 'id'>, bytes: Buffer): Snapshot {
@@ -105,6 +111,7 @@ export class SimRepository {
     if (run === undefined) return;
     const fail = (why: string) => this.#world.fail(`backup ${run.id} ${why}`);
     const beganAt = run.at - this.#world.skewOf(process.host);
+    this.#beganAt.set(run.id, beganAt - this.#world.clock.now() + this.#world.clock.monotonic());
     const moments = new Map<string, number>();
     for (const { volume, snapshot, slots, hostname } of run.volumes) {
       if (!String(this.#bytes.get(snapshot.id)).endsWith('}')) return fail(`offers a cut archive of ${volume}`);

@@ -1,36 +1,35 @@
-/** The seeds that the suites run, in groups of one test each. */
-import { World, type WorldOptions } from './world.ts';
+/** What a seed stands for, and how it is played. */
+import { SimulationFailure, World, type WorldOptions } from './world.ts';
 
-const perTest = 20;
-
-export interface SeedGroup {
-  readonly name: string;
-  readonly seeds: readonly number[];
+export interface Result {
+  /** With the command that repeats it. */
+  readonly failure: string | undefined;
+  /** The names of those that the run has met. */
+  readonly knownFaults: readonly string[];
+  /** The pairs of operations that have overlapped. */
+  readonly overlaps: readonly string[];
 }
 
 export function optionsOf(seed: number): WorldOptions {
   return { hasAgentOnManager: seed % 3 === 0, hasOperator: seed % 5 < 2, changesDataPath: seed % 5 === 4 };
 }
 
-/** Every `step`th seed from `first` to `last`. */
-export function seedGroups(first: number, last: number, step = 1): readonly SeedGroup[] {
-  const groups: SeedGroup[] = [];
-  for (let from = first; from <= last; from += perTest * step) {
-    const seeds = Array.from({ length: perTest }, (_, at) => from + at * step).filter((seed) => seed <= last);
-    groups.push({ name: `${from} to ${seeds.at(-1)}`, seeds });
-  }
-  return groups;
+/** The first seeds with an operator, or the first without. */
+export function firstSeeds(count: number, hasOperator: boolean): readonly number[] {
+  const seeds: number[] = [];
+  for (let seed = 1; seeds.length < count; seed++) if (optionsOf(seed).hasOperator === hasOperator) seeds.push(seed);
+  return seeds;
 }
 
-/** One line per seed that failed, with the command that replays it. */
-export async function failures(seeds: readonly number[]): Promise<readonly string[]> {
-  const failed: string[] = [];
-  for (const seed of seeds) {
-    try {
-      await new World(seed, optionsOf(seed)).simulate();
-    } catch (error) {
-      failed.push(`npm run sim -- --seed ${seed} --trace: ${error instanceof Error ? error.message : String(error)}`);
-    }
-  }
-  return failed;
+export async function play(seed: number, options: WorldOptions = {}): Promise<Result> {
+  const world = new World(seed, { ...optionsOf(seed), ...options });
+  const failure = await world.simulate().then(
+    () => undefined,
+    (error: unknown) => {
+      const reason = error instanceof SimulationFailure ? error.message : error instanceof Error ? error.stack : error;
+      return `seed ${seed} failed ${String(reason)}\n  replay: npm run sim -- --seed ${seed} --trace`;
+    },
+  );
+  const overlaps = [...(world.operator?.overlaps.seen ?? [])].map((pair) => pair.join(' and '));
+  return { failure, knownFaults: [...world.knownFaultsMet], overlaps };
 }

@@ -4,15 +4,7 @@ import { ClusterError } from '../../src/lib/errors.ts';
 import type { TaskRecord } from '../../src/model/network.ts';
 import type { Controller, Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
-import { failures, seedGroups } from './seeds.ts';
 import { type Sabotage, World } from './world.ts';
-
-/** A sample; the rest is in `seeds-odd.test.ts` and `seeds-even.test.ts`. */
-describe('three managers and five agents survive every fault', () => {
-  test.each(seedGroups(1, 20))('seeds $name', async ({ seeds }) => {
-    expect(await failures(seeds)).toEqual([]);
-  });
-});
 
 describe('a run', () => {
   test('is the same again for the same seed, and another for another', async () => {

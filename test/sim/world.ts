@@ -28,12 +28,15 @@ import { Owners } from './data.ts';
 import { DataPaths } from './data-path.ts';
 import { Faults } from './faults.ts';
 import { Files } from './files.ts';
+import { type KnownFault, knownFaults } from './known-faults.ts';
 import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
 import { Operator } from './operator/index.ts';
 import type { ProcessClock } from './process-clock.ts';
+import { Restores } from './restores.ts';
 import { Stops } from './stops.ts';
+import { invariants, type Violation } from './violations.ts';
 import { Workload } from './workload.ts';
 
 export class SimulationFailure extends Error {
@@ -60,6 +63,8 @@ export interface WorldOptions {
   readonly hasOperator?: boolean;
   /** One of those other users turns the tunnel on and off. */
   readonly changesDataPath?: boolean;
+  /** The faults of the product that do not end the run. By default all that are known. */
+  readonly knownFaults?: readonly KnownFault[];
 }
 
 const stepMs = 20;
@@ -72,6 +77,8 @@ const faultsMs = 60_000;
 const setUpLimitMs = 30_000;
 const stopLimitMs = 30_000;
 const settleLimitMs = 120_000;
+/** The operator's own patience with a remedy ends sooner, and says more. */
+const operatorLimitMs = 300_000;
 /** How long the cluster must stay converged, without writes. */
 const restMs = 12_000;
 
@@ -88,7 +95,11 @@ export class World {
   readonly faults: Faults;
   readonly dataPaths: DataPaths;
   readonly files = new Files(this);
-  readonly #operator: Operator | undefined;
+  readonly restores = new Restores(this);
+  readonly operator: Operator | undefined;
+  /** By name. */
+  readonly knownFaultsMet = new Set<string>();
+  readonly #knownFaults: readonly KnownFault[];
   readonly #users: readonly (Client | Owners | Operator | DataPaths)[];
   /** By Raft group: members of one do not hear those of another. */
   readonly #buses = new Map<number, MemoryBus>();
@@ -107,6 +118,7 @@ export class World {
     onBrokenInvariant((error) => this.fail(error.stack ?? error.message));
     this.#onTrace = options.onTrace;
     this.sabotage = options.sabotage ?? {};
+    this.#knownFaults = options.knownFaults ?? knownFaults;
     this.root = options.root;
     this.random = seededRandom(seed * 8 + 1);
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
@@ -119,10 +131,10 @@ export class World {
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
     this.faults = new Faults(this, seed);
-    this.#operator = options.hasOperator === true ? new Operator(this, seed) : undefined;
+    this.operator = options.hasOperator === true ? new Operator(this, seed) : undefined;
     this.dataPaths = new DataPaths(this, seed);
     const changers = options.changesDataPath === true ? [this.dataPaths] : [];
-    this.#users = this.#operator === undefined ? [this.client, new Owners(this, seed), ...changers] : [this.#operator];
+    this.#users = this.operator === undefined ? [this.client, new Owners(this, seed), ...changers] : [this.operator];
     new Workload(this, seed).start();
     const skews = seededRandom(seed * 8 + 7);
     for (const { name } of [...this.managers, ...this.agents])
@@ -133,6 +145,7 @@ export class World {
   async simulate(): Promise<void> {
     if (this.hasOperator) for (const { volumes } of this.agents) volumes.hasRsync = true;
     await this.setUp();
+    await this.#operate((operator) => operator.prepare());
     this.trace('faults begin');
     this.faults.start();
     for (const user of this.#users) user.start();
@@ -150,16 +163,15 @@ export class World {
       () => (this.faults.none && this.client.idle ? undefined : 'something takes too long to stop'),
       stopLimitMs,
     );
-    await this.#operatorDone();
+    await this.#operate((operator) => operator.lastCommands());
     this.#startAll();
     await this.until(() => (this.leader() === undefined ? 'nobody leads' : undefined), stopLimitMs);
-    this.#operator?.clearTheWay();
-    await this.#operatorDone();
-    await this.until(() => this.#undrained() ?? this.#operator?.undrained(), settleLimitMs);
+    await this.#operate((operator) => operator.clearTheWay());
+    await this.until(() => this.#undrained() ?? this.operator?.undrained(), settleLimitMs);
     this.client.activateNodes();
-    this.#operator?.startAll();
-    await this.#operatorDone();
+    await this.#operate((operator) => operator.startAll());
     await this.until(() => this.unfinished(), settleLimitMs);
+    await this.#operate((operator) => operator.checkData());
     this.trace('settled');
     await this.#rest();
     this.judge();
@@ -212,6 +224,7 @@ export class World {
    */
   newGroup(): number {
     this.#group = this.clock.now();
+    this.dataPaths.recovered();
     return this.#group;
   }
 
@@ -228,7 +241,7 @@ export class World {
   }
 
   get hasOperator(): boolean {
-    return this.#operator !== undefined;
+    return this.operator !== undefined;
   }
 
   skewOf(host: string): number {
@@ -251,6 +264,15 @@ export class World {
     if (this.#failure !== undefined) return;
     this.trace(`FAILED: ${reason}`);
     this.#failure = new SimulationFailure(`at ${this.clock.monotonic()} ms: ${reason}`);
+  }
+
+  /** Fails the run, unless a known fault of the product explains it. */
+  violate(violation: Violation): void {
+    const { invariant, text } = violation;
+    const known = this.#knownFaults.find((one) => one.invariant === invariant && one.explains(violation, this));
+    if (known === undefined) return this.fail(`${invariants[invariant]}: ${text}`);
+    if (!this.knownFaultsMet.has(known.name)) this.trace(`known fault: ${known.name}: ${text}`);
+    this.knownFaultsMet.add(known.name);
   }
 
   trace(line: string): void {
@@ -445,8 +467,11 @@ export class World {
     this.trace('set up');
   }
 
-  #operatorDone(): Promise<void> {
-    return this.until(() => (this.#operator?.idle === false ? 'the operator is not done' : undefined), stopLimitMs);
+  async #operate(work: (operator: Operator) => Promise<void>): Promise<void> {
+    if (this.operator === undefined) return;
+    let isDone = false;
+    this.run(work(this.operator).then(() => void (isDone = true)));
+    await this.until(() => (isDone ? undefined : 'the operator is not done'), operatorLimitMs);
   }
 
   #startAll(): void {

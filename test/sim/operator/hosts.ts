@@ -1,20 +1,30 @@
 /** The operator's commands on nodes and on the cluster, and the disasters that call for them. */
 import { sleep } from '../../../src/lib/clock.ts';
+import { hasEnded } from '../../../src/model/move.ts';
 import type { Availability } from '../../../src/model/spec.ts';
+import { fetchState } from '../../../src/node/recovery/offsite.ts';
+import type { AgentHost } from '../agent-host.ts';
+import { ProcessClock } from '../process-clock.ts';
+import type { BackupCommands } from './backups.ts';
+import type { Outside } from './outside.ts';
 import type { Terminal } from './terminal.ts';
+
+const deadMax = 2;
 
 export class HostCommands {
   readonly #terminal: Terminal;
+  readonly #backups: BackupCommands;
   #backup: Uint8Array | undefined;
   #backedUpAt = 0;
   #hasRestored = false;
-  /** A host that is gone for good, and the volumes that it had. */
-  #dead: { readonly name: string; readonly volumes: readonly string[] } | undefined;
-  /** Brings the folder back that was lost last, unless another has taken its place. */
-  mountDisk = async () => {};
+  /** The hosts that are gone for good, and the volumes that they had. */
+  readonly #dead: { readonly name: string; readonly volumes: readonly string[] }[] = [];
+  /** By volume: the disk with the folder that was lost last. */
+  readonly #unmounted = new Map<string, { readonly host: AgentHost; readonly mount: () => Promise<void> }>();
 
-  constructor(terminal: Terminal) {
+  constructor(terminal: Terminal, backups: BackupCommands) {
     this.#terminal = terminal;
+    this.#backups = backups;
   }
 
   /** Drains a node with this volume, or ends the drain that is under way. */
@@ -22,7 +32,12 @@ export class HostCommands {
     const { world, view } = this.#terminal;
     const drained = world.agents.find(({ name }) => view?.get('node', name)?.spec.Availability === 'drain');
     if (drained !== undefined) return this.#set(drained.name, 'active');
-    return this.#set(world.files.hostsWith(volume)?.[0]?.name ?? this.#terminal.anyHost(), 'drain');
+    return this.#set(world.files.holdersOf(volume)[0]?.name ?? this.#terminal.anyHost(), 'drain');
+  }
+
+  async changeDataPath(): Promise<void> {
+    const mode = this.#terminal.view?.cluster()?.dataPath?.wanted === 'encrypted' ? 'plain' : 'encrypted';
+    await this.#terminal.call(`make the data path ${mode}`, 'cluster.dataPath', { mode });
   }
 
   async #set(id: string, Availability: Availability): Promise<void> {
@@ -41,40 +56,67 @@ export class HostCommands {
     host.powerOff();
     const found = world.files.destroyed(volume, host);
     const putBack = host.volumes.disk.vanish(volume);
-    this.mountDisk = async () => {
-      this.mountDisk = async () => {};
+    const mount = async () => {
       if (await host.volumes.disk.has(volume)) return;
       world.trace(`${host.name} has the folder of "${volume}" again`);
       putBack();
       found();
     };
+    this.#unmounted.set(volume, { host, mount });
     host.start();
     this.#excuseUnknown();
   }
 
-  /** A worker with this volume dies for good, once in a run. */
+  /** Brings the folder back, unless another has taken its place. False: its disk is gone. */
+  mountDisk(volume: string): Promise<void> | false {
+    const disk = this.#unmounted.get(volume);
+    this.#unmounted.delete(volume);
+    return disk !== undefined && this.#terminal.world.agents.includes(disk.host) && disk.mount();
+  }
+
+  /** A worker with this volume dies for good. */
   loseHost(volume: string, spared: string): void {
+    const names = this.#terminal.world.files.hostsWith(volume)?.map(({ name }) => name) ?? [];
+    this.#kill(names, spared);
+  }
+
+  /** One end of a move dies for good, in a phase that chance alone would rarely hit. */
+  async loseHostOfMove(volume: string, spared: string): Promise<void> {
+    const terminal = this.#terminal;
+    const phase = terminal.pick(['copying', 'verifying', 'verifying', 'switched']);
+    for (let looks = 0; looks < 400; looks++) {
+      const move = [...(terminal.view?.list('move') ?? [])].findLast(({ volumes }) => volumes.includes(volume));
+      if (move === undefined || hasEnded(move.phase)) return;
+      if (move.phase === phase) return this.#kill([terminal.oneIn(3) ? move.to : move.from], spared);
+      await sleep(terminal.world.clock, 50);
+    }
+  }
+
+  #kill(candidates: readonly string[], spared: string): void {
     const { world } = this.#terminal;
-    const host = world.files.hostsWith(volume)?.find(({ name }) => name !== spared && name.startsWith('a'));
-    if (host === undefined || this.#dead !== undefined) return;
+    const host = world.agents.find(({ name }) => candidates.includes(name) && name !== spared && name.startsWith('a'));
+    if (host === undefined || this.#dead.length === deadMax) return;
     world.trace(`${host.name} dies for good`);
-    this.#dead = { name: host.name, volumes: world.files.volumes.filter((one) => host.volumes.disk.contents.has(one)) };
-    for (const name of this.#dead.volumes) world.files.destroyed(name, host);
+    const volumes = world.files.volumes.filter((one) => host.volumes.disk.contents.has(one));
+    this.#dead.push({ name: host.name, volumes });
+    for (const name of volumes) world.files.destroyed(name, host);
     world.scrap(host);
     this.#excuseUnknown();
   }
 
   /** A restore brings a removed node back. */
   get listsDeadHost(): boolean {
-    return this.#terminal.view?.get('node', this.#dead?.name ?? '') !== undefined;
+    return this.#dead.some(({ name }) => this.#terminal.view?.get('node', name) !== undefined);
   }
 
-  /** This gives up only the data that no other host has. */
+  /** This gives up only the data that no other host and no backup has. */
   async removeDeadHost(): Promise<void> {
-    if (this.#dead === undefined || !this.listsDeadHost) return;
+    const dead = this.#dead.find(({ name }) => this.#terminal.view?.get('node', name) !== undefined);
+    if (dead === undefined) return;
     const { files } = this.#terminal.world;
-    const { name: id, volumes } = this.#dead;
-    const consents = this.#lost(volumes).map((volume) => files.giveUp(volume, {}));
+    const { name: id, volumes } = dead;
+    const unsaved = this.#lost(volumes).filter((volume) => this.#backups.newestOf(volume) === undefined);
+    const consents = unsaved.map((volume) => files.giveUp(volume, {}));
     const outcome = await this.#terminal.call(`forget ${id}`, 'node.remove', { id, force: true });
     if (outcome === 'refused') for (const consent of consents) consent.refused();
   }
@@ -91,10 +133,9 @@ export class HostCommands {
   }
 
   /** All managers lose their disks, once in a run. The faults of the workers go on. */
-  async restore(): Promise<void> {
+  async restore(from: 'file' | Outside): Promise<void> {
     const { world } = this.#terminal;
-    const backup = this.#backup;
-    if (backup === undefined || this.#hasRestored) return;
+    if (this.#hasRestored || (from === 'file' ? this.#backup : from.repository.runs[0]) === undefined) return;
     this.#hasRestored = true;
     await world.faults.sparingManagers(async () => {
       for (const manager of world.managers) manager.crash();
@@ -103,13 +144,23 @@ export class HostCommands {
         manager.crash();
         manager.loseLog();
       }
-      world.trace('operator: restore');
+      world.trace(`operator: restore from ${from === 'file' ? 'a file' : 'the repository'}`);
+      if (from === 'file') this.#backups.knownSince = world.clock.now();
+      else await this.#fetch(from);
       world.files.recall();
       this.#excuseUnknown();
-      await world.managers[1]?.restore(backup);
+      await world.managers[1]?.restore(this.#backup ?? Buffer.of());
       for (const manager of world.managers) world.run(manager.start());
       world.trace('operator: restore: done');
     });
+  }
+
+  async #fetch(outside: Outside): Promise<void> {
+    const { clock } = this.#terminal.world;
+    outside.heal();
+    const { file, run } = await fetchState(outside.repository.open(new ProcessClock(clock, 'new')), '');
+    this.#backup = file;
+    this.#backedUpAt = outside.repository.beganAt(run.id);
   }
 
   /** No store can know of data that is newer than the backup, and on no disk any more. */

@@ -1,48 +1,85 @@
 /**
  * An operator who runs applications with data: one seeded command after the other, among the
- * faults. `Files` judges what the containers find. Afterwards every service whose data is
- * reachable has to run.
+ * faults. Backups and restores go on beside the later commands. `Files` judges what the containers
+ * find, `Bystanders` what else a command touches, and `Remedies` the way back to health.
  */
 import { sleep } from '../../../src/lib/clock.ts';
 import { seededRandom } from '../../../src/lib/random.ts';
 import type { Service } from '../../../src/model/objects.ts';
+import { foldersOf, hasFiles } from '../../../src/tasks/claims.ts';
 import { mountsOf } from '../files.ts';
 import type { World } from '../world.ts';
+import { BackupCommands } from './backups.ts';
+import { Bystanders } from './bystanders.ts';
 import { HostCommands } from './hosts.ts';
+import { createOrRemove, rotateSecret } from './objects.ts';
+import { Outside } from './outside.ts';
+import { Overlaps } from './overlaps.ts';
+import { Remedies } from './remedies.ts';
 import { ServiceCommands, scheduleLabel } from './services.ts';
 import { Terminal } from './terminal.ts';
 import { importVolume, moveTask, moveVolume, prune, removeVolume } from './volumes.ts';
 
-type Command = () => unknown;
+/** By `seed % 50`. These runs have only the commands of a theme, which then meet all the time. */
+const themes: Readonly<Record<number, Theme>> = { 45: 'failed releases', 46: 'lost moves' };
+
+type Theme = 'failed releases' | 'lost moves';
+/** Commands with their weights, and the themes that they belong to. */
+type Weighted = readonly (readonly [number, () => unknown, ...Theme[]])[];
 
 export class Operator {
+  readonly overlaps: Overlaps;
   readonly #world: World;
   readonly #terminal: Terminal;
+  readonly #outside: Outside;
   readonly #services: ServiceCommands;
+  readonly #backups: BackupCommands;
   readonly #hosts: HostCommands;
+  readonly #bystanders: Bystanders;
+  readonly #remedies: Remedies;
+  readonly #underWay: Promise<unknown>[] = [];
+  readonly #theme: Theme | undefined;
   #isActive = false;
-  /** No command is under way. */
-  idle = true;
+  #steps = 0;
+  /** Most commands are about the volume of the one before, so that they meet. */
+  #focus: string | undefined;
 
   constructor(world: World, seed: number) {
+    const terminal = new Terminal(world, seededRandom(seed * 8 + 6));
     this.#world = world;
-    this.#terminal = new Terminal(world, seededRandom(seed * 8 + 6));
-    this.#services = new ServiceCommands(this.#terminal);
-    this.#hosts = new HostCommands(this.#terminal);
+    this.#terminal = terminal;
+    this.#theme = themes[seed % 50];
+    this.overlaps = new Overlaps(terminal);
+    this.#outside = new Outside(terminal, this.overlaps);
+    this.#services = new ServiceCommands(terminal);
+    this.#backups = new BackupCommands(terminal, this.#outside.repository, this.overlaps);
+    this.#hosts = new HostCommands(terminal, this.#backups);
+    this.#bystanders = new Bystanders(terminal);
+    this.#remedies = new Remedies(terminal, { services: this.#services, hosts: this.#hosts, backups: this.#backups });
+  }
+
+  /** Before the faults. Most runs begin with data that has a backup. */
+  async prepare(): Promise<void> {
+    await this.#outside.connect();
+    this.#world.dataPaths.closeSomeTurns();
+    for (let count = 0; count < 2; count++) await this.#services.create('service');
+    if (this.#terminal.oneIn(4)) return;
+    await sleep(this.#world.clock, 2_500);
+    await this.#backups.work({ kind: 'run' });
   }
 
   start(): void {
     const terminal = this.#terminal;
     // Each run leaves some commands out, so that the others meet more often.
-    const commands = this.#commands()
-      .filter((_, at) => at === 0 || !terminal.oneIn(3))
+    const commands = [...this.#onServices(), ...this.#onVolumes(), ...this.#onCluster()]
+      .filter(([, , ...of], at) => (this.#theme ? of.includes(this.#theme) : at === 0 || !terminal.oneIn(3)))
       .flatMap(([weight, command]) => Array.from({ length: weight }, () => command));
     this.#isActive = true;
-    this.#work(async () => {
-      await this.#services.create('service');
+    this.#beside(async () => {
       while (this.#isActive) {
+        if (this.#focus === undefined || terminal.oneIn(4)) this.#focus = terminal.pick(this.#world.files.volumes);
         await terminal.pick(commands)?.();
-        await sleep(this.#world.clock, terminal.oneIn(4) ? 1 : terminal.between(100, 2_000));
+        await sleep(this.#world.clock, terminal.oneIn(4) ? 1 : terminal.between(100, 1_600));
       }
     });
   }
@@ -51,116 +88,163 @@ export class Operator {
     this.#isActive = false;
   }
 
-  /** With their weights. */
-  #commands(): readonly (readonly [number, Command])[] {
-    const [terminal, services, hosts] = [this.#terminal, this.#services, this.#hosts];
-    const onAny =
-      <T>(items: () => readonly T[]) =>
-      (command: (item: T) => unknown) =>
-      () => {
-        const item = terminal.pick(items());
-        return item === undefined ? undefined : command(item);
-      };
-    const onService = onAny(() => terminal.services);
-    const onVolume = onAny(() => this.#world.files.volumes);
+  /** After every step. */
+  step(): void {
+    this.#bystanders.step();
+    if (++this.#steps % 25 === 0) this.overlaps.look();
+  }
+
+  #onServices(): Weighted {
+    const [terminal, services] = [this.#terminal, this.#services];
+    const on = (command: (service: Service) => unknown) => () => {
+      const near = terminal.services.filter((one) => volumesOf(one).includes(this.#focus ?? ''));
+      const service = terminal.pick(near.length === 0 || terminal.oneIn(4) ? terminal.services : near);
+      return service && command(service);
+    };
     return [
-      [10, () => services.create('service')],
+      [7, () => services.create('service')],
       [2, () => services.create('job')],
       [2, () => services.create('schedule')],
-      [4, () => services.startRun()],
-      [6, onService((service) => services.deploy(service))],
-      [5, onService((service) => services.rename(service))],
-      [4, onService((service) => services.remove(service))],
-      [6, onService((service) => services.act(service.stopped ? 'start' : 'stop', service))],
-      [2, onService((service) => services.act('restart', service))],
-      [5, onService((service) => services.scale(service))],
-      [5, onService((service) => services.constrain(service))],
-      [5, onVolume((volume) => hosts.drain(volume))],
-      [8, onVolume((volume) => moveVolume(terminal, volume))],
-      [5, onVolume((volume) => importVolume(terminal, volume))],
-      [3, () => hosts.mountDisk()],
-      [3, () => prune(terminal)],
-      [2, onVolume((volume) => removeVolume(terminal, volume))],
-      [3, () => moveTask(terminal)],
-      [1, onVolume((volume) => terminal.oneIn(2) && hosts.loseFolder(volume))],
-      [1, onVolume((volume) => terminal.oneIn(2) && hosts.loseHost(volume, services.commonHost))],
-      [4, () => hosts.removeDeadHost()],
-      [4, () => (terminal.oneIn(2) ? hosts.backUp() : hosts.restore())],
+      [3, () => services.startRun()],
+      [4, on((service) => services.deploy(service)), 'failed releases'],
+      [6, on((service) => services.deploy(service, true)), 'failed releases'],
+      [4, on((service) => services.migrate(service, terminal.oneIn(2)))],
+      [2, on((service) => services.rollBack(service))],
+      [4, on((service) => services.rename(service))],
+      [3, on((service) => services.remove(service))],
+      [5, on((service) => services.act(service.stopped ? 'start' : 'stop', service))],
+      [2, on((service) => services.act('restart', service))],
+      [4, on((service) => services.scale(service))],
+      [4, on((service) => services.constrain(service))],
+      [1, () => terminal.call('rebalance', 'task.rebalance', { services: [], dryRun: false })],
     ];
   }
 
-  /** After the faults: takes away each good reason for a task to wait, and nothing else. */
-  clearTheWay(): void {
-    this.#repeat(() => {
-      if (this.#hosts.listsDeadHost) return this.#hosts.removeDeadHost();
-      for (const service of this.#terminal.services) {
-        const hosts = this.#hostsOfVolumes(service);
-        const constraints = service.spec.TaskTemplate.Placement?.Constraints ?? [];
-        if (hosts.some((ofVolume) => ofVolume.length === 0) || this.#isCrossed(service))
-          return this.#services.remove(service);
-        if (constraints.length > 0) return this.#services.constrain(service, []);
-      }
-      return undefined;
-    });
+  #onVolumes(): Weighted {
+    const [terminal, hosts, { commonHost }] = [this.#terminal, this.#hosts, this.#services];
+    const on = (command: (volume: string) => unknown) => () => this.#focus && command(this.#focus);
+    const moveAndLose = async (volume: string) => {
+      await moveVolume(terminal, volume);
+      this.#beside(() => hosts.loseHostOfMove(volume, commonHost));
+    };
+    return [
+      [7, on((volume) => hosts.drain(volume))],
+      [8, on((volume) => moveVolume(terminal, volume))],
+      [4, on((volume) => (this.overlaps.look({ import: [volume] }), importVolume(terminal, volume)))],
+      [7, on((volume) => this.#beside(() => this.#backups.restore(volume))), 'failed releases'],
+      [7, on((volume) => this.#beside(() => this.#backups.restore(volume))), 'failed releases', 'lost moves'],
+      [3, on((volume) => hosts.mountDisk(volume))],
+      [3, () => prune(terminal), 'failed releases'],
+      [2, on((volume) => removeVolume(terminal, volume))],
+      [3, () => moveTask(terminal)],
+      [1, on((volume) => terminal.oneIn(2) && hosts.loseFolder(volume))],
+      [1, on((volume) => hosts.loseHost(volume, commonHost))],
+      [2, on(moveAndLose), 'lost moves'],
+    ];
+  }
+
+  #onCluster(): Weighted {
+    const [terminal, hosts, backups, outside] = [this.#terminal, this.#hosts, this.#backups, this.#outside];
+    return [
+      [
+        6,
+        () => this.#beside(() => backups.work({ kind: terminal.oneIn(6) ? 'check' : 'run' })),
+        'failed releases',
+        'lost moves',
+      ],
+      [2, () => backups.resume()],
+      [2, () => outside.repository.age(2)],
+      [4, () => outside.fail()],
+      [4, () => hosts.changeDataPath(), 'failed releases'],
+      [1, () => terminal.call('test the notifications', 'cluster.testNotify', {})],
+      [1, () => createOrRemove(terminal)],
+      [1, () => rotateSecret(terminal)],
+      [2, () => hosts.removeDeadHost()],
+      [3, () => (terminal.oneIn(2) ? hosts.backUp() : hosts.restore('file'))],
+      [1, () => hosts.restore(outside)],
+    ];
+  }
+
+  /** In half of the runs a host dies last of all, so that no random command mends what that breaks. */
+  async lastCommands(): Promise<void> {
+    this.#outside.heal();
+    for (const work of this.#underWay) await work;
+    const [terminal, { commonHost }] = [this.#terminal, this.#services];
+    const volume = terminal.pick(terminal.services.flatMap(volumesOf));
+    if (volume === undefined || terminal.oneIn(2)) return;
+    if (terminal.oneIn(2)) return this.#hosts.loseHost(volume, commonHost);
+    await moveVolume(terminal, volume);
+    await this.#hosts.loseHostOfMove(volume, commonHost);
+  }
+
+  /** After the faults: follows the remedies. Only then are the dead hosts removed in any case. */
+  async clearTheWay(): Promise<void> {
+    // A scheduled run would keep the cluster from coming to rest.
+    while (!(await this.#outside.configure({ 'tscluster.backup-schedule': '0 0 29 2 *' })))
+      await sleep(this.#world.clock, 200);
+    await this.#remedies.follow(() => this.#unconstrain());
+    if (!this.#hosts.listsDeadHost) return;
+    await this.#remedies.follow(() => (this.#hosts.listsDeadHost ? this.#hosts.removeDeadHost() : this.#unconstrain()));
+  }
+
+  #unconstrain(): Promise<void> | undefined {
+    const service = this.#terminal.services.find(({ spec }) => spec.TaskTemplate.Placement?.Constraints?.length);
+    return service && this.#services.constrain(service, []);
   }
 
   /** Why a drain is not over: it also moves the volumes of services that have no task. */
   undrained(): string | undefined {
     const { view, services } = this.#terminal;
-    const isDrained = (host: string) => view?.get('node', host)?.spec.Availability === 'drain';
-    const left = services.find((service) => this.#hostsOfVolumes(service).some((hosts) => hosts.every(isDrained)));
+    const { files } = this.#world;
+    const isDrained = ({ name }: { name: string }) => view?.get('node', name)?.spec.Availability === 'drain';
+    const isWhole = (service: Service) => volumesOf(service).every((one) => files.hostsWith(one)?.length !== 0);
+    const isLeft = (volume: string) => files.hostsWith(volume)?.every(isDrained);
+    const left = services.find((service) => isWhole(service) && volumesOf(service).some(isLeft));
     return left && `a drain leaves the data of ${left.spec.Name} behind`;
   }
 
   /** Gives each service a task, which shows whether it still has its data. */
-  startAll(): void {
-    this.#repeat(() => {
+  startAll(): Promise<void> {
+    const wish = () => {
       for (const service of this.#terminal.services) {
         const { [scheduleLabel]: schedule, ...Labels } = service.spec.Labels;
+        if (service.stopped && !this.#services.stopped.has(service.id))
+          this.#world.fail(`${service.spec.Name} is left stopped, although no user has stopped it`);
         if (service.stopped) return this.#services.act('start', service);
         if (service.spec.Mode.Replicated?.Replicas === 0) return this.#services.scale(service, 1);
         if (schedule !== undefined) return this.#services.update('unschedule', service, { Labels });
       }
-      return undefined;
-    });
-  }
-
-  /** No host has the data of both its volumes, and either move would overwrite another folder. */
-  #isCrossed({ spec }: Service): boolean {
-    const mounts = mountsOf({ spec: spec.TaskTemplate, slot: 1, serviceLabels: spec.Labels });
-    const [one, other] = mounts.map(({ volume }) => this.#world.files.hostsWith(volume) ?? []);
-    if (one === undefined || other === undefined || one.some((host) => other.includes(host))) return false;
-    const hasBoth = (host: { readonly name: string }) => {
-      const folders = this.#terminal.view?.get('node', host.name)?.volumes ?? [];
-      return mounts.every(({ volume }) => folders.some(({ name, mark }) => name === volume && mark === undefined));
+      return this.#unconstrain();
     };
-    const holders = [...one, ...other];
-    return holders.length > 0 && holders.every(hasBoth) && this.#world.agents.filter(hasBoth).length > 1;
+    return this.#remedies.follow(wish, () => this.#world.wrongService() === undefined);
   }
 
-  /** For each volume that was written, the hosts that have the last write. */
-  #hostsOfVolumes({ spec }: Service): readonly (readonly string[])[] {
-    const { files } = this.#world;
-    const { Replicated } = spec.Mode;
-    const slots = Replicated ? Array.from({ length: Replicated.Replicas || 1 }, (_, at) => at + 1) : [0];
-    return slots
-      .flatMap((slot) => mountsOf({ spec: spec.TaskTemplate, slot, serviceLabels: spec.Labels }))
-      .map(({ volume }) => files.hostsWith(volume)?.map(({ name }) => name))
-      .filter((hosts) => hosts !== undefined);
+  /** Once all runs: moves have left one real folder of each volume, and a backup gets them all. */
+  async checkData(): Promise<void> {
+    const { view, services } = this.#terminal;
+    const { files, agents } = this.#world;
+    const written = services.flatMap(volumesOf).filter((volume) => files.holdersOf(volume).length > 0);
+    for (const volume of written.filter((one) => files.hasOneHistory(one))) {
+      const real = view && foldersOf(view, volume).flatMap((one) => (hasFiles(view, one) ? one.node.id : []));
+      // A task that never started may have left an empty folder.
+      const hosts = agents.filter(({ name, volumes }) => real?.includes(name) && volumes.disk.contents.get(volume));
+      if (hosts.length !== 1) this.#world.fail(`"${volume}" has real files on ${hosts.length} nodes`);
+    }
+    await this.#outside.endNotifications();
+    await this.#backups.check(services.flatMap(volumesOf));
   }
 
-  /** Until `next` has no command left. */
-  #repeat(next: () => Promise<unknown> | undefined): void {
-    this.#work(async () => {
-      for (let command = next(); command !== undefined || this.#terminal.view === undefined; command = next()) {
-        await command;
-        await sleep(this.#world.clock, 100);
-      }
-    });
+  #beside(work: () => Promise<unknown>): void {
+    const done = work().then(() => {});
+    this.#world.run(done);
+    this.#underWay.push(done);
   }
+}
 
-  #work(work: () => Promise<void>): void {
-    this.idle = false;
-    this.#world.run(work().then(() => void (this.idle = true)));
-  }
+function volumesOf({ spec }: Service): readonly string[] {
+  const { Replicated } = spec.Mode;
+  const slots = Replicated ? Array.from({ length: Replicated.Replicas || 1 }, (_, at) => at + 1) : [0];
+  return slots
+    .flatMap((slot) => mountsOf({ spec: spec.TaskTemplate, slot, serviceLabels: spec.Labels }))
+    .map(({ volume }) => volume);
 }

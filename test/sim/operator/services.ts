@@ -1,4 +1,5 @@
 /** The operator's commands on services. None of them gives data up. */
+import { ClusterError } from '../../../src/lib/errors.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Mount, ServiceSpec } from '../../../src/model/spec.ts';
 import { databaseFolder } from '../files.ts';
@@ -7,6 +8,8 @@ import type { Terminal } from './terminal.ts';
 export const scheduleLabel = 'tscluster.schedule';
 const oneNode = { 'tscluster.one-node': 'true' };
 const usersMax = 3;
+/** No registry has it. */
+const brokenImage = 'registry.example/broken:1';
 
 /** The services of one application share its first volume. */
 interface Application {
@@ -31,12 +34,16 @@ export class ServiceCommands {
   readonly commonHost: string;
   /** Few, so that the commands of a run meet the same volumes. */
   readonly #applications: readonly Application[];
+  /** The ids of the services that the operator has ever tried to stop. */
+  readonly stopped = new Set<string>();
   #count = 0;
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
     this.commonHost = terminal.anyHost();
     this.#applications = [1, 2].flatMap(() => terminal.pick(applications) ?? []);
+    for (const { executor } of terminal.world.agents)
+      executor.failImage(brokenImage, new ClusterError('not_found', 'No such image'));
   }
 
   /** The first service of an application, or one that shares its volume. */
@@ -49,6 +56,7 @@ export class ServiceCommands {
     const Mounts = application.mounts.slice(0, terminal.between(1, 3)).map((mount) => ({ ...mount, ReadOnly }));
     const Replicas = terminal.between(1, application.replicasMax);
     const Order = terminal.oneIn(3) ? 'start-first' : 'stop-first';
+    const FailureAction = terminal.oneIn(4) ? 'rollback' : 'pause';
     await this.#create(users.length > 0 && kind === 'service' ? 'share' : kind, {
       // Names return, as after `stack rm`.
       Name: `${application.name}-${terminal.between(1, 2 * usersMax)}`,
@@ -62,15 +70,45 @@ export class ServiceCommands {
         Placement: { Constraints: terminal.oneIn(3) ? this.#constraints(ReadOnly) : [] },
       },
       ...(kind === 'service'
-        ? { Mode: { Replicated: { Replicas } }, UpdateConfig: { Order } }
+        ? { Mode: { Replicated: { Replicas } }, UpdateConfig: { Order, FailureAction } }
         : { Mode: { ReplicatedJob: {} } }),
     });
   }
 
-  async deploy(service: Service): Promise<void> {
+  async deploy(service: Service, isBroken = false, Labels = service.spec.Labels): Promise<void> {
     const { TaskTemplate } = service.spec;
-    const ContainerSpec = { ...TaskTemplate.ContainerSpec, Env: [`ROUND=${++this.#count}`] };
-    await this.update('deploy', service, { TaskTemplate: { ...TaskTemplate, ContainerSpec } });
+    const Image = isBroken ? brokenImage : `registry.example/release-${++this.#count}:1`;
+    const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image, Env: [`ROUND=${++this.#count}`] };
+    const change = { Labels, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
+    await this.update(isBroken ? 'deploy a broken' : 'deploy', service, change);
+  }
+
+  /** A release whose new code waits for a job, which may fail. */
+  async migrate(service: Service, isBroken: boolean): Promise<void> {
+    if (service.spec.Mode.Replicated === undefined) return;
+    const Name = `migrate-${applicationOf(service)?.name}`;
+    const job = this.#terminal.view?.serviceByName(Name);
+    const ContainerSpec = { Image: isBroken ? brokenImage : 'registry.example/migrate:1' };
+    const TaskTemplate = { ContainerSpec, RestartPolicy: { Condition: 'none' } } as const;
+    if (job !== undefined) await this.deploy(job, isBroken);
+    else await this.#create('migrate', { Name, Labels: {}, Mode: { ReplicatedJob: {} }, TaskTemplate });
+    const dependsOn = { 'tscluster.depends-on': `${Name}=service_completed_successfully` };
+    await this.deploy(service, false, { ...service.spec.Labels, ...dependsOn });
+  }
+
+  /** Deploys a good release in place of one that has failed. False: waiting will do. */
+  mend(name: string): Promise<void> | false {
+    const service = this.#terminal.view?.serviceByName(name);
+    if (service === undefined) return false;
+    const { ContainerSpec, RestartPolicy } = service.spec.TaskTemplate;
+    const isOver = RestartPolicy?.Condition === 'none' || service.updateStatus?.state.endsWith('paused') === true;
+    return (isOver || ContainerSpec.Image === brokenImage) && this.deploy(service);
+  }
+
+  async rollBack({ id, meta, spec }: Service): Promise<void> {
+    this.#terminal.world.files.recall(spec.Name);
+    const request = { id, version: meta.version, spec, rollback: true };
+    await this.#terminal.call(`roll ${spec.Name} back`, 'service.update', request);
   }
 
   async rename(service: Service): Promise<void> {
@@ -88,7 +126,8 @@ export class ServiceCommands {
 
   async act(verb: 'stop' | 'start' | 'restart', { id, spec }: Service): Promise<void> {
     const { files } = this.#terminal.world;
-    if (verb !== 'stop') files.recall(spec.Name);
+    if (verb === 'stop') this.stopped.add(id);
+    else files.recall(spec.Name);
     const outcome = await this.#terminal.call(`${verb} ${spec.Name}`, 'service.act', { verb, of: 'service', id });
     if (verb === 'stop' && outcome === 'done') files.dismiss(spec.Name);
   }

@@ -2,8 +2,10 @@
 import { leftCopies } from '../../../src/api/volumes/routes.ts';
 import { sleep } from '../../../src/lib/clock.ts';
 import { ClusterError } from '../../../src/lib/errors.ts';
+import type { ManagerBackend } from '../../../src/model/messages/control.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import { mountsOf } from '../files.ts';
+import { checkFailure } from '../violations.ts';
 import type { Terminal } from './terminal.ts';
 
 export async function moveVolume(terminal: Terminal, name: string): Promise<void> {
@@ -30,18 +32,26 @@ export async function importVolume(terminal: Terminal, name: string): Promise<vo
   const manager = terminal.world.leader();
   if (host === undefined || manager === undefined) return;
   const node = host.name;
-  await terminal.run(`${replaces ? 'replace' : 'import'} ${name} on ${node}`, async (backend) => {
+  let hasReplaced = false;
+  const steps = async (backend: ManagerBackend) => {
     await backend.call('volume.adopt', { name, node, dryRun: true });
     await sleep(clock, terminal.between(1, 500));
     if (!manager.alive || host.clock?.frozen !== false || !network.reaches(manager.name, node))
       throw new ClusterError('deadline', `${node} does not answer`);
     const text = `the archive of ${clock.monotonic()}`;
+    const hadFiles = host.volumes.disk.contents.has(name);
     host.volumes.disk.import(name, text, replaces);
+    hasReplaced = hadFiles;
     const consent = files.giveUp(name, { text });
     const isReported = () => backend.view.get('node', node)?.volumes?.some((copy) => copy.name === name);
     for (let checks = 0; checks < 30 && !isReported(); checks++) await sleep(clock, 100);
     await backend.call('volume.adopt', { name, node, dryRun: false });
     consent.replaced();
+  };
+  await terminal.about([name], async () => {
+    const { outcome, said } = await terminal.attempt(`${replaces ? 'replace' : 'import'} ${name} on ${node}`, steps);
+    if (outcome === 'refused' && hasReplaced) checkFailure(terminal.world, { volume: name, host: node, said });
+    return outcome;
   });
 }
 
@@ -52,11 +62,14 @@ export async function removeVolume(terminal: Terminal, name: string): Promise<vo
   const undo = before.filter((host) => host.name === (node ?? host.name)).map((host) => files.destroyed(name, host));
   const consent = files.giveUp(name, {});
   const request = { name, force: false, ...(node !== undefined && { node }) };
-  const outcome = await terminal.call(`delete ${name} on ${node ?? 'all nodes'}`, 'volume.remove', request);
+  const what = `delete ${name} on ${node ?? 'all nodes'}`;
+  const { outcome, said } = await terminal.attempt(what, (backend) => backend.call('volume.remove', request));
   if (outcome !== 'refused') return;
   for (const found of undo) found();
   // One node may refuse while another deletes.
-  if ((files.hostsWith(name) ?? []).length === before.length) consent.refused();
+  const emptied = before.filter(({ volumes }) => !volumes.disk.contents.has(name));
+  if (emptied.length === 0) consent.refused();
+  for (const host of emptied) checkFailure(terminal.world, { volume: name, host: host.name, said });
 }
 
 /** Starts a task empty, or sends it to some node in the hope of a copy. */
@@ -69,7 +82,9 @@ export async function moveTask(terminal: Terminal): Promise<void> {
   const consents = mountsOf(task).map(({ volume }) => terminal.world.files.giveUp(volume, substitute));
   const what = `send ${task.serviceName}.${task.slot} to ${node ?? 'any node'}${withoutData ? ' without data' : ''}`;
   const request = { task: task.id, withoutData, ...(node !== undefined && { node }) };
-  if ((await terminal.call(what, 'task.move', request)) === 'refused') for (const one of consents) one.refused();
+  const volumes = mountsOf(task).map(({ volume }) => volume);
+  const outcome = await terminal.about(volumes, () => terminal.call(what, 'task.move', request));
+  if (outcome === 'refused') for (const one of consents) one.refused();
 }
 
 /** Other services rightly keep a folder that they can reach, and the name then has two. */

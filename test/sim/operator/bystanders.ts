@@ -1,0 +1,106 @@
+/**
+ * Checks that a command on a volume stops no task that does not mount it, and changes no running
+ * spec. It watches each slot from when that is at rest, until something else gives it cause to
+ * change: a command on its service, a fault of its node, or the end of its container.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { hasEnded } from '../../../src/model/move.ts';
+import type { Service, Task } from '../../../src/model/objects.ts';
+import { TaskState } from '../../../src/model/task-state.ts';
+import type { ClusterView } from '../../../src/model/view.ts';
+import { mountsOf } from '../files.ts';
+import type { Terminal } from './terminal.ts';
+
+interface Watch {
+  readonly task: Task;
+  readonly service: Service;
+  readonly since: number;
+  /** A command on one of its volumes has stopped the task, so only its spec is left to watch. */
+  isStopped: boolean;
+}
+
+const isWanted = ({ desired }: Task) => desired <= TaskState.running;
+const sameCode = (one: Task['spec'], other: Task['spec']) => isDeepStrictEqual(one.ContainerSpec, other.ContainerSpec);
+
+export class Bystanders {
+  readonly #terminal: Terminal;
+  /** By service and slot. */
+  readonly #watches = new Map<string, Watch>();
+  #version = 0;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+  }
+
+  /** After every step. */
+  step(): void {
+    const { view, world } = this.#terminal;
+    // A restored store is behind its nodes, so tasks stop for reasons of the past.
+    if (world.msSinceRecovery < 1_000) {
+      this.#watches.clear();
+      this.#version = 0;
+    }
+    // A deposed leader that does not know it yet has an older view.
+    if (view === undefined || view.version <= this.#version) return;
+    this.#version = view.version;
+    const moving = [...view.list('move')].flatMap(({ phase, volumes }) => (hasEnded(phase) ? [] : volumes));
+    const commanded = world.files.volumes.filter((volume) => this.#terminal.isAtWorkOn(volume));
+    const volumes = [...moving, ...world.restores.volumes, ...commanded];
+    for (const [key, watch] of this.#watches) if (!this.#goesOn(view, watch, volumes)) this.#watches.delete(key);
+    for (const service of view.list('service'))
+      for (const task of view.tasksOfService(service.id)) {
+        const key = `${service.id} ${task.slot}`;
+        if (this.#watches.get(key)?.task.id !== task.id && this.#isAtRest(view, service, task))
+          this.#watches.set(key, { task, service, since: world.clock.monotonic(), isStopped: false });
+      }
+  }
+
+  /** `volumes`: those that a command is at work on. */
+  #goesOn(view: ClusterView, watch: Watch, volumes: readonly string[]): boolean {
+    const { world } = this.#terminal;
+    const { service: before } = watch;
+    const [after, task] = [view.get('service', before.id), view.get('task', watch.task.id)];
+    if (after === undefined || after.revision !== before.revision) return false;
+    if (this.#terminal.commandedUntil(before.id) >= watch.since) return false;
+    const facts = { service: { before, after } };
+    const slot = `${before.spec.Name}.${watch.task.slot}`;
+    if (!watch.isStopped) {
+      if (task === undefined || this.#hasOwnCause(view, task)) return false;
+      watch.isStopped = !isWanted(task);
+      if (watch.isStopped && !mountsOf(task).some(({ volume }) => volumes.includes(volume))) {
+        const text = `${slot}, during a command on ${volumes.join(', ')}`;
+        if (volumes.length > 0) world.violate({ invariant: 'stops', text, ...facts });
+        return false;
+      }
+    }
+    const next = view.tasksOfSlot(before.id, watch.task.slot).findLast(isWanted);
+    if (next === undefined || sameCode(next.spec, watch.task.spec)) return true;
+    const text = `${slot} ran ${watch.task.spec.ContainerSpec.Image}, and gets ${next.spec.ContainerSpec.Image}`;
+    if (watch.isStopped) world.violate({ invariant: 'respecs', text, ...facts });
+    return false;
+  }
+
+  #hasOwnCause(view: ClusterView, task: Task): boolean {
+    const node = view.get('node', task.nodeId);
+    if (node?.status.state !== 'ready' || node.spec.Availability === 'drain') return true;
+    if (task.leave !== undefined && task.leave.reason !== 'volume') return true;
+    if (task.status.state === TaskState.failed || task.status.state === TaskState.complete) return true;
+    const host = this.#terminal.world.agents.find(({ name }) => name === task.nodeId);
+    return isWanted(task) && host?.executor.isRunning(task.id) !== true;
+  }
+
+  #isAtRest(view: ClusterView, service: Service, task: Task): boolean {
+    if (task.desired !== TaskState.running || task.status.state !== TaskState.running || task.leave) return false;
+    const { spec, updateStatus, stopped, startVersion = 0 } = service;
+    const state = updateStatus?.state ?? 'completed';
+    const wanted = [...view.tasksOfService(service.id)].filter(isWanted);
+    return (
+      !stopped &&
+      task.specVersion >= startVersion &&
+      new Set(wanted.map(({ slot }) => slot)).size === spec.Mode.Replicated?.Replicas &&
+      wanted.every((other) => other === task || other.slot !== task.slot) &&
+      (state.endsWith('paused') || (state.endsWith('completed') && isDeepStrictEqual(task.spec, spec.TaskTemplate))) &&
+      !this.#hasOwnCause(view, task)
+    );
+  }
+}

@@ -1,0 +1,201 @@
+/**
+ * After the faults, the operator reads the problems of the services, and does what they and the
+ * answers to those commands say. That must get every service running, on the newest data that can
+ * be had. Removing a node cannot be undone, so that also needs the word of one of them.
+ */
+import { sleep } from '../../../src/lib/clock.ts';
+import type { Service } from '../../../src/model/objects.ts';
+import type { Problem } from '../../../src/model/problem.ts';
+import { serviceProblems } from '../../../src/problems/services.ts';
+import { mountsOf } from '../files.ts';
+import type { BackupCommands } from './backups.ts';
+import type { HostCommands } from './hosts.ts';
+import type { ServiceCommands } from './services.ts';
+import type { Terminal } from './terminal.ts';
+
+/** The problems with which a service does not run as it should. */
+const blocking = [
+  'volume-unavailable',
+  'volume-moving',
+  'update-paused',
+  'rollback-paused',
+  'migration-failed',
+  'given-up',
+  'restarting',
+  'crash-loop',
+];
+/** A failed move is tried again after a minute. */
+const patienceMs = 70_000;
+/** What cannot be undone waits until the nodes are back, and their reports are in. */
+const calmMs = 4_000;
+const listedMs = 15_000;
+
+/** False: it does not apply here. */
+type Remedy = (words: readonly string[], service: Service) => Promise<unknown> | false;
+
+export interface Commands {
+  readonly services: ServiceCommands;
+  readonly hosts: HostCommands;
+  readonly backups: BackupCommands;
+}
+
+export class Remedies {
+  readonly #terminal: Terminal;
+  readonly #commands: Commands;
+  readonly #rolledBack = new Set<string>();
+  /** What keeps the data comes first. The patterns ignore case, which `reworded.test.ts` changes. */
+  readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
+    [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.#mountDisk(volume)],
+    [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
+    [/node (\S+) has other files in a volume "(\S+)"/i, (words) => this.#removeCopy(words)],
+    [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words) => this.#removeCopy(words)],
+    [/tscluster volume restore (\w[\w-]*)/i, ([volume = ''], service) => this.#restore(volume, service)],
+    [/tscluster task move --without-data ([\w.-]+)/i, ([slot = ''], service) => this.#startEmpty(slot, service)],
+    [/tscluster service rollback/i, (_, service) => this.#rollBack(service)],
+    // The logs tell the operator that the release is broken.
+    [/tscluster service (?:logs|explain) (\S+)/i, ([name = '']) => this.#commands.services.mend(name)],
+  ];
+  /** By service: the answer to its last remedy, if that has failed. */
+  readonly #answers = new Map<string, string>();
+
+  constructor(terminal: Terminal, commands: Commands) {
+    this.#terminal = terminal;
+    this.#commands = commands;
+  }
+
+  /**
+   * Until no problem shows. `wish`: a command that takes back one of the operator's own reasons for
+   * a task to wait. `isWell`: while this is false, a problem may be still to come.
+   */
+  async follow(wish: () => Promise<unknown> | undefined, isWell = () => true): Promise<void> {
+    const firstSeen = new Map<string, number>();
+    let quietSince = this.#now;
+    while (this.#now - quietSince < (isWell() ? 2_000 : patienceMs)) {
+      await sleep(this.#terminal.world.clock, 500);
+      const command = wish();
+      const problems = this.#problems();
+      if (command !== undefined || !this.#isSettled) {
+        await command;
+        firstSeen.clear();
+      } else if (problems.length > 0) await this.#mendOne(problems, firstSeen);
+      else continue;
+      quietSince = this.#now;
+    }
+  }
+
+  async #mendOne(problems: readonly (readonly [Service, string])[], firstSeen: Map<string, number>): Promise<void> {
+    for (const [, said] of problems) if (!firstSeen.has(said)) firstSeen.set(said, this.#now);
+    const ageOf = (said: string) => this.#now - (firstSeen.get(said) ?? 0);
+    const [, stuck] = problems.find(([, said]) => ageOf(said) > patienceMs) ?? [];
+    if (stuck !== undefined) {
+      firstSeen.clear();
+      return this.#giveUp(stuck);
+    }
+    // A remedy that is refused must not keep the others from their turn.
+    for (const [, said] of problems.filter(([, one]) => ageOf(one) >= calmMs)) {
+      const [service] = this.#problems().find(([, one]) => one === said) ?? [];
+      if (service !== undefined) await this.#followOne(service, said);
+    }
+  }
+
+  get #now(): number {
+    return this.#terminal.world.clock.monotonic();
+  }
+
+  /** The leader knows which hosts are there. */
+  get #isSettled(): boolean {
+    const { view, world } = this.#terminal;
+    const workers = [...(view?.list('node') ?? [])].filter(({ id }) => id.startsWith('a'));
+    const stateOf = (id: string) => (world.agents.some(({ name }) => name === id) ? 'ready' : 'down');
+    return view !== undefined && world.calm && workers.every(({ id, status }) => status.state === stateOf(id));
+  }
+
+  #problems(): readonly (readonly [Service, string])[] {
+    const { view, world } = this.#terminal;
+    if (view === undefined) return [];
+    const problemsOf = serviceProblems(view, world.clock.now());
+    const printed = ({ text, remedy }: Problem) => [text, ...remedy.map(({ run }) => run)].join('\n');
+    return [...view.list('service')].flatMap((service) =>
+      problemsOf(service)
+        .filter(({ code }) => blocking.includes(code))
+        // The age of a backup changes while the problem stays.
+        .map((problem) => [service, printed(problem).replace(/ from [\w ]+ ago/i, '')] as const),
+    );
+  }
+
+  async #followOne(service: Service, said: string): Promise<void> {
+    const text = `${said}\n${this.#answers.get(service.id) ?? ''}`;
+    this.#answers.delete(service.id);
+    for (const [pattern, remedy] of this.#remedies) {
+      const match = pattern.exec(text);
+      const command = match !== null && remedy(match.slice(1), service);
+      if (command === false) continue;
+      this.#terminal.world.trace(`operator: follows "${match?.[0]}" of: ${said}`);
+      await command;
+      await sleep(this.#terminal.world.clock, 2_000); // until the nodes have reported
+      return;
+    }
+  }
+
+  /** If the fault is a known one, the run goes on as for an operator who has guessed the way out. */
+  async #giveUp(said: string): Promise<void> {
+    const { world } = this.#terminal;
+    if (!this.#commands.hosts.listsDeadHost) world.fail(`the printed remedies do not get a service running: ${said}`);
+    world.violate({ invariant: 'strands', text: [said, ...new Set(this.#answers.values())].join('; '), said });
+    await this.#commands.hosts.removeDeadHost();
+  }
+
+  /** A node notices the folder only when it lists its volumes again. */
+  #mountDisk(volume: string): Promise<void> | false {
+    const mounted = this.#commands.hosts.mountDisk(volume);
+    return mounted && mounted.then(() => sleep(this.#terminal.world.clock, listedMs));
+  }
+
+  async #restore(volume: string, { id }: Service): Promise<void> {
+    const { world } = this.#terminal;
+    const newest = this.#commands.backups.newestOf(volume);
+    const holder = world.files.isGivenUp(volume) ? undefined : world.files.holdersOf(volume)[0];
+    const job = await this.#commands.backups.work({ kind: 'restore', of: { volume } });
+    this.#answers.set(id, job?.Failures.join('\n') ?? '');
+    if (!job?.Lines.some((line) => line.toLowerCase().startsWith(`restored ${volume} `))) return;
+    if (holder !== undefined) this.#loses(`a restore of "${volume}", although ${holder.name} has its last write`);
+    if (newest !== undefined && world.restores.lastText(volume) !== newest.text)
+      this.#loses(`"${volume}" gets ${world.restores.lastText(volume)}, and a backup has ${newest.text}`);
+  }
+
+  /** The operator gives up only what no disk has. */
+  #startEmpty(slot: string, { spec }: Service): Promise<unknown> | false {
+    const { files } = this.#terminal.world;
+    const task = { spec: spec.TaskTemplate, slot: Number(slot.split('.')[1]), serviceLabels: spec.Labels };
+    const volumes = mountsOf(task).map(({ volume }) => volume);
+    const lost = volumes.filter((volume) => files.isGivenUp(volume) || !files.hostsWith(volume)?.length);
+    if (lost.length === 0) return false;
+    for (const volume of lost) {
+      if (this.#commands.backups.newestOf(volume)) this.#loses(`an empty start, although "${volume}" has a backup`);
+      files.giveUp(volume, { text: '' });
+    }
+    return this.#terminal.call(`start ${slot} empty`, 'task.move', { task: slot, withoutData: true });
+  }
+
+  /** The operator looks into the copy first, and keeps the one with the last write. */
+  #removeCopy([node = '', name = '']: readonly string[]): Promise<unknown> | false {
+    const { files, agents } = this.#terminal.world;
+    const host = agents.find((one) => one.name === node);
+    if (host === undefined || (files.holdersOf(name).includes(host) && files.holdersOf(name).length === 1))
+      return false;
+    const moveId = this.#terminal.view?.get('node', node)?.volumes?.find((one) => one.name === name)?.mark?.moveId;
+    const request = { name, node, force: false, ...(moveId !== undefined && { moveId }) };
+    return this.#terminal.call(`delete ${name} on ${node}`, 'volume.remove', request);
+  }
+
+  /** Once, because the release before may be broken too. */
+  #rollBack(service: Service): Promise<unknown> | false {
+    if (this.#rolledBack.has(service.id)) return false;
+    this.#rolledBack.add(service.id);
+    return this.#commands.services.rollBack(service);
+  }
+
+  #loses(text: string): void {
+    this.#terminal.world.violate({ invariant: 'loses', text });
+  }
+}

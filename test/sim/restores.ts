@@ -1,0 +1,111 @@
+/**
+ * What `volume restore` may do to files. The command gives the consent that `Files` asks for: with
+ * `--force` for any files of its volume, and otherwise only for files that are out of reach.
+ */
+import type { BackupJob, BackupRequest } from '../../src/model/messages/backups.ts';
+import type { AgentHost } from './agent-host.ts';
+import type { Consent } from './files.ts';
+import { checkFailure } from './violations.ts';
+import type { World } from './world.ts';
+
+/** A node that was frozen or cut off may finish an import this long after its command has failed. */
+const lateMs = 20_000;
+
+interface Arrival {
+  readonly volume: string;
+  readonly host: string;
+  readonly text: string;
+  readonly hasReplaced: boolean;
+  readonly consent: Consent | undefined;
+}
+
+interface Command {
+  /** The volumes whose files it may give up. */
+  readonly volumes: Set<string>;
+  readonly of: 'all' | { readonly volume: string };
+  readonly arrivals: Arrival[];
+  /** When it began, by node and volume. */
+  readonly reported: readonly string[];
+  endsAt: number;
+}
+
+export class Restores {
+  readonly #world: World;
+  #commands: readonly Command[] = [];
+  readonly #lastTexts = new Map<string, string>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** The volumes that a command may be restoring now. */
+  get volumes(): readonly string[] {
+    return this.#commands.flatMap(({ volumes }) => [...volumes]);
+  }
+
+  /** What the last restore of the volume has unpacked. */
+  lastText(volume: string): string | undefined {
+    return this.#lastTexts.get(volume);
+  }
+
+  /** Call before the request is sent, and the result with its end. Undefined: the end is unknown. */
+  begin(request: BackupRequest): (job: BackupJob | undefined) => void {
+    if (request.kind !== 'restore' || request.of === 'images') return () => {};
+    const { of, force } = request;
+    const forced = of === 'all' ? this.#world.files.volumes : [of.volume];
+    const nodes = [...(this.#world.leader()?.process?.store.view.list('node') ?? [])];
+    const reported = nodes.flatMap(({ id, volumes = [] }) => volumes.map(({ name }) => `${id} ${name}`));
+    const command: Command = { of, volumes: new Set(force ? forced : []), arrivals: [], reported, endsAt: Infinity };
+    this.#commands = [...this.#commands, command];
+    this.step();
+    return (job) => {
+      const mayGoOn = job === undefined || (job.Failures.length > 0 && job.Lines.length > 0);
+      command.endsAt = this.#world.clock.monotonic() + (mayGoOn ? lateMs : 0);
+      if (job !== undefined) for (const arrival of command.arrivals) this.#judge(arrival, job);
+    };
+  }
+
+  /** After every step. */
+  step(): void {
+    if (this.#commands.length === 0) return;
+    this.#commands = this.#commands.filter(({ endsAt }) => endsAt >= this.#world.clock.monotonic());
+    for (const { of, volumes } of this.#commands)
+      for (const volume of of === 'all' ? this.#world.files.volumes : [of.volume])
+        if (this.#isOutOfReach(volume)) volumes.add(volume);
+  }
+
+  /** A node has unpacked an archive. Without a consent, `Files` objects to the loss or to its use. */
+  arrived(volume: string, text: string, host: string, hasReplaced: boolean): void {
+    const asking = this.#commands.findLast(({ of }) => of === 'all' || of.volume === volume);
+    if (hasReplaced && asking !== undefined && !this.volumes.includes(volume)) {
+      const wasReported = asking.reported.includes(`${host} ${volume}`);
+      this.#world.violate({ invariant: 'overwrites', text: `"${volume}" on ${host}`, wasReported });
+      asking.volumes.add(volume);
+    }
+    const commands = this.#commands.filter(({ volumes }) => volumes.has(volume));
+    const consent = commands.length > 0 ? this.#world.files.giveUp(volume, { text }) : undefined;
+    this.#lastTexts.set(volume, text);
+    this.#world.trace(`${host} has restored "${volume}": ${text}`);
+    // The leader refuses a second restore, so the oldest that has not ended is the one at work.
+    commands.find(({ endsAt }) => endsAt === Infinity)?.arrivals.push({ volume, host, text, hasReplaced, consent });
+  }
+
+  #judge({ volume, host, text, hasReplaced, consent }: Arrival, { Lines, Failures }: BackupJob): void {
+    if (Lines.some((line) => line.toLowerCase() === `restored ${volume} on node ${host}`)) {
+      // A container that has written since may have been credited to an earlier restore of this archive.
+      const disk = this.#world.agents.find(({ name }) => name === host)?.volumes.disk;
+      if ((disk?.contents.get(volume) ?? text) === text) consent?.replaced();
+      return;
+    }
+    const said = Failures.find((line) => line.toLowerCase().startsWith(`cannot restore ${volume}:`));
+    if (hasReplaced && said !== undefined) checkFailure(this.#world, { volume, host, said });
+  }
+
+  #isOutOfReach(volume: string): boolean {
+    const { files } = this.#world;
+    const view = this.#world.leader()?.process?.store.view;
+    if (view === undefined) return false;
+    const isDown = ({ name }: AgentHost) => (view.get('node', name)?.status.state ?? 'down') === 'down';
+    return files.isGivenUp(volume) || files.holdersOf(volume).every(isDown);
+  }
+}

@@ -1,0 +1,35 @@
+/** The seeds are fixed, so that a failure is about the change. `seeds-client.test.ts` tries new ones. */
+import { expect, test } from 'vitest';
+import { knownFaults } from './known-faults.ts';
+import { pairs } from './operator/overlaps.ts';
+import { firstSeeds, play, type Result } from './seeds.ts';
+import { invariants } from './violations.ts';
+
+const seeds = [...new Set([...firstSeeds(14, true), ...knownFaults.flatMap(({ seed }) => seed ?? [])])];
+const results = new Map<number, Promise<Result>>();
+
+function resultOf(seed: number): Promise<Result> {
+  const result = results.get(seed) ?? play(seed);
+  results.set(seed, result);
+  return result;
+}
+
+test.each(seeds)('an operator keeps all data among all faults (seed %i)', async (seed) => {
+  expect((await resultOf(seed)).failure).toBeUndefined();
+});
+
+test('each listed pair of operations overlaps on one of those seeds', async () => {
+  const seen = new Set<string>();
+  for (const seed of seeds) for (const pair of (await resultOf(seed)).overlaps) seen.add(pair);
+  expect(pairs.map((pair) => pair.join(' and ')).filter((pair) => !seen.has(pair))).toEqual([]);
+});
+
+test.each(knownFaults.filter(({ seed }) => seed !== undefined))(
+  'expected to fail on seed $seed: $name',
+  async (fault) => {
+    const { failure } = await play(fault.seed, { knownFaults: knownFaults.filter((other) => other !== fault) });
+    expect(failure).toContain(invariants[fault.invariant]);
+    // With the entry the seed passes, so it is this fault that breaks the invariant.
+    expect((await resultOf(fault.seed)).knownFaults).toContain(fault.name);
+  },
+);
