@@ -61,7 +61,7 @@ describe('a daemon that cannot start', () => {
     await host.ok(['service', 'create', '-d', '--name', 'web', '--publish', '8080:80', 'nginx']);
     await until('page', () => page(host.address, 8080));
     const flags = [...host.daemonFlags, '--socket', join(host.dir, 'second.sock')];
-    const second = await host.run(join(process.cwd(), 'bin/tscluster'), ['daemon', ...flags]);
+    const second = await host.run(tscluster, ['daemon', ...flags]);
     expect([second.code, second.stderr]).toEqual([1, expect.stringMatching(/another daemon uses .*in use by process/)]);
     expect(await page(host.address, 8080)).toBeDefined();
     expect(await running(host, 'web')).toHaveLength(1);

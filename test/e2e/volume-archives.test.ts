@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Transport } from '../../src/client/transport.ts';
 import { VolumesClient } from '../../src/client/volumes.ts';
 import { beCalm, beQuick, formCluster, nodeTable, running } from './cluster.ts';
-import { Hosts, must, projectDir, until } from './hosts.ts';
+import { Hosts, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -82,7 +82,7 @@ test('a pause that meets the start of a command ends as any other', async () => 
 });
 
 test('an export can be piped into an import', async () => {
-  const volume = `${join(projectDir, 'bin/tscluster')} -H unix://${hosts.host(1).socket} volume`;
+  const volume = `${tscluster} -H unix://${hosts.host(1).socket} volume`;
   await must('bash', ['-o', 'pipefail', '-c', `${volume} export data | gzip -1 | ${volume} import --node n1 piped`]);
   await must('cmp', [pathOn(1, 'piped/_data/big'), pathOn(2, 'data/_data/big')]);
   await ok('volume rm piped');
