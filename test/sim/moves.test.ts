@@ -136,6 +136,26 @@ test.each([
   },
 );
 
+test('a task that has left for a move gives a later start no further attempts', async () => {
+  const run = await withDb();
+  await run.call('service.act', { verb: 'restart', of: 'service', id: 'db' });
+  await run.world.pass(15_000);
+  await run.move('a2');
+  await run.reaches('stopping');
+  await run.call('service.act', { verb: 'stop', of: 'service', id: 'db' });
+  await run.world.pass(15_000);
+  const spec = specOf('db');
+  spec.TaskTemplate.ContainerSpec.Image = 'registry.example/db:2';
+  spec.TaskTemplate.RestartPolicy = { Condition: 'none' };
+  for (const { executor } of run.world.agents)
+    executor.failImage('registry.example/db:2', new ClusterError('not_found', 'No such image'));
+  await run.put(spec);
+  await run.call('service.act', { verb: 'start', of: 'service', id: 'db' });
+  await run.world.pass(30_000);
+  const attempts = [...run.view.list('task')].filter((task) => task.spec.ContainerSpec.Image.endsWith(':2'));
+  expect(attempts.map(({ status }) => status.state)).toEqual([TaskState.rejected]);
+});
+
 test('a drain that is taken back stops no task', async () => {
   const run = await withDb();
   run.host('a1').volumes.passMs = 5_000;

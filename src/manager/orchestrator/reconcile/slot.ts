@@ -172,9 +172,7 @@ function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): numbe
  * attempts.
  */
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
-  // A failed update may have left a later task that never ran. A move must not start its spec.
-  const ran = kept.findLast((task) => task.runningSince !== undefined);
-  const last = ran?.leave?.reason === 'volume' ? ran : kept.at(-1);
+  const last = kept.at(-1);
   // No earlier task decides what the next one may do.
   if (last === undefined || startsAfresh(last, context.service.startVersion)) {
     const like = templateTaskOf(context.view, context.service)?.id;
@@ -182,7 +180,10 @@ function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Ac
   }
   // It has completed, or the restart policy has given it up.
   if (slotOutcome(kept) !== 'open') return [];
-  return [successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {})];
+  // A failed update may have left a later task that never ran. A move must not start its spec.
+  const ran = kept.findLast((task) => task.runningSince !== undefined);
+  const before = ran?.leave?.reason === 'volume' ? ran : last;
+  return [successor(before, context, mayRunOn(before, context.nodeOf(before.nodeId)) ? { after: before } : {})];
 }
 
 /**
