@@ -1,5 +1,4 @@
 /** A user who turns the tunnel on and off, and the invariants of those changes. */
-import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
@@ -25,9 +24,9 @@ export class DataPaths {
   readonly #random: Random;
   /** The host that `closed` is about, until its node is removed. */
   #deaf: string | undefined;
-  /** By host: its order when the cluster was restored. */
-  #lostOrders = new Map<string, DataPathOrder | undefined>();
-  #restoredTurn = 0;
+  /** The hosts that have not left the step which they had when the cluster was restored. */
+  #lostSteps = new Map<AgentHost, DataPathOrder['step']>();
+  #restoredStep: DataPathOrder['step'] = 'plain';
   #isStopped = false;
 
   constructor(world: World, seed: number) {
@@ -53,13 +52,12 @@ export class DataPaths {
   }
 
   recovered(): void {
-    this.#lostOrders = new Map(this.#world.agents.map((agent) => [agent.name, orderOf(agent)]));
+    this.#lostSteps = new Map(this.#world.agents.map((agent) => [agent, orderOf(agent)?.step ?? 'plain']));
   }
 
-  /** The host still follows an order that is later than the state which was restored. */
+  /** The host still follows the lost cluster, and the restored one has begun at another step. */
   followsLostOrder(agent: AgentHost): boolean {
-    const order = this.#lostOrders.get(agent.name);
-    return order !== undefined && order.turn > this.#restoredTurn && isDeepStrictEqual(order, orderOf(agent));
+    return (this.#lostSteps.get(agent) ?? this.#restoredStep) !== this.#restoredStep;
   }
 
   /** Call once per commit. */
@@ -68,7 +66,7 @@ export class DataPaths {
       if (event.table === 'node' && event.after === undefined && event.before?.id === this.#deaf)
         this.#deaf = undefined;
       if (event.table === 'cluster' && event.before === undefined)
-        this.#restoredTurn = event.after?.dataPath?.turn ?? 0;
+        this.#restoredStep = event.after?.dataPath?.step ?? 'plain';
       if (event.table === 'cluster' && event.before?.dataPath !== undefined && event.after?.dataPath !== undefined)
         this.#triedFirst(event.before.dataPath, event.after.dataPath);
     }
@@ -76,6 +74,8 @@ export class DataPaths {
 
   /** After every step: each node accepts what each other one sends. A host that is off counts too. */
   step(): void {
+    for (const [agent, step] of this.#lostSteps)
+      if ((orderOf(agent)?.step ?? 'plain') !== step) this.#lostSteps.delete(agent);
     const nodes = this.#world.agents.filter(({ executor }) => executor.networks?.state.self !== undefined);
     const waysOf = (agent: AgentHost) => ways[orderOf(agent)?.step ?? 'plain'];
     for (const from of nodes) {
