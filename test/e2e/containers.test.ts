@@ -9,7 +9,7 @@ import { basename, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { dockerClients } from '../support/docker-client.ts';
 import { beCalm, formCluster, page, running } from './cluster.ts';
-import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
+import { execute, type Host, Hosts, inTerminal, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -76,7 +76,7 @@ describe.each(dockerClients())('$name', ({ path = '' }) => {
     // The old client sends the size only after the command has started.
     const sized = (await isOldClient()) ? 'until stty size 2>&1 | grep -q ^[1-9]; do usleep 10000; done; ' : '';
     const script = `stty rows 33 cols 99; '${path}' exec -it web.2 sh -c "${sized}tty; stty size"`;
-    const { stdout } = await execute('script', ['-qec', script, '/dev/null'], { env: environment() });
+    const { stdout } = await inTerminal(script, { env: environment() });
     expect(stdout).toContain('/dev/pts/0\r\n33 99\r\n');
   });
 
@@ -162,7 +162,7 @@ describe('our client', () => {
   test('gives a command this terminal, and ends with it', async () => {
     const command = `stty rows 33 cols 99; ${tscluster} exec -it web.3 sh -c "stty size; exit 5"`;
     const env = { ...process.env, TSCLUSTER_HOST: `unix://${host.socket}` };
-    const { code, stdout } = await execute('script', ['-qec', command, '/dev/null'], { env });
+    const { code, stdout } = await inTerminal(command, { env });
     expect([code, stdout]).toEqual([5, expect.stringContaining('33 99\r\n')]);
   });
 

@@ -42,7 +42,7 @@ export interface HostsOptions {
 export function execute(
   program: string,
   args: readonly string[],
-  options: { input?: string; env?: NodeJS.ProcessEnv; timeoutMs?: number } = {},
+  options: { input?: string; env?: NodeJS.ProcessEnv; timeoutMs?: number; keepsInputOpen?: boolean } = {},
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { env: options.env ?? process.env, stdio: ['pipe', 'pipe', 'pipe'] });
@@ -57,8 +57,16 @@ export function execute(
       resolve({ code: code ?? 137, stdout, stderr });
     });
     child.stdin.on('error', () => {});
-    child.stdin.end(options.input ?? '');
+    child.stdin[options.keepsInputOpen ? 'write' : 'end'](options.input ?? '');
   });
+}
+
+/**
+ * Runs a line of shell in a terminal. Its input stays open: at the end of that, `script` types
+ * Ctrl-D, whose echo lands anywhere in the output.
+ */
+export function inTerminal(line: string, options: { input?: string; env?: NodeJS.ProcessEnv }): Promise<Result> {
+  return execute('script', ['-qec', line, '/dev/null'], { ...options, keepsInputOpen: true });
 }
 
 export async function must(program: string, args: readonly string[], input?: string): Promise<string> {

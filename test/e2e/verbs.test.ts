@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, containers, formCluster, running } from './cluster.ts';
-import { execute, type Host, Hosts, must, tscluster, until } from './hosts.ts';
+import { execute, type Host, Hosts, inTerminal, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -118,7 +118,7 @@ test('run passes any bytes in and out to a slow reader, and has a terminal', asy
     `head -c 5000000 /dev/urandom >${blob}; ${cli()} service run -i app_db cat <${blob} | (sleep 3; cmp - ${blob})`,
   ]);
   const script = `stty rows 31 cols 97; ${cli()} service run -it app_db -- sh -c 'stty size; read x; exit $x'`;
-  expect(await execute('script', ['-qec', script, '/dev/null'], { input: '5\n' })).toMatchObject({
+  expect(await inTerminal(script, { input: '5\n' })).toMatchObject({
     code: 5,
     stdout: expect.stringContaining('31 97'),
   });
