@@ -236,9 +236,11 @@ export class Checkers {
   }
 }
 
-/** Ended tasks, replaced secrets and the addresses of removed services are kept for a minute. */
+/** Ended tasks, replaced secrets and configs, and the addresses of removed services are kept for a minute. */
 function clearsAway(event: ChangeEvent): boolean {
-  if (event.table === 'task' || event.table === 'secret') return event.after === undefined;
+  if (event.table === 'task') return event.after === undefined;
+  if (event.table === 'secret' || event.table === 'config')
+    return event.after === undefined && event.before?.replacedAt !== undefined;
   return event.table === 'network' && event.before !== undefined && event.after !== undefined;
 }
 

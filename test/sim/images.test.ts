@@ -7,7 +7,8 @@ import { ManagerImages } from '../../src/manager/images/index.ts';
 import { pushedImage } from '../../src/tasks/cluster-images.ts';
 import { sha256 } from '../../src/worker/registry/manifest.ts';
 import { createDialer } from './dialer.ts';
-import { holds, ImageWorld, imageOf, indexOf, partsOf, push, type TestImage, upload } from './images.ts';
+import { ImageWorld } from './images.ts';
+import { holds, imageOf, indexOf, partsOf, push, type TestImage, upload } from './pushes.ts';
 
 const dayMs = 24 * 3600_000;
 const [one, two, large] = [imageOf('one'), imageOf('two'), imageOf('large', { bytes: 2_000_000 })];

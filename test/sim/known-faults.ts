@@ -1,6 +1,7 @@
 /**
  * Faults of the product that are not mended yet. A run that meets one notes it, and goes on. The
- * seed of an entry must fail without that entry, so whoever mends the fault has to delete it.
+ * seed of an entry must fail without that entry, so whoever mends the fault has to delete it. No
+ * fixed seed meets an entry without one, so nothing tells when that is outdated.
  */
 import { hasEnded } from '../../src/model/move.ts';
 import type { Violation } from './violations.ts';

@@ -1,11 +1,12 @@
 /** The seeds are fixed, so that a failure is about the change. `seeds-client.test.ts` tries new ones. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import * as problems from '../../src/problems/services.ts';
 import { knownFaults } from './known-faults.ts';
 import { pairs } from './operator/overlaps.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
 import { invariants } from './violations.ts';
 
-const seeds = [...new Set([...firstSeeds(14, true), ...knownFaults.flatMap(({ seed }) => seed ?? [])])];
+const seeds = [...new Set([...firstSeeds(15, true), ...knownFaults.flatMap(({ seed }) => seed ?? [])])];
 const results = new Map<number, Promise<Result>>();
 
 function resultOf(seed: number): Promise<Result> {
@@ -33,3 +34,14 @@ test.each(knownFaults.filter(({ seed }) => seed !== undefined))(
     expect((await resultOf(fault.seed)).knownFaults).toContain(fault.name);
   },
 );
+
+test('the operator notices problems that offer an empty start, but not the backup', async () => {
+  const { serviceProblems } = problems;
+  const hide = (text: string) => text.replaceAll('tscluster volume restore', 'nothing');
+  const spy = vi.spyOn(problems, 'serviceProblems').mockImplementation((...args) => {
+    const problemsOf = serviceProblems(...args);
+    return (service) => JSON.parse(hide(JSON.stringify(problemsOf(service))));
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect((await play(20)).failure).toContain(invariants.loses);
+});

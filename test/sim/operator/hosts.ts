@@ -31,8 +31,8 @@ export class HostCommands {
   async drain(volume: string): Promise<void> {
     const { world, view } = this.#terminal;
     const drained = world.agents.find(({ name }) => view?.get('node', name)?.spec.Availability === 'drain');
-    if (drained !== undefined) return this.#set(drained.name, 'active');
-    return this.#set(world.files.holdersOf(volume)[0]?.name ?? this.#terminal.anyHost(), 'drain');
+    if (drained !== undefined) return this.setAvailability(drained.name, 'active');
+    return this.setAvailability(world.files.holdersOf(volume)[0]?.name ?? this.#terminal.anyHost(), 'drain');
   }
 
   async changeDataPath(): Promise<void> {
@@ -40,7 +40,7 @@ export class HostCommands {
     await this.#terminal.call(`make the data path ${mode}`, 'cluster.dataPath', { mode });
   }
 
-  async #set(id: string, Availability: Availability): Promise<void> {
+  async setAvailability(id: string, Availability: Availability): Promise<void> {
     const node = this.#terminal.view?.get('node', id);
     if (node === undefined) return;
     const request = { id, version: node.meta.version, spec: { ...node.spec, Availability } };

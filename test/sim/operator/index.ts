@@ -18,6 +18,7 @@ import { Overlaps } from './overlaps.ts';
 import { Remedies } from './remedies.ts';
 import { ServiceCommands, scheduleLabel } from './services.ts';
 import { Terminal } from './terminal.ts';
+import { UpkeepCommands } from './upkeep.ts';
 import { importVolume, moveTask, moveVolume, prune, removeVolume } from './volumes.ts';
 
 /** By `seed % 50`. These runs have only the commands of a theme, which then meet all the time. */
@@ -35,6 +36,8 @@ export class Operator {
   readonly #services: ServiceCommands;
   readonly #backups: BackupCommands;
   readonly #hosts: HostCommands;
+  /** Only a quarter of the runs have these, because they thin out the commands on data. */
+  readonly #upkeep: UpkeepCommands | undefined;
   readonly #bystanders: Bystanders;
   readonly #remedies: Remedies;
   readonly #underWay: Promise<unknown>[] = [];
@@ -54,6 +57,7 @@ export class Operator {
     this.#services = new ServiceCommands(terminal);
     this.#backups = new BackupCommands(terminal, this.#outside.repository, this.overlaps);
     this.#hosts = new HostCommands(terminal, this.#backups);
+    this.#upkeep = seed % 10 === 1 ? new UpkeepCommands(terminal, this.#hosts) : undefined;
     this.#bystanders = new Bystanders(terminal);
     this.#remedies = new Remedies(terminal, { services: this.#services, hosts: this.#hosts, backups: this.#backups });
   }
@@ -71,7 +75,7 @@ export class Operator {
   start(): void {
     const terminal = this.#terminal;
     // Each run leaves some commands out, so that the others meet more often.
-    const commands = [...this.#onServices(), ...this.#onVolumes(), ...this.#onCluster()]
+    const commands = [...this.#onServices(), ...this.#onVolumes(), ...this.#onCluster(), ...this.#inUpkeep()]
       .filter(([, , ...of], at) => (this.#theme ? of.includes(this.#theme) : at === 0 || !terminal.oneIn(3)))
       .flatMap(([weight, command]) => Array.from({ length: weight }, () => command));
     this.#isActive = true;
@@ -94,13 +98,16 @@ export class Operator {
     if (++this.#steps % 25 === 0) this.overlaps.look();
   }
 
+  #onNearService(command: (service: Service) => unknown): unknown {
+    const terminal = this.#terminal;
+    const near = terminal.services.filter((one) => volumesOf(one).includes(this.#focus ?? ''));
+    const service = terminal.pick(near.length === 0 || terminal.oneIn(4) ? terminal.services : near);
+    return service && command(service);
+  }
+
   #onServices(): Weighted {
     const [terminal, services] = [this.#terminal, this.#services];
-    const on = (command: (service: Service) => unknown) => () => {
-      const near = terminal.services.filter((one) => volumesOf(one).includes(this.#focus ?? ''));
-      const service = terminal.pick(near.length === 0 || terminal.oneIn(4) ? terminal.services : near);
-      return service && command(service);
-    };
+    const on = (command: (service: Service) => unknown) => () => this.#onNearService(command);
     return [
       [7, () => services.create('service')],
       [2, () => services.create('job')],
@@ -165,6 +172,24 @@ export class Operator {
     ];
   }
 
+  #inUpkeep(): Weighted {
+    const upkeep = this.#upkeep;
+    if (upkeep === undefined) return [];
+    return [
+      [4, () => this.#focus && upkeep.pause(this.#focus)],
+      [5, () => this.#onNearService((service) => upkeep.runOneOff(service))],
+      [6, () => upkeep.takeBack()],
+      [4, () => this.#onNearService((service) => upkeep.returnToRevision(service))],
+      [3, () => this.#focus && upkeep.createVolume(this.#focus)],
+      [2, () => upkeep.updateConfig() ?? createOrRemove(this.#terminal)],
+      [2, () => upkeep.restoreSecret() ?? rotateSecret(this.#terminal)],
+      [5, () => upkeep.changeImages()],
+      [2, () => upkeep.changeAccess()],
+      [1, () => upkeep.readmit()],
+      [2, () => upkeep.recover()],
+    ];
+  }
+
   /** In half of the runs a host dies last of all, so that no random command mends what that breaks. */
   async lastCommands(): Promise<void> {
     this.#outside.heal();
@@ -182,7 +207,7 @@ export class Operator {
     // A scheduled run would keep the cluster from coming to rest.
     while (!(await this.#outside.configure({ 'tscluster.backup-schedule': '0 0 29 2 *' })))
       await sleep(this.#world.clock, 200);
-    await this.#remedies.follow(() => this.#unconstrain());
+    await this.#remedies.follow(() => this.#upkeep?.takeBack() ?? this.#unconstrain());
     if (!this.#hosts.listsDeadHost) return;
     await this.#remedies.follow(() => (this.#hosts.listsDeadHost ? this.#hosts.removeDeadHost() : this.#unconstrain()));
   }

@@ -7,6 +7,7 @@ import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
+import { foldersOf, hasFiles } from '../../../src/tasks/claims.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
 import type { HostCommands } from './hosts.ts';
@@ -168,13 +169,25 @@ export class Remedies {
     const { files } = this.#terminal.world;
     const task = { spec: spec.TaskTemplate, slot: Number(slot.split('.')[1]), serviceLabels: spec.Labels };
     const volumes = mountsOf(task).map(({ volume }) => volume);
-    const lost = volumes.filter((volume) => files.isGivenUp(volume) || !files.hostsWith(volume)?.length);
+    const lost = volumes.filter((volume) =>
+      files.isGivenUp(volume) ? !this.#awaitsMove(volume) : !files.hostsWith(volume)?.length,
+    );
     if (lost.length === 0) return false;
     for (const volume of lost) {
       if (this.#commands.backups.newestOf(volume)) this.#loses(`an empty start, although "${volume}" has a backup`);
       files.giveUp(volume, { text: '' });
     }
     return this.#terminal.call(`start ${slot} empty`, 'task.move', { task: slot, withoutData: true });
+  }
+
+  /** A drained node has its files. An empty start would give the name a second folder. */
+  #awaitsMove(volume: string): boolean {
+    const { view } = this.#terminal;
+    if (view === undefined) return false;
+    const isUp = (id: string) => this.#terminal.world.agents.some(({ name }) => name === id);
+    return foldersOf(view, volume).some(
+      (folder) => hasFiles(view, folder) && folder.node.spec.Availability === 'drain' && isUp(folder.node.id),
+    );
   }
 
   /** The operator looks into the copy first, and keeps the one with the last write. */

@@ -4,6 +4,7 @@ import { ClusterError, type ErrorKind } from '../../../src/lib/errors.ts';
 import { between, type Random } from '../../../src/lib/random.ts';
 import type { ControlMethod, ControlRequest, ManagerBackend } from '../../../src/model/messages/control.ts';
 import type { Service } from '../../../src/model/objects.ts';
+import { isOneOff } from '../../../src/model/one-off.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
 import type { ManagerHost } from '../manager-host.ts';
 import type { World } from '../world.ts';
@@ -38,9 +39,11 @@ export class Terminal {
     return this.world.leader()?.process?.store.view;
   }
 
-  /** The services that have volumes. */
+  /** The services that have volumes. A one-off task is no service to its user. */
   get services(): readonly Service[] {
-    return [...(this.view?.list('service') ?? [])].filter(({ spec }) => spec.TaskTemplate.ContainerSpec.Mounts);
+    return [...(this.view?.list('service') ?? [])].filter(
+      ({ spec }) => spec.TaskTemplate.ContainerSpec.Mounts && !isOneOff(spec.Labels),
+    );
   }
 
   between(low: number, high: number): number {
