@@ -59,16 +59,18 @@ const onDebian13 = ['test/contract/{acme,host-network,host-network-state,overlay
 /** The same, but `npm test` has already run them with the machine's programs. */
 const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
 
+/** It repeats, in the words of one guide, what other files prove one by one. */
+const onlyInAll = ['test/e2e/week.test.ts'];
+
 /** These keep the default of three missed heartbeats, which a crowded machine would miss. */
 const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];
 
-/** One after the other. Tests that compute get a worker for each core, and those that wait get two. */
+/** One after the other, with this many workers. The more a group's tests wait, the more it has. */
 const groups = {
-  'quick unit and sim': cores,
-  'quick contract and e2e': cores,
-  'unit and sim': cores,
+  'the quick tests': cores + 1,
+  'unit and sim': cores + 1,
   'contract and e2e': 2 * cores,
-  'failovers and apps': cores,
+  'failovers and apps': Math.min(cores, 2),
   "contracts with the machine's programs": cores,
 };
 type Group = keyof typeof groups;
@@ -105,10 +107,10 @@ export default defineConfig({
     cache: false, // a run by root would leave files that its next user cannot write
     projects: [
       // Many small files: loading the sources anew for each would take longer than running it.
-      project('unit', 'quick unit and sim', { ...quickPart('unit'), isolate: false, testTimeout: 120_000 }),
-      project('sim', 'quick unit and sim', quickPart('sim')),
-      withHosts('contract', 'quick contract and e2e', quickPart('contract')),
-      withHosts('e2e', 'quick contract and e2e', quickPart('e2e')),
+      project('unit', 'the quick tests', { ...quickPart('unit'), isolate: false, testTimeout: 120_000 }),
+      project('sim', 'the quick tests', quickPart('sim')),
+      withHosts('contract', 'the quick tests', quickPart('contract')),
+      withHosts('e2e', 'the quick tests', quickPart('e2e')),
       project('more-unit', 'unit and sim', { include: more.unit }),
       project('more-sim', 'unit and sim', { include: more.sim }),
       withHosts('more-contract', 'contract and e2e', { include: more.contract, exclude: onDebian13 }),
@@ -118,11 +120,14 @@ export default defineConfig({
         { include: [...onDebian13, ...againOnDebian13], env: { PATH: debian13Path() } },
         hasDebian13(),
       ),
-      withHosts('more-e2e', 'contract and e2e', { include: more.e2e, exclude: failovers }),
+      withHosts('more-e2e', 'contract and e2e', {
+        include: more.e2e,
+        exclude: [...failovers, ...(isAll ? [] : onlyInAll)],
+      }),
       withHosts('more-failovers', 'failovers and apps', { include: failovers }),
       withHosts('more-apps', 'failovers and apps', {
         include: [`test/apps/${isAll ? '*' : 'ci'}.test.ts`],
-        globalSetup: 'test/apps/images.ts',
+        globalSetup: lacking === undefined ? ['test/apps/images.ts'] : [],
         expect: { poll: { timeout: 300_000, interval: 500 } },
       }),
       withHosts('all-contract', "contracts with the machine's programs", { include: isAll ? onDebian13 : [] }),

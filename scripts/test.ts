@@ -32,7 +32,7 @@ const selections: Readonly<Record<string, readonly Run[]>> = {
   'own-node': [ownNode],
   slow: [{ args: slow, isAll: true }],
   backups: [{ args: ['backups', 'restic'], isAll: true }],
-  apps: [{ args: ['--project=more-apps', '--reporter=verbose'], isAll: true }],
+  apps: [{ args: ['--project=more-apps'], isAll: true }],
 };
 
 /** Its path. Errors: there is no build for this machine, or it cannot be downloaded or started. */

@@ -197,23 +197,22 @@ function runs() {
     expect([first, first - 1]).toContain(second);
   });
 
-  if (isAll)
-    test('a repository that stalls pauses nothing, and no worker, log, event or command has its keys', async () => {
-      site.hook('restic', 'case "$*" in *volume-first*) hold; esac');
-      const run = cli('backups run');
-      await site.untilHeld();
-      await expectTicks();
-      expect(await cli('backups run')).toMatchObject(failure('a backup is under way'));
-      const secrets = [password, site.env['AWS_SECRET_ACCESS_KEY'] ?? password];
-      const logs = [1, 2, 3].map((index) => join(host(index).dir, 'daemon.log'));
-      const commands = readdirSync('/proc').flatMap((pid) => (/^\d+$/.test(pid) ? `/proc/${pid}/cmdline` : []));
-      const places = [host(4).dir, ...logs, ...commands, `/proc/${host(4).pid}/environ`];
-      const found = await execute('grep', ['-rlsF', '-D', 'skip', '-f', '-', ...places], { input: secrets.join('\n') });
-      expect(found.stdout).toBe('');
-      site.unhook();
-      expect((await run).code).toBe(0);
-      expect(await ok('events --since 1h --until 0s')).not.toContain(password);
-    });
+  test('a repository that stalls pauses nothing, and no worker, log, event or command has its keys', async () => {
+    site.hook('restic', 'case "$*" in *volume-first*) hold; esac');
+    const run = cli('backups run');
+    await site.untilHeld();
+    await expectTicks();
+    expect(await cli('backups run')).toMatchObject(failure('a backup is under way'));
+    const secrets = [password, site.env['AWS_SECRET_ACCESS_KEY'] ?? password];
+    const logs = [1, 2, 3].map((index) => join(host(index).dir, 'daemon.log'));
+    const commands = readdirSync('/proc').flatMap((pid) => (/^\d+$/.test(pid) ? `/proc/${pid}/cmdline` : []));
+    const places = [host(4).dir, ...logs, ...commands, `/proc/${host(4).pid}/environ`];
+    const found = await execute('grep', ['-rlsF', '-D', 'skip', '-f', '-', ...places], { input: secrets.join('\n') });
+    expect(found.stdout).toBe('');
+    site.unhook();
+    expect((await run).code).toBe(0);
+    expect(await ok('events --since 1h --until 0s')).not.toContain(password);
+  });
 
   if (isAll)
     test('a pause over the limit ends, and fails only its volumes', async () => {
@@ -303,19 +302,18 @@ function faults() {
 }
 
 function restores() {
-  if (isAll)
-    test('over live files asks, and keeps them as an old copy', async () => {
-      const starts = () => ok('exec files.1 cat /files/starts');
-      const before = await starts();
-      await asked.ok(['exec', 'files.1', 'sh', '-c', 'echo mistake > /files/starts']);
-      expect(await cli('volume restore files')).toMatchObject(failure(/node n1 has the files.* stops files .*--force/));
-      expect(await ok('volume restore --all')).toContain('skipped files: node n1 has it');
-      expect(await starts()).toBe('mistake\n');
-      expect(await ok('volume restore --force files')).toContain('stay as an old copy');
-      expect(await starts()).toMatch(new RegExp(`^${before}\\d*\\n$`));
-      const old = readdirSync(folder(host(1), '')).find((name) => name.startsWith('files.old-')) ?? '';
-      expect(readFileSync(folder(host(1), `${old}/_data/starts`), 'utf8')).toBe('mistake\n');
-    });
+  test('over live files asks, and keeps them as an old copy', async () => {
+    const starts = () => ok('exec files.1 cat /files/starts');
+    const before = await starts();
+    await asked.ok(['exec', 'files.1', 'sh', '-c', 'echo mistake > /files/starts']);
+    expect(await cli('volume restore files')).toMatchObject(failure(/node n1 has the files.* stops files .*--force/));
+    expect(await ok('volume restore --all')).toContain('skipped files: node n1 has it');
+    expect(await starts()).toBe('mistake\n');
+    expect(await ok('volume restore --force files')).toContain('stay as an old copy');
+    expect(await starts()).toMatch(new RegExp(`^${before}\\d*\\n$`));
+    const old = readdirSync(folder(host(1), '')).find((name) => name.startsWith('files.old-')) ?? '';
+    expect(readFileSync(folder(host(1), `${old}/_data/starts`), 'utf8')).toBe('mistake\n');
+  });
 
   test('brings a database back from a dead host, with the rows from before the run', async () => {
     await asked.ok(beQuick);

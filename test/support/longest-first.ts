@@ -1,7 +1,16 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** The files that take minutes. One of them that began last would leave the other workers idle. */
-const long = /test\/(apps\/|sim\/seeds|releases\/|e2e\/(backups|cluster|data-path|doctor|networks|ssh|upgrade|week)\.)/;
+/** Parts of the paths of long files. One of them that began last would leave the other workers idle. */
+const long = [
+  'test/apps/',
+  'test/releases/',
+  'test/sim/seeds',
+  'test/integration/dashboard.',
+  'test/contract/containerd.',
+  ...['backups', 'cluster', 'data-path', 'doctor', 'networks', 'ssh', 'upgrade', 'week'].map(
+    (name) => `test/e2e/${name}.`,
+  ),
+];
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -11,5 +20,5 @@ export class LongestFirst extends BaseSequencer {
 }
 
 function isLong({ moduleId }: TestSpecification): boolean {
-  return long.test(moduleId);
+  return long.some((part) => moduleId.includes(part));
 }
