@@ -77,7 +77,8 @@ describe.each(dockerClients())('$name', ({ path = '' }) => {
     const sized = (await isOldClient()) ? 'until stty size 2>&1 | grep -q ^[1-9]; do usleep 10000; done; ' : '';
     const script = `stty rows 33 cols 99; '${path}' exec -it web.2 sh -c "${sized}tty; stty size"`;
     const { stdout } = await inTerminal(script, { env: environment() });
-    expect(stdout).toContain('/dev/pts/0\r\n33 99\r\n');
+    // The node frees the other client's terminal only after that command has answered.
+    expect(stdout).toMatch(/\/dev\/pts\/[01]\r\n33 99\r\n/);
   });
 
   test.each([
