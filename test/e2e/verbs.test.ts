@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, containers, formCluster, running } from './cluster.ts';
-import { execute, type Host, Hosts, inTerminal, must, tscluster, until } from './hosts.ts';
+import { type Host, Hosts, inTerminal, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
