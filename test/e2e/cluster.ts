@@ -120,15 +120,14 @@ export async function running(ask: Asked, service: string): Promise<readonly Tas
 
 /** Running container processes of one host as containerd itself reports them: id → pid. */
 export async function containers(hosts: Hosts, host: Host): Promise<ReadonlyMap<string, number>> {
-  const result = await execute('ctr', [
-    '--address',
-    hosts.containerdSocket,
-    '--namespace',
-    host.containerdNamespace,
-    'tasks',
-    'ls',
-  ]);
-  const found = [...result.stdout.matchAll(/^(\S+)\s+(\d+)\s+RUNNING$/gm)].map(
+  const args = ['--address', hosts.containerdSocket, '--namespace', host.containerdNamespace, 'tasks', 'ls'];
+  // A daemon that is killed while a health check starts leaves the shim waiting for a reader of the
+  // check's output. The container runs on, but its state is unknown until the next check, or for 30 s.
+  const listing = await until(`the shims of ${host.name} answer`, async () => {
+    const { stdout } = await execute('ctr', args);
+    return /\sUNKNOWN$/m.test(stdout) ? undefined : stdout;
+  });
+  const found = [...listing.matchAll(/^(\S+)\s+(\d+)\s+RUNNING$/gm)].map(
     ([, id, pid]) => [id ?? '', Number(pid)] as const,
   );
   return new Map(found);
