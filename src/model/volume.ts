@@ -78,6 +78,8 @@ export interface VolumeFacts extends KnownVolume {
   readonly sizeBytes?: number;
   /** For an anonymous volume: the task that it belongs to. */
   readonly taskId?: string;
+  /** An import is under way: the node has neither taken its files nor dropped them yet. */
+  readonly isArriving?: true;
 }
 
 /** A volume without a name in the spec, or one that the image declares. It goes with its task. */

@@ -43,8 +43,8 @@ export class HostArchives implements VolumeArchives {
   }
 
   withArriving(present: readonly VolumeFacts[]): readonly VolumeFacts[] {
-    const arriving = [...this.#imports.values()].map(({ facts }) => facts);
-    return [...present, ...arriving.filter(({ name }) => !present.some((one) => one.name === name))];
+    const arriving = [...this.#imports.values()].map(({ facts }) => ({ ...facts, isArriving: true as const }));
+    return [...present.filter(({ name }) => !this.#imports.has(name)), ...arriving];
   }
 
   /** A task that came for an import must not start without it. */

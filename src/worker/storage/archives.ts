@@ -156,7 +156,7 @@ export class Archives implements VolumeArchives {
 
   /** Listed from the start, or a service that is deployed meanwhile would begin empty elsewhere. */
   arriving(): readonly VolumeFacts[] {
-    return [...this.#imports.values()].map(({ facts }) => facts);
+    return [...this.#imports.values()].map(({ facts }) => ({ ...facts, isArriving: true }));
   }
 
   /** A task that came for an import must not start without it. */
