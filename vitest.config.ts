@@ -42,7 +42,7 @@ const more = {
     'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
-    'test/sim/{sim,data-path,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
+    'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
     'test/sim/{seeds*,moves,mutants,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
@@ -59,8 +59,8 @@ const onDebian13 = ['test/contract/{acme,host-network,host-network-state,overlay
 /** The same, but `npm test` has already run them with the machine's programs. */
 const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
 
-/** It repeats, in the words of one guide, what other files prove one by one. */
-const onlyInAll = ['test/e2e/week.test.ts'];
+/** They repeat what other files prove: in the words of one guide, and with a real earlier release. */
+const onlyInAll = ['test/e2e/{week,restore-upgrade}.test.ts'];
 
 /** These keep the default of three missed heartbeats, which a crowded machine would miss. */
 const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];

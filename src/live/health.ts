@@ -2,7 +2,7 @@
 
 import { asSentence, capitalize, plural } from '../lib/text.ts';
 import type { Problem } from '../model/problem.ts';
-import { isFault, worstFirst } from '../model/problem.ts';
+import { isFault, undrainedCode, worstFirst } from '../model/problem.ts';
 import { followsFailure, hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
@@ -54,14 +54,19 @@ export function replicasText({ mode, running, desired, done, schedule }: Service
   return `${mode === 'job' && !schedule ? done : running}/${desired}`;
 }
 
-/** `tasks`: those of the node. */
-export function nodeStatus({ state, availability, manager }: NodeRow, tasks: readonly TaskRow[]): Status {
+/** `tasks`: those of the node. `problems`: those of the cluster. */
+export function nodeStatus(
+  { id, state, availability, manager }: NodeRow,
+  tasks: readonly TaskRow[],
+  problems: readonly Problem[],
+): Status {
   if (state === 'down') return { level: 'critical', text: 'Down' };
   if (manager === 'unreachable') return { level: 'warning', text: 'Unreachable' };
   if (state !== 'ready') return { level: 'busy', text: capitalize(state) };
   if (availability === 'active') return { level: 'ok', text: 'Ready' };
   if (availability === 'pause') return { level: 'idle', text: 'Paused' };
-  return tasks.every(hasEnded) ? { level: 'idle', text: 'Drained' } : { level: 'busy', text: 'Draining' };
+  const keepsData = problems.some(({ code, subject }) => code === undrainedCode && subject.id === id);
+  return tasks.every(hasEnded) && !keepsData ? { level: 'idle', text: 'Drained' } : { level: 'busy', text: 'Draining' };
 }
 
 export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Status {

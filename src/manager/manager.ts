@@ -40,6 +40,7 @@ import type { Leadership } from './leadership.ts';
 import { deriveClaims, followEarlierMoves } from './legacy/claims.ts';
 import { convertObjects } from './legacy/objects.ts';
 import { LogBroker } from './logs/index.ts';
+import { HoldLoop } from './mover/holds.ts';
 import { Mover } from './mover/loop.ts';
 import { NodeStreams } from './node-streams.ts';
 import { Notifier } from './notifier/index.ts';
@@ -275,6 +276,16 @@ export class Manager {
     });
   }
 
+  #holdLoop(): LeaderLoop {
+    const { store, clock, log } = this.#options;
+    return new HoldLoop({
+      store: attributed(store, 'mover'),
+      clock,
+      log: log.part('mover'),
+      ask: (id, request) => this.#streams.request(id, request),
+    });
+  }
+
   #backupLoop(confirmLead: () => Promise<void>): BackupLoop | undefined {
     const { store, clock, random, log, internet: { repositoryOf } = {} } = this.#options;
     if (repositoryOf === undefined) return undefined;
@@ -341,6 +352,7 @@ export class Manager {
       }),
       autoscaler,
       this.#mover(confirmLead),
+      this.#holdLoop(),
       ...(backups === undefined ? [] : [backups]),
       roles,
       new Certificates({ ...this.#options, store: attributed(store, 'ca'), log: log.part('certificates') }),

@@ -9,7 +9,7 @@ export interface BackupStatus {
   readonly isHeld?: true;
   readonly running?: RunMark;
   readonly last?: EndedRun;
-  /** Ids of the services that a restore has stopped. They start when it ends, under any leader. */
+  /** Ids of the services that a restore of 10407aa5 has stopped. `manager/legacy` starts them. */
   readonly stoppedServices?: readonly string[];
 }
 

@@ -9,8 +9,9 @@
  * 3. The transaction that assigns the first task reserves the claim. It binds when the node reports
  *    the folder, and only then does the container start. No node makes a bound folder anew.
  * 4. A task does not start while a departing writer of its folder may still run.
- * 5. A move, an import, `task move` or an expired failover delay gives the claim another node and
- *    a higher generation, which the node writes beside the files before a task starts on them.
+ * 5. A move, an import, a restore, `task move` or an expired failover delay gives the claim a
+ *    higher generation, and maybe another node. The node writes it beside the files before a task
+ *    starts on them.
  * 6. Of the folders of one lineage, the highest generation has the claim. So the disks correct a
  *    restored store, and no claim is made until all nodes have reported theirs.
  * 7. Deleting the volume ends its claim. Removing its node marks it lost, and rule 2 applies again.

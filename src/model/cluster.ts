@@ -7,6 +7,7 @@ import type { NodeNetwork } from './node.ts';
 import { type Rebalancing } from './rebalancing.ts';
 import type { ClusterSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
+import type { VolumeHold } from './volume-hold.ts';
 
 /** The one object of the `clusters` table. */
 export interface Cluster extends StoreObject {
@@ -61,6 +62,7 @@ export interface Cluster extends StoreObject {
   readonly generation?: number;
   /** The claims of removed nodes, oldest first, until their slots have others. */
   readonly lostClaims?: readonly LostClaim[];
+  readonly volumeHolds?: readonly VolumeHold[];
 }
 
 /** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */

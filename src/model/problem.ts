@@ -48,6 +48,9 @@ export type Check =
 
 export const wholeCluster: Subject = { kind: 'cluster', id: '', name: 'cluster' };
 
+/** A drained node still has data that services need. Views call it drained only without this. */
+export const undrainedCode = 'drain-unfinished';
+
 export function isFault({ level }: Problem): boolean {
   return level !== 'advice';
 }

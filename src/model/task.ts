@@ -107,7 +107,7 @@ export interface Task extends StoreObject {
 export interface Leave {
   /**
    * `eviction`: the node no longer meets its constraints or reservations. `volume`: its volume
-   * moves, or has got another node.
+   * moves, is restored, or has got another node.
    */
   readonly reason: 'rebalance' | 'drain' | 'eviction' | 'volume';
   /** Ms since the epoch. */
@@ -120,8 +120,8 @@ export interface Leave {
 export interface WaitReason {
   /**
    * `node`: none fits. `dependency`: another service has to start or complete. `writer`: a task
-   * that has its volume has to stop. `move`: its volume is on its way. `volume`: it cannot get to
-   * its volume.
+   * that has its volume has to stop. `move`: its volume is on its way, from another node or an
+   * archive. `volume`: it cannot get to its volume.
    */
   readonly code: 'addresses' | 'node' | 'dependency' | 'writer' | 'move' | 'volume';
   readonly volume?: string;

@@ -1,19 +1,23 @@
 /** Problems of single nodes: what the managers see of them, and what they report. Pure. */
 
 import { reportsOf } from '../legacy/reports.ts';
+import { listed } from '../lib/listed.ts';
 import { usesTunnel } from '../model/data-path.ts';
 import { kindsReadBy } from '../model/kinds.ts';
 import type { NetworkProblem } from '../model/node.ts';
 import type { Node } from '../model/objects.ts';
 import type { Problem } from '../model/problem.ts';
-import { wholeCluster } from '../model/problem.ts';
+import { undrainedCode, wholeCluster } from '../model/problem.ts';
 import { routesOf } from '../model/routing.ts';
 import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { KnownVolume } from '../model/volume.ts';
 import { backedFolders } from '../tasks/backups.ts';
+import { claimedOn, hasFiles } from '../tasks/claims.ts';
+import { dependantsOf } from '../tasks/home.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
+import { allVolumeWork } from '../tasks/volume-work.ts';
 import type { OwnFacts } from './facts.ts';
 import {
   about,
@@ -51,7 +55,7 @@ function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts)
     const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
     const text = `node ${name} is down. If it is gone for good, ${removal}${loss}. Otherwise start it again`;
     yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, 'systemctl start tscluster') };
-  } else yield* unrouted(node, view);
+  } else yield* [...unrouted(node, view), ...undrained(node, view)];
   // The reports of a node that is down are out of date, unless it is this one.
   if (node.status.state !== 'down' || node.id === own?.nodeId) yield* reportedProblems(name, reportsOf(node));
 }
@@ -77,6 +81,17 @@ function* unrouted(node: Node, view: ClusterView): Iterable<Found> {
   if (!services.some(({ spec }) => routesOf(spec).length > 0)) return;
   const text = `node ${hostnameOf(node)}: routes do not reach its tasks, because its version knows none: upgrade it`;
   yield { code: 'node-outdated', check: 'routes', text };
+}
+
+/** A node without tasks may still have the only good copy of a volume. */
+function* undrained(node: Node, view: ClusterView): Iterable<Found> {
+  if (node.spec.Availability !== 'drain') return;
+  const needed = claimedOn(view, node).filter((folder) => hasFiles(view, folder) && dependantsOf(view, folder).length);
+  const busy = allVolumeWork(view).filter(({ nodeIds }) => nodeIds.includes(node.id));
+  const names = [...new Set([...needed.map(({ volume }) => volume), ...busy.flatMap(({ volumes }) => volumes)])];
+  if (names.length === 0) return;
+  const text = `the drain of node ${hostnameOf(node)} has not ended: services need it for the volume${names.length > 1 ? 's' : ''} ${listed(names)}`;
+  yield { code: undrainedCode, level: 'advice', check: 'volumes', text, remedy: [{ run: 'tscluster volume ls' }] };
 }
 
 function* braked({ nodes }: ClusterFacts): Iterable<Found> {

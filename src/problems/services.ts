@@ -15,15 +15,16 @@ import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { crowding, isReady } from '../scheduler/index.ts';
 import { dataWaitOf, otherCopies, presentOwners, sharedHostTexts } from '../tasks/data-notes.ts';
-import { homesOf } from '../tasks/home.ts';
+import { homeOf } from '../tasks/home.ts';
 import { holdOf, migrationsOf } from '../tasks/migration.ts';
-import { moveOf, moveText } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
 import { currentTask, isGlobal, slotsOf } from '../tasks/slot.ts';
 import { isWanted } from '../tasks/task.ts';
+import type { VolumeUser } from '../tasks/volume-users.ts';
+import { allVolumeWork, workOn } from '../tasks/volume-work.ts';
 import { uncoveredProblems } from './backups.ts';
 import type { ServiceFacts } from './facts.ts';
 import { about, type Found, serviceCommands } from './facts.ts';
@@ -101,27 +102,28 @@ function* ofSchedule({ service, slots }: ServiceFacts): Iterable<Found> {
   yield { code: `run-${run.Outcome}`, check: 'services', text, remedy: serviceCommands(service, 'logs', 'run') };
 }
 
-function* ofVolumes({ view, now, service, slots, isDown }: ServiceFacts): Iterable<Found> {
-  const users = presentOwners(view, service);
-  const waits = users.flatMap((user): Found | [] => {
-    const wait = dataWaitOf(view, user, now);
+/** Says what keeps the slot from its files, or what is happening to them. */
+function volumeProblem(user: VolumeUser, { view, now, service, isDown }: ServiceFacts): Found | undefined {
+  const works = (allVolumeWork(view).length === 0 ? [] : user.own).flatMap((volume) =>
+    workOn(view, volume, homeOf(view, user, volume)?.node.id),
+  );
+  // Nobody waits for the volume of a stopped service.
+  const stuck = isStopped(service) ? undefined : works.find(({ deadNode, givesWay }) => deadNode && !givesWay);
+  const wait = stuck ?? dataWaitOf(view, user, now);
+  if (wait !== undefined) {
     const level = isDown ? 'critical' : 'warning';
-    if (wait !== undefined)
-      return { code: 'volume-unavailable', level, check: 'volumes', text: `${user.slot} is ${wait.text}` };
-    const move =
-      view.count('move') === 0
-        ? undefined
-        : homesOf(view, user)
-            .map((home) => moveOf(view, home))
-            .find(Boolean);
-    if (move === undefined) return [];
-    return {
-      code: 'volume-moving',
-      level: 'advice',
-      check: 'volumes',
-      text: `${user.slot} is ${moveText(view, move)}`,
-    };
-  });
+    return { code: 'volume-unavailable', level, check: 'volumes', text: `${user.slot} is ${wait.text}` };
+  }
+  const [work] = works;
+  if (work === undefined) return undefined;
+  const code = work.move === undefined ? 'volume-held' : 'volume-moving';
+  return { code, level: 'advice', check: 'volumes', text: `${user.slot} is ${work.text}` };
+}
+
+function* ofVolumes(facts: ServiceFacts): Iterable<Found> {
+  const { view, service, slots } = facts;
+  const users = presentOwners(view, service);
+  const waits = users.flatMap((user) => volumeProblem(user, facts) ?? []);
   yield* waits.slice(0, ofKindMax);
   const emptied = slots.flatMap(({ tasks }) => currentTask(tasks) ?? []).filter(({ dataWarning }) => dataWarning);
   // Its owner has allowed that, and nothing can undo it but the other copy.

@@ -25,10 +25,10 @@ export { failureWindowMs, groupKey, isReady, NodeInfo } from './node-info.ts';
 
 export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
-export { ownersOfSaved, restoreRefusal, restoreTarget } from './restore-target.ts';
+export { ownersOfSaved, restartRefusal, restoreRefusal, restoreTarget } from './restore-target.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { dependencyWaitOf } from './start-order.ts';
 
-export { dataWarningAt, sendHome, wayHome, withoutMarked } from './volume-affinity.ts';
+export { dataWarningAt, sendHome, waitForHold, wayHome, withoutMarked } from './volume-affinity.ts';
 export type { PlannedHomes } from './way.ts';

@@ -1,4 +1,5 @@
 /** Decides whether a volume can move, what moves with it, and to which node. Pure. */
+
 import { messageOf } from '../lib/errors.ts';
 import { groupBy } from '../lib/group-by.ts';
 import { plural } from '../lib/text.ts';
@@ -19,6 +20,7 @@ import { displayName, hostnameOf, parseSlot } from '../tasks/name.ts';
 import { isLive, isOnNode } from '../tasks/task.ts';
 import { isOutdated, isSettled } from '../tasks/up-to-date.ts';
 import { isPinnedApart, userOf } from '../tasks/volume-users.ts';
+import { workOn } from '../tasks/volume-work.ts';
 import { hasNamedVolume, ownVolumes, volumesOf, writesTo } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
@@ -228,10 +230,11 @@ function namesOn(view: ClusterView, node: Node, task: Task): readonly string[] {
 
 function groupRefusal(view: ClusterView, group: VolumeGroup, own?: Move): string | undefined {
   const { source, volumes, tasks } = group;
-  const busy = activeMoves(view).find(
-    (move) => move.id !== own?.id && move.volumes.some((one) => volumes.includes(one)),
-  );
-  if (busy !== undefined) return `another move of volume "${busy.volumes[0]}" has not ended`;
+  const busy = volumes.flatMap((name) => workOn(view, name)).find(({ id }) => id !== own?.id);
+  // Waiting tasks store this text, so it leaves out the progress of a copy.
+  if (busy?.move !== undefined && busy.deadNode === undefined)
+    return `another move of volume "${busy.volumes[0]}" has not ended`;
+  if (busy !== undefined) return `the cluster is ${busy.text}`;
   const isOld = volumes.some((name) => ![undefined, own?.id].includes(copyOn(source, name)?.mark?.moveId));
   const isStale = volumes.some((name) => defectOf(view, folderOn(view, source, name)) === 'superseded');
   if (isOld || isStale) return `the copy on node ${hostnameOf(source)} is not the real one`;

@@ -3,15 +3,19 @@
 import type { SavedFolder } from '../model/backup.ts';
 import { claimsKind } from '../model/claim.ts';
 import { kindsReadBy } from '../model/kinds.ts';
-import type { Node } from '../model/objects.ts';
+import type { Node, Task } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
 import type { ClusterView } from '../model/view.ts';
 import { presentFolderOf } from '../tasks/backups.ts';
 import { folderOn, isOutOfReach, usersIn, usersOf } from '../tasks/claims.ts';
 import { homesOf } from '../tasks/home.ts';
-import { hostnameOf, parseSlot } from '../tasks/name.ts';
-import { mayLiveOn, type VolumeUser } from '../tasks/volume-users.ts';
+import { successorOf } from '../tasks/imagined.ts';
+import { displayName, hostnameOf, parseSlot } from '../tasks/name.ts';
+import { mayLiveOn, userOf, type VolumeUser } from '../tasks/volume-users.ts';
+import { workOn } from '../tasks/volume-work.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { refusalAt } from './schedule.ts';
+import { refusalText } from './volume-affinity.ts';
 
 /** The slots that will use the files. */
 export function ownersOfSaved(view: ClusterView, saved: SavedFolder): readonly VolumeUser[] {
@@ -27,6 +31,8 @@ export function restoreRefusal(view: ClusterView, saved: SavedFolder, node: Node
   const isItsOwn = presentFolderOf(view, saved)?.node.id === node.id;
   if (node.status.state !== 'ready' || node.isUnreported) return `node ${host} is not ready`;
   if (!kindsReadBy(node).includes(claimsKind)) return `node ${host} runs an older version: upgrade it`;
+  const [work] = workOn(view, saved.volume, node.id);
+  if (work !== undefined) return `node ${host} is busy: the cluster is ${work.text}`;
   if (copy?.mark !== undefined)
     return `node ${host} has a copy that a move left: delete it with "tscluster volume rm --node ${host} ${saved.volume}"`;
   if (isItsOwn) return undefined;
@@ -34,6 +40,34 @@ export function restoreRefusal(view: ClusterView, saved: SavedFolder, node: Node
   if (node.spec.Availability !== 'active') return `node ${host} is not active`;
   const misfit = ownersOfSaved(view, saved).find((user) => !mayLiveOn(user, node));
   return misfit && `node ${host} does not meet the constraints of ${misfit.spec.Name}`;
+}
+
+/**
+ * Says why one of the tasks that a restore stops could not start again, with its volume on the
+ * target. Undefined: all can.
+ */
+export function restartRefusal(
+  view: ClusterView,
+  tasks: readonly Task[],
+  volume: string,
+  targetId: string,
+): string | undefined {
+  if (tasks.length === 0) return undefined;
+  const index = ClusterIndex.of(view.list('node'), view.list('task'), Number.POSITIVE_INFINITY);
+  for (const task of tasks.filter(({ serviceLabels }) => !isOneOff(serviceLabels))) {
+    const isOwner = userOf(view, task)?.own.includes(volume) === true;
+    // Any other replica may start anywhere.
+    const info = task.pinned ? index.get(task.nodeId) : isOwner ? index.get(targetId) : undefined;
+    const filter = info && refusalAt(info, successorOf(task));
+    if (info === undefined || filter === undefined) continue;
+    const host = hostnameOf(info.node);
+    const remedy =
+      info.node.spec.Availability === 'active'
+        ? `stop the service first, or choose another node with --node`
+        : `use "tscluster node update --availability active ${host}" first`;
+    return `${displayName(task, info.node)} could not start again on node ${host} (${refusalText(info.node, filter)}): ${remedy}`;
+  }
+  return undefined;
 }
 
 /** Undefined: every node has a `restoreRefusal`. */

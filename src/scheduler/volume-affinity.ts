@@ -5,22 +5,24 @@
 
 import { defined } from '../lib/defined.ts';
 import { listed } from '../lib/listed.ts';
-import type { MoveRoute } from '../model/move.ts';
+import type { Move, MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
+import { heldNodeIds } from '../model/volume-hold.ts';
 import { awaitedBackups, restoreText } from '../tasks/backups.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { awaitedNodes, defectOf, holdsFilesOf, lostClaimOf, ownersOf, recordedFolder } from '../tasks/claims.ts';
 import { startEmptyText, waitAdvice, waitText } from '../tasks/data-notes.ts';
 import { homeOf, homesOf, mayPartFrom, preferredFolder } from '../tasks/home.ts';
-import { copyOn, failedMoveOf, markedFor, moveOf, routeText, usesAny } from '../tasks/moves.ts';
+import { copyOn, failedMoveOf, markedFor, routeText, usesAny } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../tasks/task.ts';
 import type { VolumeUser } from '../tasks/volume-users.ts';
 import { mayLiveOn, patienceOf, userOf } from '../tasks/volume-users.ts';
+import { describeHold, volumeHolds, workOn } from '../tasks/volume-work.ts';
 import { hasNamedVolume, plainVolumes, volumesOf, writesTo } from '../tasks/volumes.ts';
 import type { FilterName } from './filters.ts';
 import { firstWay } from './first-home.ts';
@@ -75,7 +77,10 @@ export function wayHome(task: Task, context: HomeContext): Way {
   if (user === undefined) return {};
   const seeker = { ...context, task, user };
   // It can do without its files.
-  if (user.own.length === 0) return preferredWay(seeker);
+  if (user.own.length === 0) {
+    const wait = waitForHold(view, task);
+    return wait === undefined ? preferredWay(seeker) : { wait };
+  }
   const all = homesOf(view, user);
   const homes = all.filter((home) => !isAbandoned(seeker, home));
   const abandons = all.filter((home) => !homes.includes(home)).map(({ volume }) => volume);
@@ -83,7 +88,8 @@ export function wayHome(task: Task, context: HomeContext): Way {
   const wait =
     waitForReports(seeker, all) ??
     waitForRestore(seeker) ??
-    homes.map((home) => waitForFiles(seeker, home)).find(Boolean);
+    homes.map((home) => waitForFiles(seeker, home)).find(Boolean) ??
+    waitForHold(view, task, homes);
   if (wait !== undefined) return { wait };
 
   const [home] = homes;
@@ -139,7 +145,7 @@ function wayTo(seeker: Seeker, home: Folder, info: NodeInfo, patienceMs: number)
   }
   // The node takes it.
   if (refusal === undefined) return {};
-  const move = moveOf(view, home);
+  const move = hopefulMoveOf(view, home);
   // The volume is leaving the node already.
   if (move?.phase === 'copying') return { wait: movingWait(view, home, move) };
   const plan = leaves ? planLeaving(seeker, node, user.own, task) : undefined;
@@ -210,10 +216,24 @@ function waitForFiles(seeker: Seeker, home: Folder): Wait | undefined {
  * No failover delay ends this wait: the data is on its way. Tasks may start during the first copy.
  */
 function waitForMove({ view }: Seeker, folder: Folder): Wait | undefined {
-  const move = moveOf(view, folder);
-  if (move === undefined || move.phase === 'copying') return undefined;
-  // A move that is undone may wait for a node that never returns.
-  return move.phase === 'undoing' && folder.node.status.state === 'down' ? undefined : movingWait(view, folder, move);
+  const move = hopefulMoveOf(view, folder);
+  return move === undefined || move.phase === 'copying' ? undefined : movingWait(view, folder, move);
+}
+
+/** Returns the folder's move, unless that waits for nodes which may never return. */
+function hopefulMoveOf(view: ClusterView, { volume, node }: Folder): Move | undefined {
+  return workOn(view, volume, node.id).find(({ move, givesWay }) => move !== undefined && !givesWay)?.move;
+}
+
+/** A task waits while its volume is replaced, unless it is bound to a node with other files. */
+export function waitForHold(view: ClusterView, task: Task, homes: readonly Folder[] = []): Wait | undefined {
+  const node = view.get('node', task.nodeId);
+  const hold = volumeHolds(view).find((one) => {
+    const bound = node ?? (homes.find(({ volume }) => volume === one.volume) ?? homes[0])?.node;
+    return usesAny(task, [one.volume], bound) && (bound === undefined || heldNodeIds(one).includes(bound.id));
+  });
+  if (hold === undefined) return undefined;
+  return { err: describeHold(view, hold).text, until: forever, waitsFor: { code: 'move', volume: hold.volume } };
 }
 
 /**
@@ -221,7 +241,7 @@ function waitForMove({ view }: Seeker, folder: Folder): Wait | undefined {
  */
 function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
   const { view, task, user } = seeker;
-  const move = moveOf(view, home) ?? moveOf(view, stray);
+  const move = hopefulMoveOf(view, home) ?? hopefulMoveOf(view, stray);
   if (move !== undefined) return movingWait(view, stray, move);
   const down = [home, stray].find(({ node }) => node.status.state === 'down');
   if (down !== undefined) {
@@ -291,7 +311,7 @@ function departingWriter({ view, task, user, isFinal }: Seeker, node: Node): Tas
   });
 }
 
-function refusalText({ spec, status }: Node, refusal: FilterName): string {
+export function refusalText({ spec, status }: Node, refusal: FilterName): string {
   if (refusal !== 'ready') return reason(refusal, 'it');
   if (status.state !== 'ready') return `it is ${status.state}`;
   return spec.Availability === 'drain' ? 'it is drained' : 'it is paused';

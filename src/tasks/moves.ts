@@ -1,7 +1,6 @@
 /** Which volumes move, which copies no task may use, and the words for both. Pure. */
 
 import { defined } from '../lib/defined.ts';
-import { ClusterError } from '../lib/errors.ts';
 import { lookupBy } from '../lib/lookup-by.ts';
 import { hasEnded, type Move, type MoveDocument, type MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
@@ -10,7 +9,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { KnownVolume } from '../model/volume.ts';
 import { hostnameOf, parseSlot } from './name.ts';
 import { currentTask } from './slot.ts';
-import { endedByItself, isKept, isWanted, waitOf } from './task.ts';
+import { awaitsMove, endedByItself, isKept, isWanted, waitOf } from './task.ts';
 import { volumesOf } from './volumes.ts';
 
 export function activeMoves(view: ClusterView): readonly Move[] {
@@ -28,13 +27,6 @@ export function moveOf(
 ): Move | undefined {
   const move = activeMoveOf(view, volume);
   return move?.from === node.id || move?.to === node.id ? move : undefined;
-}
-
-/** Errors: `conflict` while the volume moves. */
-export function refuseMoving(view: ClusterView, name: string): void {
-  const move = activeMoveOf(view, name);
-  if (move !== undefined)
-    throw new ClusterError('conflict', `the cluster is ${moveText(view, move)}; try again when that has ended`);
 }
 
 const volumeNamed = lookupBy(({ name }: KnownVolume) => name);
@@ -56,6 +48,17 @@ export function markedFor(task: Task, node: Node): string | undefined {
 
 export function usesAny(task: Task, volumes: readonly string[], node?: Node): boolean {
   return volumesOf(task, node).some(({ name }) => volumes.includes(name));
+}
+
+/** Returns the tasks that have waited for these volumes, with their deadlines begun anew. */
+export function withNewDeadlines(view: ClusterView, volumes: readonly string[], now: number): readonly Task[] {
+  return [...view.list('task')]
+    .filter((task) => awaitsMove(task) && usesAny(task, volumes))
+    .map((task) => ({
+      ...task,
+      ...(task.updateBegunAt !== undefined && { updateBegunAt: now }),
+      ...(task.moveBegunAt !== undefined && { moveBegunAt: now }),
+    }));
 }
 
 /** The last try to take the task's data from this node, if it failed. A drain begins anew. */

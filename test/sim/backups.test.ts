@@ -293,7 +293,7 @@ describe('a restore', () => {
 
   test('changes nothing without force, or if the repository is damaged', async () => {
     const run = await withBackup();
-    expect((await run.restore('data')).Refusal).toContain('A restore stops db meanwhile');
+    expect((await run.restore('data')).Refusal).toContain('A restore stops db.1 meanwhile');
     run.repository.fault = 'damaged';
     expect((await run.restore('data', { force: true })).Failures).toEqual([expect.stringContaining('verification')]);
     expect((await run.work({ kind: 'check' })).Failures).toHaveLength(2);
@@ -313,32 +313,6 @@ describe('a restore', () => {
     await run.step(job, 'copying data');
     expect((await run.restore('data', { force: true })).Failures).toEqual([]);
     expect(job().Failures).toEqual(['it gave way to a restore']);
-  });
-
-  test.each(['waiting for the tasks', 'restoring data'])(
-    'that loses its leader while %s leaves db running',
-    async (step) => {
-      const run = await withBackup();
-      await run.step(await run.begin({ kind: 'restore', of: { volume: 'data' }, force: true }), step);
-      await run.until('db is stopped', () => run.view.serviceByName('db').stopped);
-      await run.elect();
-      await run.world.until(() => run.world.wrongService(), 30_000);
-      expect(run.view.cluster().backups.stoppedServices).toBeUndefined();
-    },
-  );
-
-  test('also starts what an earlier one had to leave stopped', async () => {
-    const run = await withBackup();
-    await run.deploy('other', ['files'], 'a2');
-    await run.save();
-    const stop = run.world.leader().process.store.transact((tx) => {
-      const [cluster, db] = [tx.cluster(), tx.serviceByName('db')];
-      tx.update('service', { ...db, stopped: true });
-      tx.update('cluster', { ...cluster, backups: { ...cluster.backups, stoppedServices: [db.id] } });
-    });
-    run.world.run(stop);
-    await run.restore('files', { force: true });
-    await run.until('both run', () => run.at() && run.at('files'), 30_000);
   });
 });
 

@@ -24,8 +24,6 @@ interface Command {
   readonly volumes: Set<string>;
   readonly of: 'all' | { readonly volume: string };
   readonly arrivals: Arrival[];
-  /** When it began, by node and volume. */
-  readonly reported: readonly string[];
   endsAt: number;
 }
 
@@ -53,9 +51,7 @@ export class Restores {
     if (request.kind !== 'restore' || request.of === 'images') return () => {};
     const { of, force } = request;
     const forced = of === 'all' ? this.#world.files.volumes : [of.volume];
-    const nodes = [...(this.#world.leader()?.process?.store.view.list('node') ?? [])];
-    const reported = nodes.flatMap(({ id, volumes = [] }) => volumes.map(({ name }) => `${id} ${name}`));
-    const command: Command = { of, volumes: new Set(force ? forced : []), arrivals: [], reported, endsAt: Infinity };
+    const command: Command = { of, volumes: new Set(force ? forced : []), arrivals: [], endsAt: Infinity };
     this.#commands = [...this.#commands, command];
     this.step();
     return (job) => {
@@ -78,8 +74,7 @@ export class Restores {
   arrived(volume: string, text: string, host: string, hasReplaced: boolean): void {
     const asking = this.#commands.findLast(({ of }) => of === 'all' || of.volume === volume);
     if (hasReplaced && asking !== undefined && !this.volumes.includes(volume)) {
-      const wasReported = asking.reported.includes(`${host} ${volume}`);
-      this.#world.violate({ invariant: 'overwrites', text: `"${volume}" on ${host}`, wasReported });
+      this.#world.violate({ invariant: 'overwrites', text: `"${volume}" on ${host}` });
       asking.volumes.add(volume);
     }
     const commands = this.#commands.filter(({ volumes }) => volumes.has(volume));

@@ -6,7 +6,8 @@ import { pairs } from './operator/overlaps.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
 import { invariants } from './violations.ts';
 
-const seeds = [...new Set([...firstSeeds(15, true), ...knownFaults.flatMap(({ seed }) => seed ?? [])])];
+const withRarePairs = [20, 46, 90, 195];
+const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs, ...knownFaults.map(({ seed }) => seed)])];
 const results = new Map<number, Promise<Result>>();
 
 function resultOf(seed: number): Promise<Result> {
@@ -25,15 +26,12 @@ test('each listed pair of operations overlaps on one of those seeds', async () =
   expect(pairs.map((pair) => pair.join(' and ')).filter((pair) => !seen.has(pair))).toEqual([]);
 });
 
-test.each(knownFaults.filter(({ seed }) => seed !== undefined))(
-  'expected to fail on seed $seed: $name',
-  async (fault) => {
-    const { failure } = await play(fault.seed, { knownFaults: knownFaults.filter((other) => other !== fault) });
-    expect(failure).toContain(invariants[fault.invariant]);
-    // With the entry the seed passes, so it is this fault that breaks the invariant.
-    expect((await resultOf(fault.seed)).knownFaults).toContain(fault.name);
-  },
-);
+test.each(knownFaults)('expected to fail on seed $seed: $name', async (fault) => {
+  const { failure } = await play(fault.seed, { knownFaults: knownFaults.filter((other) => other !== fault) });
+  expect(failure).toContain(invariants[fault.invariant]);
+  // With the entry the seed passes, so it is this fault that breaks the invariant.
+  expect((await resultOf(fault.seed)).knownFaults).toContain(fault.name);
+});
 
 test('the operator notices problems that offer an empty start, but not the backup', async () => {
   const { serviceProblems } = problems;

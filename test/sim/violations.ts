@@ -1,5 +1,4 @@
 /** The invariants that a known fault may break, and what is recorded to recognise it. */
-import type { Service } from '../../src/model/objects.ts';
 import type { World } from './world.ts';
 
 export const invariants = {
@@ -15,19 +14,13 @@ export const invariants = {
 export interface Violation {
   readonly invariant: keyof typeof invariants;
   readonly text: string;
-  /** The service as it was before the command, and as it is. */
-  readonly service?: { readonly before: Service; readonly after: Service };
   /** The hosts that it is about. */
   readonly hosts?: readonly string[];
-  /** The store listed the folder when the command began. */
-  readonly wasReported?: boolean;
-  /** What the product has printed. */
-  readonly said?: string;
 }
 
 /** A command has failed with `said`, after it changed the files of `volume` on `host`. */
 export function checkFailure(world: World, change: { volume: string; host: string; said: string }): void {
   const { volume, host, said } = change;
   if (said.includes(host) && /\b(restored|imported|replaced|removed|deleted)\b/i.test(said)) return;
-  world.violate({ invariant: 'hides', text: `"${volume}" on ${host}: ${said}`, said });
+  world.violate({ invariant: 'hides', text: `"${volume}" on ${host}: ${said}` });
 }

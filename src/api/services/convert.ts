@@ -141,7 +141,7 @@ export function serviceStatus(
   const { running, desired, completed } = countTasks(view, service);
   const hold = holdOf(view, service);
   const texts = (...codes: string[]) => problems.flatMap(({ code, text }) => (codes.includes(code) ? text : []));
-  const [DataWaits, DataCopies] = [texts('volume-unavailable', 'volume-moving'), texts('second-copy')];
+  const [DataWaits, DataCopies] = [texts('volume-unavailable', 'volume-moving', 'volume-held'), texts('second-copy')];
   return {
     RunningTasks: running,
     DesiredTasks: desired,

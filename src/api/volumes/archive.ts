@@ -1,8 +1,9 @@
 /** `volume export` and `volume import`. This manager chooses the node, and passes the bytes on. */
+import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { sleep } from '../../lib/clock.ts';
-import { ClusterError, messageOf, toClusterError } from '../../lib/errors.ts';
+import { ClusterError, isKind, messageOf, toClusterError } from '../../lib/errors.ts';
 import { claimsKind } from '../../model/claim.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -10,8 +11,10 @@ import { errorTrailer, type VolumeImported } from '../../model/messages/api-type
 import type { ArchiveRequest } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
-import { copyOn, refuseMoving } from '../../tasks/moves.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { copyOn } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { blockingWorkOn, refuseDuring, volumeHolds } from '../../tasks/volume-work.ts';
 import { definitionOf, isRemote } from '../../tasks/volumes.ts';
 import { callerOf, controlOf } from '../access/rights.ts';
 import { begun, exchange } from '../containers/archive.ts';
@@ -45,14 +48,22 @@ export function volumeArchiveRoutes(app: FastifyInstance, context: ApiContext): 
     scope.put('/tscluster/volumes/:id/archive', async (request, reply) => {
       const [name, view] = [pathId(request), freshView(context)];
       const node = (await keeperOf(context, request, (one) => !isDown(one))) ?? activeNode(context);
-      await adopt(context, request, node, true);
       const labels = definitionOf(view, name)?.labels ?? {};
       const replaces = flag(request, 'replace');
       if (replaces && !kindsReadBy(node).includes(claimsKind))
         throw refused(`node ${hostnameOf(node)} cannot replace a volume: upgrade it`);
-      for await (const _ of relay(context, reply, node, { kind: 'importVolume', name, labels, replaces }, request.raw));
-      await untilReported(context, name, node);
-      const result: VolumeImported = { Node: hostnameOf(node), Warnings: await adopt(context, request, node, false) };
+      const holdId = await hold(context, request, node);
+      const asked = { kind: 'importVolume', name, labels, replaces } as const;
+      const send = async () => {
+        for await (const _ of relay(context, reply, node, asked, request.raw));
+        await waitBriefly(context, (now) => copyOn(now.get('node', node.id), name) !== undefined);
+        return adopt(context, request, node, holdId);
+      };
+      const Warnings = await send().catch(async (error: unknown) => {
+        await release(context, request, holdId);
+        throw error;
+      });
+      const result: VolumeImported = { Node: hostnameOf(node), Warnings };
       return context.respond.json(reply, result);
     });
   });
@@ -64,7 +75,8 @@ const isDown = ({ status }: Node) => status.state === 'down';
 async function keeperOf(context: ApiContext, request: FastifyRequest, counts: (node: Node) => boolean) {
   const [name, view] = [pathId(request), freshView(context)];
   checkVolumeName(name);
-  refuseMoving(view, name);
+  // The leader answers for holds, because one of an earlier release would never end them.
+  refuseDuring(blockingWorkOn(view, name).filter(({ move }) => move !== undefined));
   if (isRemote(definitionOf(view, name)))
     throw refused(`volume "${name}" is not a plain volume: use the tools of its storage, or "tscluster cp"`);
   if (param(request, 'node') !== '') return lookup(view, 'node', param(request, 'node'));
@@ -105,13 +117,34 @@ async function* relay(context: ApiContext, reply: FastifyReply, node: Node, aske
   }
 }
 
-const report = { checks: 300, everyMs: 100 };
+const patience = { checks: 300, everyMs: 100 };
 
-/** So that the next command finds the files. The claim does not depend on it. */
-async function untilReported(context: ApiContext, name: string, { id }: Node): Promise<void> {
+/** So that the next command finds what this one has done. Nothing else depends on it. */
+async function waitBriefly(context: ApiContext, isMet: (view: ClusterView) => boolean): Promise<void> {
   const { view } = manager(context);
-  for (let checks = 0; checks < report.checks && copyOn(view.get('node', id), name) === undefined; checks++)
-    await sleep(context.clock, report.everyMs);
+  for (let checks = 0; checks < patience.checks && !isMet(view); checks++) await sleep(context.clock, patience.everyMs);
+}
+
+/** Returns the id of the hold. An older leader knows none, and only checks the request. */
+async function hold(context: ApiContext, request: FastifyRequest, node: Node): Promise<string> {
+  const control = controlOf(context, request);
+  const [id, target] = [randomUUID(), { name: pathId(request), node: node.id }];
+  const unlessOlder = (error: unknown) => {
+    if (!isKind(error, 'unimplemented')) throw error;
+  };
+  await control.call('volume.hold', { id, ...target }).catch(async (error: unknown) => {
+    unlessOlder(error);
+    await control.call('volume.adopt', { ...target, dryRun: true }).catch(unlessOlder);
+  });
+  return id;
+}
+
+/** If this fails, the leader ends the hold by itself, later. */
+async function release(context: ApiContext, request: FastifyRequest, id: string): Promise<void> {
+  await controlOf(context, request)
+    .call('volume.release', { id })
+    .then(() => waitBriefly(context, (view) => !volumeHolds(view).some((one) => one.id === id)))
+    .catch(() => {});
 }
 
 /** Returns the warnings. */
@@ -119,19 +152,19 @@ async function adopt(
   context: ApiContext,
   request: FastifyRequest,
   node: Node,
-  dryRun: boolean,
+  holdId: string,
 ): Promise<readonly string[]> {
+  const host = hostnameOf(node);
   try {
-    return (await controlOf(context, request).call('volume.adopt', { name: pathId(request), node: node.id, dryRun }))
-      .warnings;
+    const adoption = { name: pathId(request), node: node.id, holdId };
+    return (await controlOf(context, request).call('volume.adopt', adoption)).warnings;
   } catch (cause) {
-    const advice = `"tscluster task move --node ${hostnameOf(node)}" starts a task on the import`;
+    const advice = `"tscluster task move --node ${host}" starts a task on the import`;
     const { kind, message } = toClusterError(cause);
     if (kind === 'unimplemented')
       return [`the leader runs an older version, so existing tasks keep their files: ${advice}`];
-    throw dryRun
-      ? cause
-      : new ClusterError(kind, `the files are imported, but no task uses them (${message}): ${advice}`, { cause });
+    const text = `the files are imported on node ${host}, but no task uses them (${message}): ${advice}`;
+    throw new ClusterError(kind, text, { cause });
   }
 }
 

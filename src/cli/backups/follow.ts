@@ -1,17 +1,21 @@
 /** Prints the progress of the leader's work on the repository. It goes on when the command ends. */
 
+import { isKind, messageOf } from '../../lib/errors.ts';
 import { humanSize, printable } from '../../lib/text.ts';
 import type { BackupJob } from '../../model/messages/backups.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { printWarnings } from '../output/warnings.ts';
-import { waitUntil } from '../waiting.ts';
+import { hasEndedBy, waitUntil } from '../waiting.ts';
 
 /** Between two lines of progress in a log. A terminal gets one line that is redrawn. */
 const loggedEveryMs = 5_000;
 
-/** Returns the job with all its lines. Errors: a `CliError` with its failures. */
-export async function followJob(ctx: Context, { ID }: BackupJob): Promise<BackupJob> {
+/**
+ * Returns the job with all its lines. `ifCutOff`: what the user has to know if the leader is lost.
+ * Errors: a `CliError` with its failures.
+ */
+export async function followJob(ctx: Context, { ID }: BackupJob, ifCutOff?: string): Promise<BackupJob> {
   const { backups } = await ctx.client();
   const redraws = ctx.stderr.isTTY === true;
   const erase = () => redraws && ctx.stderr.write(Buffer.from('\r\u001B[K'));
@@ -28,7 +32,15 @@ export async function followJob(ctx: Context, { ID }: BackupJob): Promise<Backup
       shownAt = ctx.clock.monotonic();
     }
     return next.IsOver && next;
-  }).finally(erase);
+  })
+    .catch((error: unknown) => {
+      const isOutage = hasEndedBy(error, 'outage');
+      if (!isOutage && (ifCutOff === undefined || !isKind(error, 'not_found'))) throw error;
+      // The work is only in the leader's memory, so nothing of it "is stored".
+      const cause = isOutage ? 'no manager answers, and the work ends with its leader' : messageOf(error);
+      throw new CliError([`Error: ${cause}`, ifCutOff].filter(Boolean).join('\n'));
+    })
+    .finally(erase);
   printWarnings(ctx, job);
   if (job.Failures.length > 0) throw new CliError(job.Failures.map((text) => `Error: ${printable(text)}`).join('\n'));
   return { ...job, Lines: lines };

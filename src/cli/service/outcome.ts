@@ -24,6 +24,11 @@ export interface Target {
   readonly staysPaused?: boolean;
 }
 
+/** Whether its update is paused, or held by a migration that has failed. */
+export function isStalled({ UpdateStatus, ServiceStatus }: ApiService): boolean {
+  return UpdateStatus?.State?.endsWith('paused') === true || ServiceStatus?.Held?.HasFailed === true;
+}
+
 export interface Look {
   readonly service: ApiService;
   readonly tasks: readonly ApiTask[];

@@ -8,7 +8,7 @@ import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import type { Target as WaitTarget } from './outcome.ts';
+import { isStalled, type Target as WaitTarget } from './outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from './progress.ts';
 
 interface Options extends WaitOptions {
@@ -54,7 +54,7 @@ async function scale(ctx: Context, targets: readonly Target[], options: Options)
       if (paused) ctx.stderr.write(`${target.name}: its update stays paused: ${status.Message ?? ''}\n`);
       const held = before.ServiceStatus?.Held;
       if (held?.HasFailed) ctx.stderr.write(`${target.name}: its update stays held: ${held.Message}\n`);
-      scaled.push({ ref: target.name, before, staysPaused: paused || held?.HasFailed === true });
+      scaled.push({ ref: target.name, before, staysPaused: isStalled(before) });
     } catch (error) {
       ctx.stderr.write(`${target.name}: ${describeError(error)}\n`);
       ctx.fail(1);

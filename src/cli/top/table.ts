@@ -91,7 +91,7 @@ function nodes({ state, usage }: Data): Table {
       gauges.Disk?.text ?? '--',
       `${Number(cores.toFixed(2))}/${capacity.cores} CPUs, ${memory}`,
     ];
-    return { kind: 'node', id, name, ...nodeStatus(node, own), rates: usage?.nodes[id], details };
+    return { kind: 'node', id, name, ...nodeStatus(node, own, state.problems), rates: usage?.nodes[id], details };
   });
   return { headers: ['TASKS', 'ROLE', 'FULL', 'DISK', 'RESERVED'], rows: troubleFirst(rows, (row) => row) };
 }

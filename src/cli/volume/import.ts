@@ -2,10 +2,13 @@ import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import { invalid } from '../../lib/errors.ts';
+import { invalid, isKind } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
 import { fileError } from '../../lib/user-file.ts';
 import type { Context } from '../context.ts';
+
+const ifCutOff =
+  'The import was cut off. The volume has either all its earlier files or all of the archive, and files that were replaced stay as an old copy: see "tscluster volume ls".';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -26,6 +29,10 @@ export function define(command: Command, ctx: Context): void {
       upload.on('error', (error) => ended.abort(fileError(input, error)));
       const { Node, Warnings } = await volumes
         .import(name, upload, { node, replace, signal })
+        .catch((error: unknown) => {
+          if (isKind(error, 'unavailable') || isKind(error, 'deadline')) ctx.stderr.write(`${ifCutOff}\n`);
+          throw error;
+        })
         .finally(() => ended.abort());
       for (const warning of Warnings) ctx.stderr.write(`WARNING: ${printable(warning)}\n`);
       ctx.stdout.write(`imported volume "${name}" on node ${printable(Node)}\n`);

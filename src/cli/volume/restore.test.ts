@@ -54,7 +54,7 @@ test('--all never replaces files', async () => {
 
 test.each([
   ['has failed', { ...job, Lines: ['restored log'], Failures: ['cannot restore data'] }, 'cannot restore data'],
-  ['has lost its leader', fail(404, 'the leader has changed'), 'the leader has changed'],
+  ['has lost its leader', fail(404, 'the leader has changed'), 'has changed\nA volume whose restore had begun'],
 ])('a restore that %s fails the command', async (_, reply, why) => {
   daemon.on('GET', /jobs\/asked$/, () => reply);
   expect(await daemon.run(['volume', 'restore', '--all'])).toMatchObject({

@@ -3,7 +3,8 @@ import { followJob } from '../backups/follow.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
+import { isStalled, type Target } from '../service/outcome.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from '../service/progress.ts';
 
 interface Options extends WaitOptions {
   readonly all?: true;
@@ -12,6 +13,9 @@ interface Options extends WaitOptions {
   readonly force?: true;
   readonly node?: string;
 }
+
+const ifCutOff =
+  'A volume whose restore had begun has either all its earlier files or all of the backup, and its tasks start again on those. Files that were replaced stay as an old copy: see "tscluster volume ls".';
 
 export function define(command: Command, ctx: Context): void {
   addTimeoutOption(command);
@@ -33,14 +37,20 @@ async function restore(ctx: Context, volume: string | undefined, options: Option
   if (at === '' || node === '') throw new CliError(`Error: ${at === '' ? '--at' : '--node'} is empty`);
   const { backups } = await ctx.client();
   const asked = { ...(volume ? { volume } : { all: true as const }), at, node };
-  let job = await followJob(ctx, await backups.restore({ ...asked, force }));
+  let job = await followJob(ctx, await backups.restore({ ...asked, force }), ifCutOff);
   if (job.Refusal !== undefined) {
     if (all || !isInteractive(ctx))
       throw new CliError(`Error: ${job.Refusal} ${all ? 'Run the command again' : 'To do that, add --force'}.`);
     await confirm(ctx, [job.Refusal], `Restore ${volume}?`, 'Nothing was restored.');
-    job = await followJob(ctx, await backups.restore({ ...asked, force: true }));
+    job = await followJob(ctx, await backups.restore({ ...asked, force: true }), ifCutOff);
   }
   if (job.Lines.length === 0 && all) ctx.stdout.write('No volume is left to restore.\n');
   if (options.detach === true) return;
-  await waitForServices(ctx, job.Services, options);
+  await waitForServices(ctx, await Promise.all(job.Services.map((name) => asItIs(ctx, name))), options);
+}
+
+/** The tasks return with the spec that they ran, so an update that failed before is no failure. */
+async function asItIs(ctx: Context, name: string): Promise<Target> {
+  const before = await withStatus(await ctx.client(), name).catch(() => undefined);
+  return before === undefined ? { ref: name } : { ref: name, before, staysPaused: isStalled(before) };
 }

@@ -3,10 +3,12 @@
  * of its snapshots, so one listing reads the whole catalogue. Pure.
  */
 
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
 import { quote } from '../../lib/text.ts';
 import type { RunMark, SavedFolder } from '../../model/backup.ts';
+import type { Labels } from '../../model/spec.ts';
 import type { Snapshot } from './repository.ts';
 
 /** Snapshots without it are another program's, or a later format's, and are left alone. */
@@ -14,6 +16,8 @@ const formatTag = 'tscluster=1';
 const hostPrefix = 'tscluster-';
 const statePath = '/cluster.tar';
 const imagesPath = '/images.tar';
+/** Of one volume. Tags travel on restic's command line, and every listing has them all. */
+const labelCharsMax = 4_096;
 
 /** What a manifest says of one snapshot of its run. */
 export interface PartNote {
@@ -30,6 +34,8 @@ export interface VolumeNote extends SavedFolder {
   /** When its folder was made. A move keeps that, and an empty start or an import does not. */
   readonly createdAt: number;
   readonly hostname: string;
+  /** Absent: it has none, or 10407aa5 has saved it. */
+  readonly labels?: Labels;
 }
 
 export interface SavedVolume extends VolumeNote, Part {
@@ -66,9 +72,9 @@ export class RunWriter {
     this.#number = (runsIn(ownSnapshots(present, clusterId)).at(-1)?.number ?? 0) + 1;
   }
 
-  volume(part: number, { volume, lineage, generation, slots, createdAt, hostname }: VolumeNote): Header {
+  volume(part: number, { volume, lineage, generation, slots, createdAt, hostname, labels }: VolumeNote): Header {
     const tags = { part, volume, lineage, generation, slot: slots, created: createdAt, node: hostname };
-    return this.#header(`/volume-${volume}.tar`, tags);
+    return this.#header(`/volume-${volume}.tar`, { ...tags, label: encodeLabels(labels) });
   }
 
   images(part: number): Header {
@@ -129,7 +135,21 @@ function noteOf(snapshot: Snapshot): VolumeNote {
     slots: valuesOf(snapshot, 'slot'),
     createdAt: Number(tagOf(snapshot, 'created')) || 0,
     hostname: tagOf(snapshot, 'node'),
+    ...defined({ labels: decodeLabels(valuesOf(snapshot, 'label')) }),
   };
+}
+
+/** Each becomes `KEY=VALUE` as in the query of a URL, which has no commas. */
+function encodeLabels(labels: Labels = {}): readonly string[] {
+  let chars = 0;
+  return Object.entries(labels)
+    .map((label) => new URLSearchParams([label]).toString())
+    .sort((one, other) => one.length - other.length)
+    .filter(({ length }) => (chars += length) <= labelCharsMax);
+}
+
+function decodeLabels(tags: readonly string[]): Labels | undefined {
+  return tags.length === 0 ? undefined : Object.fromEntries(new URLSearchParams(tags.join('&')));
 }
 
 function valuesOf({ tags }: Snapshot, key: string): readonly string[] {

@@ -1,6 +1,6 @@
 /** One piece of the leader's work on the repository, and what it tells the command that waits. */
 
-import type { Clock } from '../../lib/clock.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
@@ -36,6 +36,19 @@ export interface Work extends LeaderPorts {
   readonly repository: Repository;
   readonly job: Job;
   readonly signal: AbortSignal;
+}
+
+const pollMs = 200;
+
+/** Returns false if the time is over before the condition is met. */
+export async function waitUntil(
+  { clock, signal }: Work,
+  limitMs: number,
+  isMet: () => boolean | Promise<boolean>,
+): Promise<boolean> {
+  for (const end = clock.monotonic() + limitMs; !(await isMet()); await sleep(clock, pollMs, signal))
+    if (clock.monotonic() >= end) return false;
+  return true;
 }
 
 export class Job {

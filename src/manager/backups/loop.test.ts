@@ -1,4 +1,5 @@
 /** What keeps backups and restores from harming data. The node and the repository are fakes. */
+
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
@@ -10,6 +11,7 @@ import type { MovePhase } from '../../model/move.ts';
 import { newJoinToken } from '../../pki/join-token.ts';
 import { worldOf } from '../orchestrator/testing/world.ts';
 import { applyReport } from '../store/claims.ts';
+import { endHold } from '../store/holds.ts';
 import { runsIn } from './catalogue.ts';
 import { BackupLoop } from './loop.ts';
 import type { Snapshot } from './repository.ts';
@@ -39,10 +41,10 @@ function memoryRepository() {
 }
 
 /** It saves or imports whatever it is asked to. */
-function willingStream(asked: string[]) {
+function willingStream(asked: string[], requests: object[]) {
   return {
     ended: new AbortController().signal,
-    send: ({ kind }: { kind: string }) => asked.push(kind),
+    send: (request: { kind: string }) => (asked.push(request.kind), requests.push(request)),
     async *messages() {
       yield asked.at(-1) === 'saveVolumes' ? { kind: 'copied', pausedMs: 0 } : { kind: 'exit', exitCode: 0 };
     },
@@ -80,12 +82,13 @@ async function withBackup() {
   await store.transact((tx) => {
     const node = tx.get('node', 'n1');
     tx.update('node', { ...node, description: { ...node.description, reads: [claimsKind] } });
-    applyReport(tx, 'n1', [folder]);
+    applyReport(tx, 'n1', [{ ...folder }]);
   });
 
   const repository = memoryRepository();
   const leader = { isDeposed: false };
   const asked: string[] = [];
+  const requests: object[] = [];
   const loop = new BackupLoop({
     store,
     clock,
@@ -95,8 +98,8 @@ async function withBackup() {
     confirmLead: async () => {
       if (leader.isDeposed) throw new ClusterError('unavailable', 'another manager leads');
     },
-    openStream: async () => willingStream(asked),
-    ask: async () => ({ volumes: [{ ...folder, createdAt: 1, labels: {}, options: {} }] }),
+    openStream: async () => willingStream(asked, requests),
+    ask: async () => ({ volumes: [{ labels: {}, ...folder, createdAt: 1, options: {} }] }),
   });
   const work = async (request: BackupRequest) => {
     const { ID } = loop.begin(request);
@@ -110,7 +113,7 @@ async function withBackup() {
   expect((await work({ kind: 'run' })).Failures).toEqual([]);
   expect(asked.splice(0)).toEqual(['saveVolumes']);
   const savedVolumes = () => runsIn(repository.stored).map(({ volumes }) => volumes.map(({ volume }) => volume));
-  return { world, store, repository, leader, asked, folder, work, beginMove, savedVolumes };
+  return { world, store, repository, leader, asked, requests, folder, work, beginMove, savedVolumes };
 }
 
 const forcedRestore = { kind: 'restore', of: { volume: 'data' }, force: true } as const;
@@ -131,11 +134,14 @@ describe('a leader that has not heard of its successor', () => {
   });
 
   test('replaces no files in a restore', async () => {
-    const { leader, asked, work } = await withBackup();
+    const { store, leader, asked, work } = await withBackup();
     leader.isDeposed = true;
-    expect((await work(forcedRestore)).Failures).toEqual(['cannot restore data: another manager leads']);
+    expect((await work(forcedRestore)).Failures).toEqual([
+      'cannot restore data: another manager leads; no files were changed',
+    ]);
     expect(asked).toEqual([]);
     leader.isDeposed = false;
+    await store.transact((tx) => endHold(tx, tx.cluster().volumeHolds[0].id));
     expect((await work(forcedRestore)).Failures).toEqual([]);
     expect(asked).toEqual(['importVolume']);
   });
@@ -160,10 +166,32 @@ test('a backup that has lost the snapshot of a volume is not called whole', asyn
   expect(Lines.join()).not.toContain('is whole');
 });
 
+test('a restored volume has the labels that it was saved with, and those of its mounts', async () => {
+  const { world, repository, requests, folder, work } = await withBackup();
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', VolumeOptions: { Labels: { stack: 'shop' } } }];
+  await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } } });
+  // As 10407aa5 has written it.
+  expect(repository.stored.flatMap(({ tags }) => tags).join()).not.toContain('label');
+  await work(forcedRestore);
+  expect(requests.at(-1).labels).toEqual({ stack: 'shop' });
+  folder.labels = { 'a,b': 'c=d&é\n', empty: '', long: 'x'.repeat(5_000) };
+  await work({ kind: 'run' });
+  await work(forcedRestore);
+  expect(requests.at(-1).labels).toEqual({ stack: 'shop', 'a,b': 'c=d&é\n', empty: '' });
+});
+
+test.each([
+  ['dta', 'did you mean data?'],
+  ['shop_files', 'the saved volumes are data'],
+])('a restore of the unknown volume %s leads to the saved names', async (volume, hint) => {
+  const { work } = await withBackup();
+  expect((await work({ kind: 'restore', of: { volume } })).Failures).toEqual([expect.stringContaining(hint)]);
+});
+
 describe('a volume that moves', () => {
   test.each([
     ['copying', ['data'], []],
-    ['stopping', [], [expect.stringContaining('data is moving to another node')]],
+    ['stopping', [], [expect.stringContaining('the cluster is still moving volume "data"')]],
   ] as const)('is saved only while its tasks stay: a run during "%s" has %j', async (phase, volumes, failures) => {
     const { work, beginMove, savedVolumes } = await withBackup();
     await beginMove(phase);

@@ -11,13 +11,16 @@ import { nextBackupAt } from '../../model/backup-schedule.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
 import { type ResticEnv, resticEnvOf } from '../../model/restic-env.ts';
+import type { VolumeHold } from '../../model/volume-hold.ts';
+import { volumeHolds } from '../../tasks/volume-work.ts';
 import { changeBackupStatus, noteNewest } from '../store/backups.ts';
+import { abandonHolds } from '../store/holds.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import { newestIn, ownSnapshots, type Run, RunWriter, runsIn } from './catalogue.ts';
 import { check } from './check.ts';
 import { Job, type LeaderPorts, type Work } from './job.ts';
 import type { Repository, Snapshot } from './repository.ts';
-import { restore, startStopped } from './restore.ts';
+import { restore } from './restore.ts';
 import { expiredSnapshots } from './retention.ts';
 import { Saving } from './save.ts';
 
@@ -110,9 +113,9 @@ export class BackupLoop implements LeaderLoop {
   /** It also ends the records of work that an earlier leader began, or that a failed write left. */
   async #look(): Promise<void> {
     const { store, clock } = this.#options;
-    const { running, stoppedServices } = store.view.cluster()?.backups ?? {};
-    if (stoppedServices !== undefined)
-      await store.transact((tx) => (this.#active.has('restore') ? undefined : startStopped(tx)));
+    const { running } = store.view.cluster()?.backups ?? {};
+    const isLeft = ({ by, isAbandoned }: VolumeHold) => by === 'restore' && !isAbandoned && !this.#active.has(by);
+    if (volumeHolds(store.view).some(isLeft)) await store.transact((tx) => abandonHolds(tx, isLeft));
     if (running !== undefined && !this.#active.has('run'))
       await store.transact((tx) => endRun(tx, running, { failures: ['its leader stopped leading'], isCut: true }));
     const cluster = store.view.cluster();

@@ -14,7 +14,7 @@ export async function withNodeStream<T>(
   signal.addEventListener('abort', stop);
   const unsubscribe = store.subscribe(() => {
     if ((store.view.get('node', nodeId)?.status.state ?? 'down') === 'down')
-      stream.close(new ClusterError('failed_precondition', 'the node has gone down'));
+      stream.close(new ClusterError('unavailable', 'the node has gone down'));
   });
   try {
     signal.throwIfAborted();
@@ -27,5 +27,5 @@ export async function withNodeStream<T>(
 }
 
 export function brokenStream(): ClusterError {
-  return new ClusterError('failed_precondition', 'the connection to the node broke');
+  return new ClusterError('unavailable', 'the connection to the node broke');
 }

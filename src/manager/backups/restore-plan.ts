@@ -2,21 +2,31 @@
 
 import { ClusterError } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
+import { suggestion } from '../../lib/suggestion.ts';
 import type { SavedFolder } from '../../model/backup.ts';
-import { lookup, stackVolumeHint } from '../../model/lookup.ts';
+import { hintOf, lookup, stackVolumeHint } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
+import type { Labels } from '../../model/spec.ts';
+import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { heldNodeIds, type VolumeHold } from '../../model/volume-hold.ts';
 import { ownersOfSaved, restoreRefusal, restoreTarget } from '../../scheduler/index.ts';
 import { awaitedBackups, backedFolders, backupOf, presentFolderOf } from '../../tasks/backups.ts';
 import { claimedOn, type Folder, isOutOfReach, ownersOf } from '../../tasks/claims.ts';
 import { presentOwners } from '../../tasks/data-notes.ts';
 import { homesOf } from '../../tasks/home.ts';
+import { imaginedTask } from '../../tasks/imagined.ts';
+import { isMigration } from '../../tasks/migration.ts';
 import { usesAny } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { mayLiveOn } from '../../tasks/volume-users.ts';
-import { definitionOf, isRemote } from '../../tasks/volumes.ts';
+import { blockingWorkOn } from '../../tasks/volume-work.ts';
+import { definitionOf, isRemote, mountsOf } from '../../tasks/volumes.ts';
 import { newestIn, type Run, type SavedVolume } from './catalogue.ts';
+
+const namesShownMax = 20;
 
 export interface RestorePlan {
   readonly volumes: readonly SavedVolume[];
@@ -40,13 +50,18 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
     const { volume, lineage } = backed;
     const live = liveFolderOf(view, backed);
     const saved = newest.find((one) => one.volume === volume && one.lineage === lineage);
-    if (live !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(live.node)} has it`);
+    // A moving volume is marked on both nodes for a while, but it is not lost.
+    const [work] = blockingWorkOn(view, volume);
+    if (work?.deadNode !== undefined) plan.failures.push(`cannot restore ${volume}: the cluster is ${work.text}`);
+    else if (work !== undefined) plan.skipped.push(`skipped ${volume}: the cluster is ${work.text}`);
+    else if (live !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(live.node)} has it`);
     else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: ${lacks}`);
     else plan.volumes.push({ ...saved, ...backed });
   }
   const unsaved = [...view.list('node')]
     .flatMap((node) => claimedOn(view, node))
-    .filter((folder) => isOutOfReach(view, folder) && ownersOf(view, folder).length > 0 && !backupOf(view, folder));
+    .filter((folder) => isOutOfReach(view, folder) && ownersOf(view, folder).length > 0 && !backupOf(view, folder))
+    .filter(({ volume }) => blockingWorkOn(view, volume).length === 0);
   for (const { volume, node } of unsaved)
     plan.skipped.push(`skipped ${volume}: it has no backup, and its tasks wait for node ${hostnameOf(node)}`);
   return plan;
@@ -63,7 +78,7 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
     .map((saved) => ({ ...saved, ...known.find(({ lineage }) => lineage === saved.lineage) }));
   if (all.length === 0) {
     const where = runs.length === 1 ? `backup ${runs[0]?.id} does not have` : 'no backup has';
-    throw new ClusterError('not_found', `${where} a volume "${volume}"${stackVolumeHint(view, volume)}`);
+    throw new ClusterError('not_found', `${where} a volume "${volume}"${savedNamesHint(view, runs, volume)}`);
   }
   if (isRemote(definitionOf(view, volume)))
     throw new ClusterError('failed_precondition', `volume "${volume}" is not a local volume any more`);
@@ -78,6 +93,16 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
   if (volumes.length === 1) return { volumes, skipped: [], failures: [] };
   const owners = listed(volumes.map(({ slots, hostname }) => `${slots.join(', ')} on node ${hostname}`));
   throw new ClusterError('invalid', `volume "${volume}" has a backup each for ${owners}: choose with --node`);
+}
+
+/** The volume may be gone with its stack, and then only the repository knows its name. */
+function savedNamesHint(view: ClusterView, runs: readonly Run[], volume: string): string {
+  const names = [...new Set(newestIn(runs).map((saved) => saved.volume))].sort();
+  if (names.length === 0) return stackVolumeHint(view, volume);
+  const close = suggestion(volume, names);
+  const meant = names.filter((name) => name === close || name.endsWith(`_${volume}`));
+  const more = names.length > namesShownMax ? ', and more: see "tscluster backups ls"' : '';
+  return hintOf(meant) || `; the saved volumes are ${names.slice(0, namesShownMax).join(', ')}${more}`;
 }
 
 /** Errors: `failed_precondition`, `not_found`. */
@@ -96,12 +121,28 @@ function nodeNamed(view: ClusterView, reference: string): Node {
 }
 
 /** The tasks that use the volume on the target, or on the node that has it now. */
-export function tasksInTheWay(view: ClusterView, saved: SavedFolder, target: Node): readonly Task[] {
-  const ids = new Set([target.id, liveFolderOf(view, saved)?.node.id ?? target.id]);
-  return [...ids].flatMap((id) => {
+export function tasksInTheWay(view: ClusterView, hold: Pick<VolumeHold, 'volume' | 'to' | 'from'>): readonly Task[] {
+  return heldNodeIds(hold).flatMap((id) => {
     const node = view.get('node', id);
-    return [...view.tasksOfNode(id)].filter((task) => mayRunOn(task, node) && usesAny(task, [saved.volume], node));
+    return [...view.tasksOfNode(id)].filter((task) => mayRunOn(task, node) && usesAny(task, [hold.volume], node));
   });
+}
+
+/** Its node may have begun its command, whatever it has reported. A one-off is never repeated. */
+export function isStartedJob(view: ClusterView, { desired, serviceId, serviceLabels }: Task): boolean {
+  const service = view.get('service', serviceId);
+  if (service === undefined || isOneOff(serviceLabels)) return false;
+  return desired === TaskState.complete || (desired === TaskState.running && isMigration(view, service));
+}
+
+/** A backup of 10407aa5 has no labels, so the volume gets those with which its tasks would make it. */
+export function labelsToRestore(view: ClusterView, saved: SavedVolume): Labels {
+  const { volume } = saved;
+  const named = [...view.servicesUsingVolume(volume)].map((service) => imaginedTask(service));
+  const tasks = [...named, ...ownersOfSaved(view, saved).map(({ task }) => task)];
+  const ofMounts = tasks.flatMap((task) => mountsOf(task, volume)).map(({ VolumeOptions }) => VolumeOptions?.Labels);
+  const all = [...ofMounts, saved.labels, definitionOf(view, volume)?.labels];
+  return Object.fromEntries(all.flatMap((labels) => Object.entries(labels ?? {})));
 }
 
 /** The volumes of the service that no node can give it. */

@@ -8,19 +8,21 @@ import { humanSize, plural } from '../../lib/text.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
 import { asSaved, backupModeOf, groupsToSave, presentFolderOf } from '../../tasks/backups.ts';
 import { defectOf, folderOn } from '../../tasks/claims.ts';
-import { activeMoveOf } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { refuseDuring, type VolumeWork, workOn } from '../../tasks/volume-work.ts';
 import { noteUnlessDeleted } from '../store/backups.ts';
 import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
-import type { Work } from './job.ts';
+import { type Work, waitUntil } from './job.ts';
 import { brokenStream, withNodeStream } from './node-stream.ts';
 import type { Snapshot } from './repository.ts';
 import { packState } from './state-archive.ts';
 
 /** A task that has to stop ends the pause, as in any deploy. */
 const retry = { times: 3, afterMs: 5_000 };
+const otherWorkLimitMs = 10 * 60_000;
 
 /** It ends the run: more pauses would be for nothing. Any other error fails only its volumes. */
 class RepositoryFailure extends Error {}
@@ -101,6 +103,7 @@ export class Saving {
    */
   async #saveGroup(nodeId: string, names: readonly string[]): Promise<void> {
     const { store, job } = this.#work;
+    await this.#waitForOtherWork(nodeId, names);
     const { notes, isLive } = await this.#describe(nodeId, names);
     if (notes.length === 0) return;
     const pauseLimitMs = backupSettings.backupPause.read(store.view.cluster()?.spec.Labels);
@@ -128,6 +131,17 @@ export class Saving {
     }
   }
 
+  /** The end of a move takes seconds or minutes, and the next run is a day away. */
+  async #waitForOtherWork(nodeId: string, names: readonly string[]): Promise<void> {
+    const { store, job } = this.#work;
+    const find = () => names.flatMap((name) => workInTheWay(store.view, name, nodeId)).find((one) => !one.deadNode);
+    const first = find();
+    if (first === undefined) return;
+    job.begin(`waiting while the cluster is ${first.text}`);
+    if (!(await waitUntil(this.#work, otherWorkLimitMs, () => find() === undefined)))
+      throw refused(`the cluster is still ${(find() ?? first).text}`);
+  }
+
   /** Leaves out what was deleted or has moved since the run began. */
   async #describe(nodeId: string, names: readonly string[]): Promise<{ notes: VolumeNote[]; isLive: boolean }> {
     const { store, ask } = this.#work;
@@ -142,11 +156,10 @@ export class Saving {
       const mode = backupModeOf(view, folder, facts?.labels);
       if (saved === undefined) this.#tried.delete(`${nodeId} ${name}`); // it may come back
       if (saved === undefined || mode === 'false') return [];
-      if ((activeMoveOf(view, name)?.phase ?? 'copying') !== 'copying')
-        throw new ClusterError('conflict', `${name} is moving to another node`);
+      refuseDuring(workInTheWay(view, name, nodeId));
       if (facts === undefined || defectOf(view, folder) !== undefined)
         throw refused(`the node does not have the current files of ${name}`);
-      return { mode, note: { ...saved, createdAt: facts.createdAt, hostname: hostnameOf(node) } };
+      return { mode, note: { ...saved, createdAt: facts.createdAt, hostname: hostnameOf(node), labels: facts.labels } };
     });
     return { notes: found.map(({ note }) => note), isLive: found.every(({ mode }) => mode === 'live') };
   }
@@ -193,6 +206,11 @@ export class Saving {
       throw hasSourceFailed ? cause : new RepositoryFailure(messageOf(cause), { cause });
     });
   }
+}
+
+/** The first copy of a move leaves the files alone. */
+function workInTheWay(view: ClusterView, volume: string, nodeId: string): readonly VolumeWork[] {
+  return workOn(view, volume, nodeId).filter(({ move }) => move?.phase !== 'copying');
 }
 
 /** Empty bytes end each archive. The node sends them only after a whole one. */

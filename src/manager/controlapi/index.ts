@@ -37,7 +37,7 @@ import {
 import { createService, removeService, rollbackService, updateService } from './service.ts';
 import { moveTask } from './task.ts';
 import { actOnServices } from './verbs.ts';
-import { adoptVolume } from './volume-adopt.ts';
+import { adoptVolume, holdVolume, releaseVolume } from './volume-adopt.ts';
 import { moveVolume } from './volume-move.ts';
 import { createVolume, listVolumes, removeVolume } from './volumes.ts';
 
@@ -64,6 +64,8 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'config.remove': removeConfig,
   'network.create': createNetwork,
   'network.remove': removeNetwork,
+  'volume.hold': holdVolume,
+  'volume.release': releaseVolume,
   'volume.adopt': adoptVolume,
   'volume.create': createVolume,
   'volume.list': listVolumes,

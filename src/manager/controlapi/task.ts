@@ -13,11 +13,12 @@ import { defectOf, folderOn, hasFiles, isOutOfReach } from '../../tasks/claims.t
 import { dataWaitOf, presentOwners } from '../../tasks/data-notes.ts';
 import { homesOf, mayGiveUp, mayPartFrom, writersOf } from '../../tasks/home.ts';
 import { successorOf } from '../../tasks/imagined.ts';
-import { activeMoveOf, markedFor, refuseMoving } from '../../tasks/moves.ts';
+import { markedFor } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import type { VolumeUser } from '../../tasks/volume-users.ts';
 import { mayLiveOn } from '../../tasks/volume-users.ts';
+import { blockingWorkOn, refuseDuring } from '../../tasks/volume-work.ts';
 import { writesTo } from '../../tasks/volumes.ts';
 import { pointHistoryAt, recordSlot, transferClaim } from '../store/claims.ts';
 import { askToLeave } from '../store/leave.ts';
@@ -31,8 +32,7 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
       throw invalid('name a node that has a copy of the volume (--node), or start the task empty (--without-data)');
     const user = findSlot(tx, request.task);
     const homes = homesOf(tx, user);
-    // A move that is undone may wait for a node that never returns.
-    for (const { volume } of homes) if (activeMoveOf(tx, volume)?.phase !== 'undoing') refuseMoving(tx, volume);
+    refuseDuring(user.own.flatMap((volume) => blockingWorkOn(tx, volume)));
     const node = request.node === undefined ? undefined : lookup(tx, 'node', request.node);
     const lost = awaitedBackups(tx, user).map(({ volume }) => volume);
     // A repeated request has nothing left to do.

@@ -1,5 +1,6 @@
-/** Makes the files that an import has put on a node the ones that tasks use. */
+/** The leader's part of an import: it holds the volume, and then makes tasks use the new files. */
 
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -15,23 +16,52 @@ import {
   replacementOf,
   stampOf,
 } from '../../tasks/claims.ts';
-import { refuseMoving } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { blockingWorkOn, refuseDuring } from '../../tasks/volume-work.ts';
 import { forgetLost, transferClaim } from '../store/claims.ts';
+import { abandonHolds, beginHold, endHold } from '../store/holds.ts';
 import type { Handler } from './context.ts';
-export const adoptVolume: Handler<'volume.adopt'> = ({ store }, { name, node: reference, dryRun }) =>
+
+export const holdVolume: Handler<'volume.hold'> = ({ store }, { id, name, node }) =>
   store.transact((tx) => {
-    refuseMoving(tx, name);
-    const target = folderOn(tx, lookup(tx, 'node', reference), name);
-    const others = foldersOf(tx, name).filter(({ node }) => node.id !== target.node.id);
-    const isOwn = target.claim !== undefined && ownersOf(tx, target).length > 0;
-    const source = (isOwn ? undefined : replaced(tx, others)) ?? target;
+    const { source, target } = planImport(tx, name, node, id);
+    const from = isOutOfReach(tx, source) ? undefined : source.node.id;
+    beginHold(tx, { id, by: 'import', volume: name, to: target.node.id, ...defined({ from }) });
+    return {};
+  });
+
+export const releaseVolume: Handler<'volume.release'> = ({ store }, { id }) =>
+  store.transact((tx) => {
+    abandonHolds(tx, (hold) => hold.id === id);
+    return {};
+  });
+
+export const adoptVolume: Handler<'volume.adopt'> = ({ store }, { name, node, dryRun, holdId }) =>
+  store.transact((tx) => {
+    const { source, target, others } = planImport(tx, name, node, holdId);
     if (dryRun === true) return { warnings: [] };
     transferClaim(tx, source, target.node, 'bound');
     forgetLost(tx, ({ volume }) => volume === name);
+    if (holdId !== undefined) endHold(tx, holdId);
     const copies = others.filter((folder) => hasFiles(tx, folder));
-    return { warnings: copies.map(({ node }) => `node ${hostnameOf(node)} has another copy of volume "${name}"`) };
+    return { warnings: copies.map((copy) => `node ${hostnameOf(copy.node)} has another copy of volume "${name}"`) };
   });
+
+interface ImportPlan {
+  /** The folder whose claim the imported files get. */
+  readonly source: Folder;
+  readonly target: Folder;
+  readonly others: readonly Folder[];
+}
+
+/** Errors: `conflict`, `not_found`. */
+function planImport(view: ClusterView, name: string, reference: string, holdId?: string): ImportPlan {
+  refuseDuring(blockingWorkOn(view, name, holdId));
+  const target = folderOn(view, lookup(view, 'node', reference), name);
+  const others = foldersOf(view, name).filter(({ node }) => node.id !== target.node.id);
+  const isOwn = target.claim !== undefined && ownersOf(view, target).length > 0;
+  return { source: (isOwn ? undefined : replaced(view, others)) ?? target, target, others };
+}
 
 /** The folder whose place the import takes. Errors: `conflict` if a service can still use it. */
 function replaced(view: ClusterView, others: readonly Folder[]): Folder | undefined {

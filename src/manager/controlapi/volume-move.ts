@@ -1,4 +1,5 @@
 /** Begins, previews or cancels the move of a volume. `manager/mover` carries it out. */
+
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { lookup, stackVolumeHint } from '../../model/lookup.ts';
@@ -7,8 +8,9 @@ import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { arrivalsAfter, ClusterIndex, planMove, tasksWith } from '../../scheduler/index.ts';
 import { foldersOf, hasFiles } from '../../tasks/claims.ts';
-import { activeMoveOf, copyOn, givenUp, moveDocument, refuseMoving, routeText } from '../../tasks/moves.ts';
+import { activeMoveOf, copyOn, givenUp, moveDocument, routeText } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
+import { refuseDuring, workOn } from '../../tasks/volume-work.ts';
 import { beginMove } from '../store/moves.ts';
 import type { Handler } from './context.ts';
 
@@ -23,7 +25,7 @@ export const moveVolume: Handler<'volume.move'> = ({ store, random }, { name, no
       tx.update('move', cancelled);
       return moveDocument(tx, cancelled);
     }
-    refuseMoving(tx, name);
+    refuseDuring(workOn(tx, name));
     const source = sourceOf(tx, name);
     const host = hostnameOf(target);
     if (source.id === target.id) {

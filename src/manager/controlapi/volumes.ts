@@ -25,9 +25,10 @@ import type { ClusterView } from '../../model/view.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import { checkMark, oneNodeLabel, type VolumeFacts, type VolumeOnNode } from '../../model/volume.ts';
 import { foldersOf } from '../../tasks/claims.ts';
-import { copyOn, refuseMoving } from '../../tasks/moves.ts';
+import { copyOn } from '../../tasks/moves.ts';
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
+import { refuseDuring, workOn } from '../../tasks/volume-work.ts';
 import {
   definedBy,
   definitionOf,
@@ -186,7 +187,7 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   const { view } = store;
   const only = reference === undefined ? undefined : lookup(view, 'node', reference);
   if (only === undefined) refuseUsed(view, name);
-  refuseMoving(view, name);
+  refuseDuring(workOn(view, name));
   if (moveId !== undefined) checkMark(copyOn(only, name)?.mark, moveId);
   const nodes = only === undefined ? [...view.list('node')] : [only];
   const { removed, cleared, failures, isInUse, silent } = await removeFiles(options, name, nodes);

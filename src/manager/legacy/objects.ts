@@ -2,13 +2,27 @@
 
 import { isFirstRelease } from '../../model/kinds.ts';
 import type { Task } from '../../model/objects.ts';
+import { isStopped, started } from '../../model/stopped.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
+import { changeBackupStatus } from '../store/backups.ts';
 import type { Store } from '../store/port.ts';
 
 /** A new leader calls this before it acts. If it is interrupted, the next leader finds the same. */
 export async function convertObjects(store: Store): Promise<void> {
   await convertEvictions(store);
   await keepContainerIds(store);
+  await startStoppedServices(store);
+}
+
+/** A restore of 10407aa5 stopped whole services, and has ended with its leader. */
+async function startStoppedServices(store: Store): Promise<void> {
+  if (store.view.cluster()?.backups?.stoppedServices === undefined) return;
+  await store.transact((tx) => {
+    const ids = tx.cluster()?.backups?.stoppedServices ?? [];
+    for (const service of ids.flatMap((id) => tx.get('service', id) ?? []))
+      if (isStopped(service)) tx.update('service', started(service));
+    changeBackupStatus(tx, ({ stoppedServices: _, ...status }) => status);
+  });
 }
 
 /** 9e4b1e2 wrote `evicted`, and the next two releases `evictedAt`. */

@@ -8,8 +8,8 @@ import { ClusterIndex, needsOtherNode, planMove, tasksWith } from '../../schedul
 import { foldersOf } from '../../tasks/claims.ts';
 import { homesOf } from '../../tasks/home.ts';
 import { leavingSince } from '../../tasks/leave.ts';
-import { activeMoveOf, copyOn, failedMoveOf, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
-import { awaitsMove, isLive, isOnNode, isPending, isWanted } from '../../tasks/task.ts';
+import { activeMoveOf, copyOn, failedMoveOf, givenUp, hostOf, usesAny, withNewDeadlines } from '../../tasks/moves.ts';
+import { isLive, isOnNode, isPending, isWanted } from '../../tasks/task.ts';
 import { userOf } from '../../tasks/volume-users.ts';
 
 /** How the work of the present phase has ended. */
@@ -39,7 +39,7 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
     if (outcome?.error !== undefined) return giveUp(outcome.error);
     // The target would reject a task while its copy is marked.
     if (!hasUnmarked(target, move)) return { works: isReady(target) };
-    return { move: { ...move, phase: 'done' }, tasks: released(view, move, now) };
+    return { move: { ...move, phase: 'done' }, tasks: withNewDeadlines(view, move.volumes, now) };
   }
   if (move.phase === 'undoing') {
     // The source has to unmark its copy before a task can use it again.
@@ -171,17 +171,6 @@ function obstacleOf({ view, move, source, target, now }: Situation): string | un
 function hasSplitVolumes(view: ClusterView, task: Task): boolean {
   const user = userOf(view, task);
   return user !== undefined && new Set(homesOf(view, user).map(({ node }) => node.id)).size > 1;
-}
-
-/** The tasks that have waited for the move get their deadlines anew. */
-function released(view: ClusterView, move: Move, now: number): readonly Task[] {
-  return [...view.list('task')]
-    .filter((task) => awaitsMove(task) && usesAny(task, move.volumes))
-    .map((task) => ({
-      ...task,
-      ...(task.updateBegunAt !== undefined && { updateBegunAt: now }),
-      ...(task.moveBegunAt !== undefined && { moveBegunAt: now }),
-    }));
 }
 
 function isReady({ status }: Node): boolean {

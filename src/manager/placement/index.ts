@@ -30,6 +30,7 @@ import {
   NodeInfo,
   scheduleGroup,
   sendHome,
+  waitForHold,
   withoutMarked,
 } from '../../scheduler/index.ts';
 import { homesOf, takesAllAlong } from '../../tasks/home.ts';
@@ -115,8 +116,7 @@ class PlacementLoop extends CommitLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
-      if (this.#waitsForData && (changesSpec(event) || ['move', 'backup'].includes(event.table) || endsUse(event)))
-        this.#retryEvery();
+      if (this.#waitsForData && (changesSpec(event) || changesVolumes(event) || endsUse(event))) this.#retryEvery();
       if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
     return this.#stale;
@@ -271,7 +271,17 @@ class PlacementLoop extends CommitLoop {
 
   #confirm(group: PendingGroup, tasks: readonly Task[]): readonly (Placement | Refused)[] {
     const items: (Placement | Refused)[] = [];
-    for (const { task, refusals, generic = [] } of confirmGroup(this.#index, tasks)) {
+    const free: Task[] = [];
+    for (const task of tasks) {
+      const wait = waitForHold(this.#options.store.view, task);
+      if (wait === undefined) free.push(task);
+      else {
+        group.noteTried(task.id);
+        this.#waitsForData = true;
+        items.push({ task, ...wait });
+      }
+    }
+    for (const { task, refusals, generic = [] } of confirmGroup(this.#index, free)) {
       if (refusals !== undefined) group.noteTried(task.id);
       if (refusals === undefined) items.push({ task, nodeId: task.nodeId, generic });
       else items.push(unfit(task, explanation(refusals)));
@@ -305,6 +315,10 @@ function affectsStartOrder(event: ChangeEvent): boolean {
 
 function changesSpec({ table, before, after }: ChangeEvent): boolean {
   return table === 'service' && !sameSpec(before?.spec ?? {}, after?.spec ?? {});
+}
+
+function changesVolumes({ table, before, after }: ChangeEvent): boolean {
+  return table === 'cluster' ? !sameSpec(before?.volumeHolds, after?.volumeHolds) : ['move', 'backup'].includes(table);
 }
 
 /** A task that had a volume has stopped. */

@@ -108,8 +108,15 @@ export interface ControlMethods {
   'network.remove': { request: { id: string }; response: Record<string, never> };
   /** Idempotent for an equal spec. Generates a name if it is empty. */
   'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
+  /** Before an import: keeps tasks and other commands from the volume. The caller chooses `id`. */
+  'volume.hold': { request: { id: string; name: string; node: string }; response: Record<string, never> };
+  /** After an import that has failed. The hold ends when the node has dropped the files. */
+  'volume.release': { request: { id: string }; response: Record<string, never> };
   /** After an import: gives the volume's claim to this node. `dryRun` only fails as that would. */
-  'volume.adopt': { request: { name: string; node: string; dryRun?: boolean }; response: { warnings: string[] } };
+  'volume.adopt': {
+    request: { name: string; node: string; dryRun?: boolean; holdId?: string };
+    response: { warnings: string[] };
+  };
   /** Begins a move and returns. Naming the source of a move under way cancels that. */
   'volume.move': { request: { name: string; node: string; dryRun: boolean }; response: MoveDocument };
   /** Asks the nodes. An older leader ignores `name`, and lists all. */

@@ -6,5 +6,5 @@ import { serviceProblems } from '../services.ts';
 export function dataNotes(view: ClusterView, service: Service) {
   const problems = serviceProblems(view, 0)(service);
   const texts = (...codes: string[]) => problems.flatMap(({ code, text }) => (codes.includes(code) ? text : []));
-  return { waits: texts('volume-unavailable', 'volume-moving'), copies: texts('second-copy') };
+  return { waits: texts('volume-unavailable', 'volume-moving', 'volume-held'), copies: texts('second-copy') };
 }

@@ -62,21 +62,20 @@ export class Bystanders {
     const [after, task] = [view.get('service', before.id), view.get('task', watch.task.id)];
     if (after === undefined || after.revision !== before.revision) return false;
     if (this.#terminal.commandedUntil(before.id) >= watch.since) return false;
-    const facts = { service: { before, after } };
     const slot = `${before.spec.Name}.${watch.task.slot}`;
     if (!watch.isStopped) {
       if (task === undefined || this.#hasOwnCause(view, task)) return false;
       watch.isStopped = !isWanted(task);
       if (watch.isStopped && !mountsOf(task).some(({ volume }) => volumes.includes(volume))) {
         const text = `${slot}, during a command on ${volumes.join(', ')}`;
-        if (volumes.length > 0) world.violate({ invariant: 'stops', text, ...facts });
+        if (volumes.length > 0) world.violate({ invariant: 'stops', text });
         return false;
       }
     }
     const next = view.tasksOfSlot(before.id, watch.task.slot).findLast(isWanted);
     if (next === undefined || sameCode(next.spec, watch.task.spec)) return true;
     const text = `${slot} ran ${watch.task.spec.ContainerSpec.Image}, and gets ${next.spec.ContainerSpec.Image}`;
-    if (watch.isStopped) world.violate({ invariant: 'respecs', text, ...facts });
+    if (watch.isStopped) world.violate({ invariant: 'respecs', text });
     return false;
   }
 

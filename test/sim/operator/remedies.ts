@@ -18,6 +18,7 @@ import type { Terminal } from './terminal.ts';
 const blocking = [
   'volume-unavailable',
   'volume-moving',
+  'volume-held',
   'update-paused',
   'rollback-paused',
   'migration-failed',
@@ -88,10 +89,7 @@ export class Remedies {
     for (const [, said] of problems) if (!firstSeen.has(said)) firstSeen.set(said, this.#now);
     const ageOf = (said: string) => this.#now - (firstSeen.get(said) ?? 0);
     const [, stuck] = problems.find(([, said]) => ageOf(said) > patienceMs) ?? [];
-    if (stuck !== undefined) {
-      firstSeen.clear();
-      return this.#giveUp(stuck);
-    }
+    if (stuck !== undefined) this.#giveUp(stuck);
     // A remedy that is refused must not keep the others from their turn.
     for (const [, said] of problems.filter(([, one]) => ageOf(one) >= calmMs)) {
       const [service] = this.#problems().find(([, one]) => one === said) ?? [];
@@ -138,12 +136,9 @@ export class Remedies {
     }
   }
 
-  /** If the fault is a known one, the run goes on as for an operator who has guessed the way out. */
-  async #giveUp(said: string): Promise<void> {
-    const { world } = this.#terminal;
-    if (!this.#commands.hosts.listsDeadHost) world.fail(`the printed remedies do not get a service running: ${said}`);
-    world.violate({ invariant: 'strands', text: [said, ...new Set(this.#answers.values())].join('; '), said });
-    await this.#commands.hosts.removeDeadHost();
+  #giveUp(said: string): void {
+    const text = [said, ...new Set(this.#answers.values())].join('; ');
+    this.#terminal.world.violate({ invariant: 'strands', text });
   }
 
   /** A node notices the folder only when it lists its volumes again. */

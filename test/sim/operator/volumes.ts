@@ -33,8 +33,15 @@ export async function importVolume(terminal: Terminal, name: string): Promise<vo
   if (host === undefined || manager === undefined) return;
   const node = host.name;
   let hasReplaced = false;
+  const holdId = `import at ${clock.monotonic()}`;
   const steps = async (backend: ManagerBackend) => {
-    await backend.call('volume.adopt', { name, node, dryRun: true });
+    await backend.call('volume.hold', { id: holdId, name, node });
+    await send(backend).catch(async (error: unknown) => {
+      await backend.call('volume.release', { id: holdId }).catch(() => {});
+      throw error;
+    });
+  };
+  const send = async (backend: ManagerBackend) => {
     await sleep(clock, terminal.between(1, 500));
     if (!manager.alive || host.clock?.frozen !== false || !network.reaches(manager.name, node))
       throw new ClusterError('deadline', `${node} does not answer`);
@@ -45,7 +52,7 @@ export async function importVolume(terminal: Terminal, name: string): Promise<vo
     const consent = files.giveUp(name, { text });
     const isReported = () => backend.view.get('node', node)?.volumes?.some((copy) => copy.name === name);
     for (let checks = 0; checks < 30 && !isReported(); checks++) await sleep(clock, 100);
-    await backend.call('volume.adopt', { name, node, dryRun: false });
+    await backend.call('volume.adopt', { name, node, holdId });
     consent.replaced();
   };
   await terminal.about([name], async () => {

@@ -28,11 +28,11 @@ export function NodesScreen({ state }: { state: ClusterState }) {
   return (
     <List
       label="Nodes"
-      rows={troubleFirst(nodes, (node) => nodeStatus(node, []))}
+      rows={troubleFirst(nodes, (node) => nodeStatus(node, [], []))}
       actions={<Action kind="rebalance" target={{ id: '', name: 'the cluster' }} />}
       columns={{
         Node: (node) => ({ ...nameCell('node', node), text: `${node.name} ${labelsOf(node)}` }),
-        Status: (node) => nodeStatus(node, node.tasks),
+        Status: (node) => nodeStatus(node, node.tasks, state.problems),
         Tasks: (node) => `${node.tasks.length}`,
         Role: roleOf,
         ...Object.fromEntries(resources.map((name) => [name, (node: LoadedNode) => meterCell(name, node, usage.data)])),
@@ -47,7 +47,7 @@ export function NodeScreen({ state, node, tab }: { state: ClusterState; node: No
   const tasks = [...state.tasks.values()].filter((task) => task.nodeId === node.id && !hasEnded(task));
   return (
     <>
-      <Header title={node.name} parent={<a href="#/nodes">Nodes</a>} status={nodeStatus(node, tasks)}>
+      <Header title={node.name} parent={<a href="#/nodes">Nodes</a>} status={nodeStatus(node, tasks, state.problems)}>
         {node.availability === 'pause' && <Action kind="activate" target={node} />}
         <Action kind={node.availability === 'drain' ? 'activate' : 'drain'} target={node} />
       </Header>

@@ -31,7 +31,7 @@ function colorOf(name = '') {
 export function Overview({ state }: { state: ClusterState }) {
   useTitle('Overview');
   const nodes = useMemo(
-    () => troubleFirst(sortedByName(state.nodes.values()), (node) => nodeStatus(node, [])),
+    () => troubleFirst(sortedByName(state.nodes.values()), (node) => nodeStatus(node, [], [])),
     [state.nodes],
   );
   const tasks = useMemo(() => groupBy(currentTasks([...state.tasks.values()]), ({ nodeId }) => nodeId), [state.tasks]);
@@ -190,11 +190,13 @@ class NodeCard extends Component<CardProps> {
     // Of a service a card shows only the name, which never changes.
     const differs = (task: TaskRow, at: number) =>
       task !== next.tasks[at] || state.services.has(task.serviceId) !== next.state.services.has(task.serviceId);
-    return node !== next.node || full !== next.full || tasks.length !== next.tasks.length || tasks.some(differs);
+    if (node !== next.node || full !== next.full) return true;
+    if (node.availability === 'drain' && state.problems !== next.state.problems) return true;
+    return tasks.length !== next.tasks.length || tasks.some(differs);
   }
 
   override render({ state, node, tasks, full }: CardProps) {
-    const status = nodeStatus(node, tasks);
+    const status = nodeStatus(node, tasks, state.problems);
     return (
       <article class="card node-card" aria-label={node.name}>
         <header>

@@ -6,28 +6,43 @@ import { TaskState } from '../../../model/task-state.ts';
 import { leaveRuleOf } from '../../../tasks/leave.ts';
 import { mayMove } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
+import { endedByItself } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import { type Action, type Creation, canStay, desire, type SlotContext, type SlotDecision } from './action.ts';
 import { moveOrder } from './replacement.ts';
 
 /**
  * The requests that come before every other decision about the slot. A `handover` waits for its
- * turn, and begins in `leaveInTurn`.
+ * turn, and begins in `leaveInTurn`. `next`: the task that follows those which stop at once.
  */
-export function decideLeave(wanted: readonly Task[], context: SlotContext): readonly Action[] {
-  return wanted.flatMap((task) => {
+export function decideLeave(wanted: readonly Task[], context: SlotContext, next?: Creation): readonly Action[] {
+  const actions = wanted.flatMap((task) => {
     const order = leaveRuleOf(task)?.order;
-    if (order === 'at-once') return stopAtOnce(task, wanted);
+    if (order === 'at-once') return next === undefined ? stopAtOnce(task, wanted) : desire(task, TaskState.shutdown);
     return order === 'trial' ? beginTrial(task, wanted, context) : [];
   });
+  return next === undefined ? actions : [...actions, next];
+}
+
+/**
+ * Returns the task whose spec goes on, if the slot's tasks all stop at once. Its successor does not
+ * depend on the restart policy, because the cluster has stopped a task that was well.
+ */
+export function findInterrupted(wanted: readonly Task[], { service }: SlotContext): Task | undefined {
+  if (!wanted.every((task) => leaveRuleOf(task)?.order === 'at-once')) return undefined;
+  // Its command must not run twice.
+  if (isJob(service) || isOneOff(service.spec.Labels)) return undefined;
+  // An update may have made a later task, which has never run.
+  const task = wanted.findLast(({ runningSince }) => runningSince !== undefined) ?? wanted.at(-1);
+  return task === undefined || endedByItself(task) ? undefined : task;
 }
 
 function stopAtOnce(task: Task, wanted: readonly Task[]): Action {
   const isHandover = wanted.some((old) => old.id === task.replaces && leaveRuleOf(old)?.order !== 'at-once');
   // No task follows a handover that was shut down, or one with the restart condition "none". So
-  // these leave no history, except a one-off, whose command must not run twice.
-  const isLast = (isHandover || !mayMove(task)) && !isOneOff(task.serviceLabels);
-  return desire(task, isLast ? TaskState.remove : TaskState.shutdown);
+  // these leave no history, except those whose command must not run twice.
+  const isLast = isHandover || (!mayMove(task) && !endedByItself(task));
+  return desire(task, isLast && !isOneOff(task.serviceLabels) ? TaskState.remove : TaskState.shutdown);
 }
 
 /** The request ends here, so that a successor that fails gets no second attempt. */

@@ -26,7 +26,7 @@ import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { decideHandover } from './handover.ts';
-import { decideLeave, leaveInTurn } from './leave.ts';
+import { decideLeave, findInterrupted, leaveInTurn } from './leave.ts';
 import { failoverAt, templateTaskOf } from './replacement.ts';
 
 /** How long a new task waits for an old one beyond its drain delay and stop grace period. */
@@ -83,7 +83,8 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   }
 
   // These requests wait neither for a turn nor for a node that is down.
-  const leaving = decideLeave(wanted, context);
+  const interrupted = intent === 'keep' ? findInterrupted(wanted, context) : undefined;
+  const leaving = decideLeave(wanted, context, interrupted && successorAfterStop(interrupted, context));
   if (leaving.length > 0) return { actions: leaving };
 
   // An update leaves the run of a scheduled job alone, but may be just what its task waits for.
@@ -182,8 +183,11 @@ function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Ac
   if (slotOutcome(kept) !== 'open') return [];
   // A failed update may have left a later task that never ran. A move must not start its spec.
   const ran = kept.findLast((task) => task.runningSince !== undefined);
-  const before = ran?.leave?.reason === 'volume' ? ran : last;
-  return [successor(before, context, mayRunOn(before, context.nodeOf(before.nodeId)) ? { after: before } : {})];
+  return [successorAfterStop(ran?.leave?.reason === 'volume' ? ran : last, context)];
+}
+
+function successorAfterStop(last: Task, context: SlotContext): Creation {
+  return successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {});
 }
 
 /**

@@ -1,0 +1,75 @@
+/**
+ * Ends the holds whose work is gone. A task that reached the node in the middle of a swap would be
+ * rejected there, so the node has to say first that it has taken or dropped the files.
+ */
+
+import { abortable } from '../../lib/abortable.ts';
+import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
+import type { VolumeHold } from '../../model/volume-hold.ts';
+import { volumeHolds } from '../../tasks/volume-work.ts';
+import { CommitLoop, type CommitLoopOptions } from '../store/commit-loop.ts';
+import { endHold } from '../store/holds.ts';
+
+export interface HoldLoopOptions extends Pick<CommitLoopOptions, 'store' | 'clock' | 'log'> {
+  readonly ask: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
+}
+
+const lookMs = { abandoned: 250, other: 5_000 };
+/** Any manager may run an import, and die. One that lives adopts the files within this time. */
+const importIdleMs = 45_000;
+/** For a node that is up, but does not answer. From then on, only its own lock guards the files. */
+const silenceLimitMs = 10 * 60_000;
+
+export class HoldLoop extends CommitLoop {
+  readonly #options: HoldLoopOptions;
+  /** By hold: when its node was last known to be at work, by the monotonic clock. */
+  readonly #busyAt = new Map<string, number>();
+  readonly #stopped = new AbortController();
+
+  constructor(options: HoldLoopOptions) {
+    super({
+      ...options,
+      name: 'holds',
+      doing: 'ending holds of volumes',
+      record: (events) => volumeHolds(options.store.view).length > 0 && events.some(({ table }) => table === 'cluster'),
+      run: () => this.#run(),
+    });
+    this.#options = options;
+  }
+
+  /** A node that does not answer must not keep this manager from resigning. */
+  override stop(): Promise<void> {
+    this.#stopped.abort();
+    return super.stop();
+  }
+
+  async #run(): Promise<void> {
+    const { store, clock } = this.#options;
+    // The leader's own restore ends its hold, or abandons it.
+    const watched = () => volumeHolds(store.view).filter(({ by, isAbandoned }) => isAbandoned || by === 'import');
+    await Promise.all(
+      watched().map(async (hold) => {
+        if ((await this.#isOver(hold)) && !this.isStopped) await store.transact((tx) => endHold(tx, hold.id));
+      }),
+    );
+    const left = watched();
+    for (const id of this.#busyAt.keys()) if (!left.some((hold) => hold.id === id)) this.#busyAt.delete(id);
+    const afterMs = left.some(({ isAbandoned }) => isAbandoned) ? lookMs.abandoned : lookMs.other;
+    this.wakeAt(left.length === 0 ? undefined : clock.now() + afterMs);
+  }
+
+  async #isOver({ id, volume, to, isAbandoned }: VolumeHold): Promise<boolean> {
+    const { store, clock, ask } = this.#options;
+    const state = store.view.get('node', to)?.status.state ?? 'down';
+    // Nobody adopts what it may have unpacked, and its own tasks wait for it in any case.
+    if (state === 'down') return true;
+    const request = { kind: 'listVolumes', withSizes: false, name: volume } as const;
+    const reply = state === 'ready' ? abortable(ask(to, request), this.#stopped.signal) : undefined;
+    const volumes = (await reply?.catch(() => undefined))?.volumes;
+    const isBusy = volumes?.some(({ name, isArriving }) => name === volume && isArriving) === true;
+    if (isBusy || !this.#busyAt.has(id)) this.#busyAt.set(id, clock.monotonic());
+    const idleMs = clock.monotonic() - (this.#busyAt.get(id) ?? 0);
+    if (volumes === undefined) return idleMs >= silenceLimitMs;
+    return !isBusy && (isAbandoned === true || idleMs >= importIdleMs);
+  }
+}

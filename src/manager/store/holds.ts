@@ -1,0 +1,47 @@
+/** Every change of a hold (`model/volume-hold.ts`). Each function belongs into one transaction. */
+
+import { ClusterError } from '../../lib/errors.ts';
+import { heldNodeIds, type VolumeHold, volumeHoldsMax } from '../../model/volume-hold.ts';
+import { withNewDeadlines } from '../../tasks/moves.ts';
+import { blockingWorkOn, refuseDuring, volumeHolds, workOn } from '../../tasks/volume-work.ts';
+import type { Transaction } from './port.ts';
+
+/** A repeated request changes nothing. Errors: `conflict` while other work has the volume. */
+export function beginHold(tx: Transaction, hold: VolumeHold): void {
+  const holds = volumeHolds(tx);
+  if (holds.some(({ id }) => id === hold.id)) return;
+  refuseDuring([...blockingWorkOn(tx, hold.volume), ...workOn(tx, hold.volume, hold.to)]);
+  if (holds.length >= volumeHoldsMax)
+    throw new ClusterError('conflict', `${volumeHoldsMax} imports are under way: try again after them`);
+  putHolds(tx, [...holds, hold]);
+  // A move writes its nodes too, so one that begins at the same moment conflicts with this.
+  for (const node of heldNodeIds(hold).flatMap((id) => tx.get('node', id) ?? [])) tx.update('node', node);
+}
+
+/** For work that has ended without knowing what the node has done. `mover/holds.ts` finds that out. */
+export function abandonHolds(tx: Transaction, isMeant: (hold: VolumeHold) => boolean): void {
+  const holds = volumeHolds(tx);
+  if (!holds.some((hold) => isMeant(hold) && !hold.isAbandoned)) return;
+  putHolds(
+    tx,
+    holds.map((hold) => (isMeant(hold) ? { ...hold, isAbandoned: true } : hold)),
+  );
+}
+
+export function endHold(tx: Transaction, id: string): void {
+  const holds = volumeHolds(tx);
+  const hold = holds.find((one) => one.id === id);
+  if (hold === undefined) return;
+  putHolds(
+    tx,
+    holds.filter((one) => one !== hold),
+  );
+  for (const task of withNewDeadlines(tx, [hold.volume], tx.now)) tx.update('task', task);
+}
+
+function putHolds(tx: Transaction, holds: readonly VolumeHold[]): void {
+  const stored = tx.cluster();
+  if (stored === undefined) return;
+  const { volumeHolds: _, ...cluster } = stored;
+  tx.update('cluster', holds.length === 0 ? cluster : { ...cluster, volumeHolds: holds });
+}

@@ -1,0 +1,24 @@
+/** The record that the files of a volume are being replaced. `design/volumes.md` has the reasons. */
+
+/**
+ * While it lasts, no task starts on its folders, and no other command touches the volume. The
+ * cluster object has it. It is no new kind, because a dead manager of an earlier release must not
+ * keep a restore from working: such a leader ignores it, and the node's lock then guards the files.
+ */
+export interface VolumeHold {
+  readonly id: string;
+  readonly by: 'restore' | 'import';
+  readonly volume: string;
+  /** The id of the node that gets the files. */
+  readonly to: string;
+  /** The id of another node, whose files the tasks use until then. */
+  readonly from?: string;
+  /** Its work has failed or lost its leader. It ends once the node has taken or dropped the files. */
+  readonly isAbandoned?: true;
+}
+
+export function heldNodeIds({ to, from }: Pick<VolumeHold, 'to' | 'from'>): readonly string[] {
+  return from === undefined || from === to ? [to] : [to, from];
+}
+
+export const volumeHoldsMax = 256;
