@@ -233,9 +233,9 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
     ...['nft', 'legacy'].map((kind) => ({
       what: `iptables-${kind} with a final rule`,
       rules: `update-alternatives --set iptables /usr/sbin/iptables-${kind}; for chain in INPUT FORWARD; do
-        iptables -A $chain -m state --state ESTABLISHED,RELATED -j ACCEPT; iptables -A $chain -i lo -j ACCEPT
-        iptables -A $chain -j REJECT; done; iptables -I INPUT -p tcp -m multiport --dports 22,2000:2400 -j ACCEPT`,
-      undo: 'iptables -F',
+        iptables -w -A $chain -m state --state ESTABLISHED,RELATED -j ACCEPT; iptables -w -A $chain -i lo -j ACCEPT
+        iptables -w -A $chain -j REJECT; done; iptables -w -I INPUT -p tcp -m multiport --dports 22,2000:2400 -j ACCEPT`,
+      undo: 'iptables -w -F',
     })),
   ])('$what is left alone, and reported with the commands that mend it', async ({ what, rules, undo }) => {
     await on(3, rules);

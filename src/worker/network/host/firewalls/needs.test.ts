@@ -52,6 +52,11 @@ test.each([
   expect(blocksOf([parseIptables('iptables', listing)], dataPath).length > 0).toBe(isBlocked);
 });
 
+test('the printed iptables command waits for the lock, which the daemon takes to read the rules', () => {
+  const [block] = blocksOf([parseIptables('iptables', '-P INPUT DROP')], dataPath);
+  expect(messageFor(block)).toContain(': iptables -w -I INPUT -p udp --dport 4789 -j ACCEPT');
+});
+
 const match = (left: object, right: unknown, op = '==') => ({ match: { op, left, right } });
 const header = (protocol: string, field: string) => ({ payload: { protocol, field } });
 

@@ -228,10 +228,11 @@ export function commandsFor({ need, ruleset, base, zone }: Block): readonly stri
         : [...(zone === undefined ? [] : [`--zone=${zone}`]), ...opened];
     return [`firewall-cmd ${options.join(' ')}`, `firewall-cmd --permanent ${options.join(' ')}`];
   }
+  // Without -w, legacy iptables fails while this daemon, or any other program, reads the rules.
   return openings.map((opening) =>
     ruleset.program === 'nft'
       ? `nft 'insert rule ${ruleset.table} ${base.name} ${nftMatch(opening)} accept'`
-      : `${ruleset.program} -I ${base.name} ${iptablesMatch(opening).join(' ')} -j ACCEPT`,
+      : `${ruleset.program} -w -I ${base.name} ${iptablesMatch(opening).join(' ')} -j ACCEPT`,
   );
 }
 
