@@ -34,15 +34,15 @@ test('a node shows its own problems as they are now, and a manager also those th
   const problems = [{ message: 'firewall' }, { message: 'port', serviceId: 's' }, { message: 'link', networkId: 'n' }];
   const info = { nodeId: 'a', hostname: 'one', networks: networks('10.0.0.1', '10.0.0.2', problems) };
   const stored = [
-    { id: 'a', status: {}, description: { hostname: 'one' }, networkProblems: [{ message: 'mended' }] },
-    { id: 'b', status: {}, description: { hostname: 'two' }, networkProblems: [{ message: 'disk' }] },
+    { id: 'a', spec: {}, status: {}, description: { hostname: 'one' }, networkProblems: [{ message: 'mended' }] },
+    { id: 'b', spec: {}, status: {}, description: { hostname: 'two' }, networkProblems: [{ message: 'disk' }] },
   ];
   const view = { list: () => stored, tasksOfNode: () => [] } as unknown as ClusterView;
   expect(problemWarnings(info, view)).toEqual(['node one: firewall', 'node two: disk']);
 });
 
 test('a node of an earlier release is named while it has a task of a routed service', () => {
-  const node = (id: string, reads?: string[]) => ({ id, status: {}, description: { hostname: id, reads } });
+  const node = (id: string, reads?: string[]) => ({ id, spec: {}, status: {}, description: { hostname: id, reads } });
   const view = {
     list: () => [node('old'), node('idle'), node('new', ['certificate'])],
     tasksOfNode: (nodeId: string) => [{ nodeId, serviceId: nodeId, status: { state: TaskState.running } }],

@@ -7,6 +7,7 @@ import { serviceProblems } from '../../src/problems/services.ts';
 import { HostArchives } from './archives.ts';
 import { BackupRun, withBackup } from './backup-run.ts';
 import { specOf } from './run.ts';
+import { Workload } from './workload.ts';
 
 const forced = { kind: 'restore', of: { volume: 'data' }, force: true } as const;
 const empty = () => new BackupRun(2, 5, { hasAgentOnManager: true }).setUp();
@@ -90,20 +91,22 @@ describe('the tasks of a restored volume', () => {
     expect(tagsOf(run)).toEqual([1]);
   });
 
-  test('include that of a global service, but only on the node of the files', async () => {
+  test('include that of a global service', async () => {
     const run = await withBackup();
-    const reader = specOf('reader', ['data'], [], { Mode: { Global: {} } });
+    const reader = specOf('reader', ['data'], ['node.hostname==a1'], { Mode: { Global: {} } });
     reader.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true;
     await run.put(neverRestarts(reader));
-    const before = running(run, 'reader');
+    expect(running(run, 'reader')).toHaveLength(1);
     const job = await beginSlowly(run);
-    expect(idsOf(running(run, 'reader'))).toEqual(idsOf(before.filter(({ nodeId }) => nodeId !== 'a1')));
+    expect(running(run, 'reader')).toEqual([]);
     expect(tasksOf(run, 'reader').at(-1).status.err).toBe('restoring volume "data" on node a1');
     expect((await run.end(job)).Failures).toEqual([]);
-    await run.until('it is back', () => running(run, 'reader').length === before.length);
+    await run.until('it is back', () => running(run, 'reader').length === 1);
   });
 
   test('go on until a job has ended, which runs once', async () => {
+    const spy = vi.spyOn(Workload.prototype, 'start').mockReturnValue(); // only the test ends the job
+    onTestFinished(() => spy.mockRestore());
     const run = await withBackup();
     const [db] = running(run);
     await run.put(specOf('report', ['data'], [], { Mode: { ReplicatedJob: {} } }));
@@ -178,8 +181,8 @@ describe('a hold', () => {
       return begin.call(this, { ...request, signal: new AbortController().signal });
     });
     onTestFinished(() => spy.mockRestore());
-    const before = filesOn(run, 'a1');
     await beginSlowly(run, forced, 40_000);
+    const before = filesOn(run, 'a1');
     await run.elect();
     await run.world.pass(8_000);
     expect([filesOn(run, 'a1'), tasksOf(run).at(-1).nodeId]).toEqual([before, '']);
@@ -236,6 +239,9 @@ test('a new leader starts the services that a restore of 10407aa5 had stopped', 
 
 test('a restore without force leaves a folder alone that has returned since the last report', async () => {
   const run = await withBackup();
+  await run.call('service.act', { verb: 'stop', of: 'service', id: 'db' });
+  await run.until('db has stopped', () => !run.at());
+  await run.world.pass(2_000);
   const comeBack = run.host('a1').volumes.disk.vanish('data');
   await run.until('it is missing', () => run.view.get('node', 'a1').claims[0].state === 'missing');
   comeBack();

@@ -6,7 +6,7 @@ import type { ClusterFacts, Examined } from '../../problems/facts.ts';
 import { reportOf } from './report.ts';
 
 function examined(name: string, facts: Partial<Examined> = {}, node: Partial<Node> = {}): Examined {
-  const stored = { id: `id-${name}`, role: 'worker', status: { state: 'ready' }, ...node } as Node;
+  const stored = { id: `id-${name}`, role: 'worker', spec: {}, status: { state: 'ready' }, ...node } as Node;
   return { name, node: stored, clock: { aheadMs: 0, errorMs: 1 }, ...facts };
 }
 

@@ -40,8 +40,11 @@ export class Bystanders {
       this.#watches.clear();
       this.#version = 0;
     }
-    // A deposed leader that does not know it yet has an older view.
-    if (view === undefined || view.version <= this.#version) return;
+    if (view === undefined) return;
+    // A deposed leader that does not know it yet has an older view, which hides why tasks stop.
+    if (world.managers.some(({ process }) => process?.raft.isLeader() && process.store.view.version > view.version))
+      return this.#watches.clear();
+    if (view.version <= this.#version) return;
     this.#version = view.version;
     const moving = [...view.list('move')].flatMap(({ phase, volumes }) => (hasEnded(phase) ? [] : volumes));
     const commanded = world.files.volumes.filter((volume) => this.#terminal.isAtWorkOn(volume));
