@@ -18,6 +18,10 @@ test.each([
   [['kill', 'web.1'], 'Did you mean: tscluster service stop'],
   [['run', 'nginx'], 'Did you mean: tscluster service create'],
   [['compose', 'up'], 'Did you mean: tscluster stack deploy -c FILE STACK'],
+  [['backups', 'create'], 'Did you mean: tscluster backups run'],
+  [['backups', 'restore', 'data'], 'Did you mean "tscluster volume restore VOLUME", or "tscluster restore"'],
+  [['backup', 'restore', 'data'], 'Did you mean "tscluster volume restore VOLUME", or "tscluster restore"'],
+  [['volume', 'backup', 'data'], 'Did you mean "tscluster backups run" for all volumes, or "tscluster volume export'],
 ])('%j leads to the right command', async (line, text) => {
   expect(await said(...line)).toContain(text);
 });

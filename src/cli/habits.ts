@@ -13,6 +13,8 @@ const substitutes: Readonly<Record<string, string>> = {
   run: 'service create',
   start: 'service start',
   stop: 'service stop',
+  'backups create': 'backups run',
+  'backups verify': 'backups check',
   'node activate': 'node update --availability active NODE',
   'node drain': 'node update --availability drain NODE',
   'node pause': 'node update --availability pause NODE',
@@ -20,8 +22,13 @@ const substitutes: Readonly<Record<string, string>> = {
 
 const login = 'Logins are those of "docker login": add --with-registry-auth to send one with a service or a stack.';
 const images = 'Nodes pull the images of their tasks. For your own, use "stack deploy --build" or "image load".';
-/** For commands that have no counterpart. */
+const restoring =
+  'Did you mean "tscluster volume restore VOLUME", or "tscluster restore" for the whole cluster on a new host?';
+/** For commands that have no counterpart, or several. */
 const advice: Readonly<Record<string, string>> = {
+  'backups restore': restoring,
+  'volume backup':
+    'Did you mean "tscluster backups run" for all volumes, or "tscluster volume export VOLUME -o FILE" for one?',
   login,
   logout: login,
   build: images,
@@ -42,6 +49,21 @@ export function translate(argv: readonly string[], isKnown: (word: string) => bo
   if (word === 'help') return translate([...before, ...after, '--help'], isKnown);
   if (word === 'container' && ['ls', 'list'].includes(after[0] ?? '')) return [...before, 'ps', ...after.slice(1)];
   return omittedNouns.includes(word) ? [...before, ...after] : argv;
+}
+
+/** The verbs of `backups`, with the words that people try for each after `backup`. */
+const backupsVerbs: Readonly<Record<string, readonly string[]>> = {
+  run: ['run', 'create', 'make', 'new', 'now', 'save', 'start'],
+  ls: ['ls', 'list', 'show', 'status'],
+  check: ['check'],
+  resume: ['resume'],
+};
+
+/** Undefined: the word after `backup` does not look like a verb. */
+export function adviceForBackup(word: string): string | undefined {
+  if (word === 'restore') return restoring;
+  const [verb] = Object.entries(backupsVerbs).find(([, words]) => words.includes(word)) ?? [];
+  return verb && `Did you mean "tscluster backups ${verb}"?`;
 }
 
 export function adviceFor(word: string): string | undefined {

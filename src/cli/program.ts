@@ -168,7 +168,7 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'backup',
     group: 'Cluster',
-    summary: 'Save the state of the cluster to an encrypted file, or verify such a file',
+    summary: "Save the cluster's state, without volumes, to an encrypted file, or verify such a file",
     examples: [
       'tscluster backup /mnt/nas/cluster.backup',
       "tscluster backup - | ssh nas 'cat > cluster.backup'",
@@ -435,7 +435,7 @@ export const nouns: readonly Noun[] = [
       },
       {
         name: 'prune',
-        summary: 'Remove unused volumes, and old copies of moved ones',
+        summary: 'Remove unused volumes, and the old copies that moves, restores and imports left',
         load: () => import('./volume/prune.ts'),
       },
       {

@@ -86,7 +86,10 @@ export class VolumesClient {
     }
   }
 
-  prune(filters?: Filters): Promise<{ VolumesDeleted?: readonly string[] | null; SpaceReclaimed?: number }> {
+  /** `Warnings` name the old copies that it has kept. */
+  prune(
+    filters?: Filters,
+  ): Promise<{ VolumesDeleted?: readonly string[] | null; SpaceReclaimed?: number; Warnings?: readonly string[] }> {
     return this.#http.json('POST', '/volumes/prune', { query: { filters: filterText(filters) } });
   }
 }

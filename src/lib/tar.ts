@@ -130,15 +130,19 @@ function wholeNumber(value: number): number | undefined {
 
 /**
  * The keys and values of an extension: a long name (`L`), a long target (`K`) or pax records.
- * Undefined: it is damaged, or describes a sparse file.
+ * Undefined: it is damaged, or describes a sparse file that is not accepted.
  */
-export function extensionRecords(flag: string, text: string): (readonly [string, string])[] | undefined {
+export function extensionRecords(
+  flag: string,
+  text: string,
+  acceptsSparse = false,
+): (readonly [string, string])[] | undefined {
   if (flag === 'L' || flag === 'K') return [[flag === 'L' ? 'path' : 'linkpath', text.replace(/\0.*$/s, '')]];
   const records: (readonly [string, string])[] = [];
   for (let at = 0; at < text.length; ) {
     const length = Number(/^\d{1,7}(?= )/.exec(text.slice(at, at + 8))?.[0] ?? 0);
     const [, key = '', value = ''] = /^\d+ ([^=]+)=(.*)\n$/s.exec(text.slice(at, at + length)) ?? [];
-    if (key === '' || at + length > text.length || key.startsWith('GNU.sparse')) return undefined;
+    if (key === '' || at + length > text.length || (key.startsWith('GNU.sparse') && !acceptsSparse)) return undefined;
     records.push([key, value]);
     at += length;
   }
@@ -151,10 +155,12 @@ const sparseAdvice = 'make the archive without --sparse';
 
 /**
  * The entries of an archive. Content that the caller has not read is skipped. Errors: `invalid`,
- * also from the content. `offset` is where the content begins.
+ * also from the content. `offset` is where the content begins. With `acceptsSparse`, a sparse file
+ * of pax comes as it is stored: a map, and the bytes between its holes.
  */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
+  { acceptsSparse = false } = {},
 ): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer>; readonly offset: number }> {
   const input = new Input(archive);
   const overrides = new Map<string, string>();
@@ -169,6 +175,7 @@ export async function* readTar(
       const records = extensionRecords(
         flag,
         (await input.read(size + padding(size).length)).toString('latin1', 0, size),
+        acceptsSparse,
       );
       if (records === undefined) throw damaged(`an extended header is not understood; ${sparseAdvice}`);
       // Docker ignores global records, too. `git archive` writes one.

@@ -55,6 +55,11 @@ export interface CopyMark {
 /** Errors: `failed_precondition` if a task must not use the copy. */
 export function checkUnmarked(name: string, mark: CopyMark | undefined): void {
   if (mark === undefined) return;
+  if (mark.of !== undefined)
+    throw new ClusterError(
+      'failed_precondition',
+      `volume "${name}" on this node is an old copy of "${mark.of}": to use its files, read them with "tscluster volume export --node", and import them`,
+    );
   throw new ClusterError(
     'failed_precondition',
     `volume "${name}" on this node is the ${mark.state} copy of a move: "tscluster volume ls" shows the real one, and "tscluster volume prune" deletes this one`,

@@ -210,6 +210,7 @@ const volumeFacts = record({
   sizeBytes: optional(whole),
   driver: optional(short),
   taskId: optional(short),
+  isArriving: optional(flag),
 });
 const image = record({
   name: short,
@@ -240,7 +241,9 @@ const inventory = record({
   details: optional(bounded(list(imageDetails, imagesMax), imageDetailsCharsMax)),
   totalBytes: whole,
 });
+const room = record({ path: text, freeBytes: number, reserveBytes: number, compresses: optional(flag) });
 const reply = record({
+  target: optional(record({ refusal: optional(text), room: optional(room) })),
   errorCode: optional(short),
   volumes: optional(list(volumeFacts, volumeFactsMax)),
   removed: optional(flag),

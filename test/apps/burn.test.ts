@@ -62,7 +62,7 @@ test('a host is destroyed, and its volumes return on the others', async () => {
   await ok('update', '--backup-to', 'offsite');
   await expectAnswers();
   const rewind = await saveUnderWrites();
-  expect(await site.manager.cli(['backups', 'ls'])).toMatchObject({ code: 0, stderr: '' });
+  expect(await site.manager.cli(['backups', 'ls', '-q'])).toMatchObject({ code: 0, stderr: '' });
 
   apps.messages.allow(/./);
   const lost = await site.hostsOf('orders_db');

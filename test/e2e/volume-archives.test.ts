@@ -135,7 +135,7 @@ test('refusals leave no file and no volume', async () => {
   await eventually(() => ok('volume ls -q')).toBe('data\n');
 });
 
-test('--replace checks the archive first, and keeps the present files until a prune', async () => {
+test('--replace checks the archive first, and keeps the present files, also in a plain prune', async () => {
   await expectRefusal(`volume import --replace data -i ${file}`, 'in use');
   await ok('exec db.1 touch /data/later');
   await ok('service stop db');
@@ -146,7 +146,11 @@ test('--replace checks the archive first, and keeps the present files until a pr
   expect(await ok(`volume export --node n2 ${old}`)).toContain('later');
   await ok('service start db');
   expect(await ok('exec db.1 ls /data')).toBe('big\nrows\n');
-  expect(await ok('volume prune --force')).toContain(old);
+  expect(await cli('volume prune --force')).toMatchObject({
+    stdout: 'Total reclaimed space: 0B\n',
+    stderr: expect.stringContaining(`kept ${old} on n2`),
+  });
+  expect(await ok('volume prune --all --force')).toContain(old);
   expect(await ok('volume ls -q')).toBe('data\n');
 });
 

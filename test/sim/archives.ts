@@ -1,8 +1,9 @@
 /** One daemon's backups and imports of volumes, by the rules of `worker/storage/archives.ts`. */
 import { text as textOf } from 'node:stream/consumers';
 import { sleep } from '../../src/lib/clock.ts';
-import { ClusterError } from '../../src/lib/errors.ts';
+import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
+import type { ImportTarget } from '../../src/model/messages/node-request.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../src/model/volume.ts';
 import type { VolumeArchives, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
 import type { HostVolumes } from './data.ts';
@@ -96,6 +97,17 @@ export class HostArchives implements VolumeArchives {
     const wasLatest = facts.mark !== undefined || this.#world.files.isLatest(volume, text);
     const wasPaused = this.#host.paused.has(volume);
     return { volume, text, copiedAt: this.#world.clock.now(), folder: facts.createdAt, wasLatest, wasPaused };
+  }
+
+  async checkImport(name: string): Promise<ImportTarget> {
+    const { disk, fault } = this.#host;
+    const facts = await this.#process.outside(() => disk.moves.facts(name, false));
+    try {
+      checkUnmarked(name, facts?.mark);
+    } catch (error) {
+      return { refusal: messageOf(error) };
+    }
+    return { room: { path: '/volumes', freeBytes: fault === 'full' ? 0 : 1e12, reserveBytes: 1e9 } };
   }
 
   import({ name, labels, input, replaces, signal }: VolumeImport): Promise<void> {

@@ -19,6 +19,7 @@ import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
 import { volumeArchiveRoutes } from './archive.ts';
 import { type VolumeDocument, volumeDocument, volumeDocuments } from './convert.ts';
+import { sparedCopies } from './spared.ts';
 
 const volumeSpec = object<VolumeSpec>(
   { Name: string, Labels: labels, Driver: string, DriverOpts: labels },
@@ -126,7 +127,8 @@ function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: coun
 
 /**
  * Docker's rules: volumes without a name, with `all` (and always for old clients) named ones too,
- * and never one with driver options or of a plugin. Copies that moves have left go in any case.
+ * and never one with driver options or of a plugin. Old copies go in any case, but the spared ones
+ * only if the client asks for `all`.
  */
 async function prune(context: ApiContext, request: FastifyRequest, filters: Filters) {
   const minor = /^\/v1\.(\d+)\//.exec(request.originalUrl)?.[1];
@@ -145,8 +147,10 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
     ...unused.map(({ Name: name, UsageData }) => ({ shown: name, bytes: UsageData.Size, which: { name } })),
     ...others.flatMap(({ Name }) => leftCopies(list, Name)),
   ];
+  const spared = sparedCopies(filters.flag('all') === true ? [] : list.volumes, context.clock.now());
+  const Warnings = removals.flatMap(({ which }) => spared.get(which.name) ?? []);
   const removed: typeof removals = [];
-  for (const removal of removals) {
+  for (const removal of removals.filter(({ which }) => !spared.has(which.name))) {
     try {
       await controlOf(context, request).call('volume.remove', { ...removal.which, force: false });
       removed.push(removal);
@@ -156,7 +160,7 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
     }
   }
   const SpaceReclaimed = removed.reduce((sum, { bytes }) => sum + Math.max(0, bytes), 0);
-  return { VolumesDeleted: removed.map(({ shown }) => shown), SpaceReclaimed };
+  return { VolumesDeleted: removed.map(({ shown }) => shown), SpaceReclaimed, ...nonEmpty({ Warnings }) };
 }
 
 /** A marked copy stays unless the real one is at hand: it may be all that is left of the data. */

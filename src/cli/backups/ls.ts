@@ -30,10 +30,31 @@ export function define(command: Command, ctx: Context): void {
       const client = await ctx.client();
       const problems = (await client.problems()).filter(({ check }) => check === 'backups');
       printWarnings(ctx, { Warnings: problems.map(problemLine) });
-      const rows = (await client.backups.list()).toReversed().flatMap((run) => rowsOf(run, volume));
-      if (volume !== undefined && rows.length === 0) throw new CliError(`Error: no backup has a volume "${volume}"`);
+      const runs = (await client.backups.list()).toReversed();
+      const rows = runs.flatMap((run) => rowsOf(run, volume));
+      const names = nameLines(runs);
+      if (volume !== undefined && rows.length === 0)
+        throw new CliError([`Error: no backup has a volume "${volume}"`, ...names].join('\n'));
       printList(ctx, columns(ctx.clock.now(), volume !== undefined), rows, { format: format ?? (quiet && '{{.ID}}') });
+      // Scripts read the table, so the names stay out of it.
+      if (volume === undefined && format === undefined && quiet === undefined && names.length > 0)
+        ctx.stderr.write(`\n${names.join('\n')}\n${nextSteps}\n`);
     });
+}
+
+const nextSteps =
+  '"tscluster backups ls VOLUME" lists the backups of one, and "tscluster volume restore VOLUME" brings it back.';
+
+/** Only the repository knows the name of a volume that was removed. `runs`: newest first. */
+function nameLines(runs: readonly BackupRun[]): readonly string[] {
+  const namesIn = (some: readonly BackupRun[]) =>
+    [...new Set(some.flatMap(({ Volumes }) => Volumes.map(({ Name }) => Name)))].sort();
+  const newest = namesIn(runs.slice(0, 1));
+  const earlier = namesIn(runs).filter((name) => !newest.includes(name));
+  return [
+    ...(newest.length === 0 ? [] : [`Volumes in the newest backup: ${newest.join(', ')}`]),
+    ...(earlier.length === 0 ? [] : [`Volumes only in earlier backups: ${earlier.join(', ')}`]),
+  ];
 }
 
 function rowsOf(run: BackupRun, volume: string | undefined): readonly Row[] {

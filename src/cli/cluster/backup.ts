@@ -7,6 +7,7 @@ import { plural } from '../../lib/text.ts';
 import { checkBackupFormat } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { adviceForBackup } from '../habits.ts';
 import { readData } from '../read-data.ts';
 import { writeData } from '../write-data.ts';
 
@@ -22,20 +23,28 @@ export function define(command: Command, ctx: Context): void {
       `
 The file has the whole state of the cluster, encrypted. It opens with the join token of managers, or
 with the unlock key. Managers also keep the backups of the last seven days, in the folder "backups"
-of their data directory. "verify" starts a manager from a backup, without a network, to prove it.`,
+of their data directory. "verify" starts a manager from a backup, without a network, to prove it.
+
+The file holds no volumes: "tscluster backups run" saves those.`,
     )
-    .action((file: string, verified: string | undefined) => {
+    .action(async (file: string, verified: string | undefined) => {
       if (file === 'verify' && verified === undefined)
         throw new CliError('Error: the file is missing: tscluster backup verify FILE');
-      // Scripts may use these as names of files, so they cannot be refused.
-      if (['run', 'ls', 'list', 'check', 'resume'].includes(file) && verified === undefined)
-        ctx.stderr.write(
-          `WARNING: this saves no volume, only the cluster's state to the file "${file}". Did you mean "tscluster backups ${file}"?\n`,
-        );
-      if (verified === undefined) return backup(ctx, file);
+      if (verified === undefined) return backupAndWarn(ctx, file);
       if (file === 'verify') return verify(ctx, verified);
-      throw new CliError(`Error: unknown command "${file}": use tscluster backup FILE or tscluster backup verify FILE`);
+      const usage = `Error: unknown command "${file}": use tscluster backup FILE or tscluster backup verify FILE`;
+      const advice = adviceForBackup(file);
+      throw new CliError(advice === undefined ? usage : `${usage}\n\n${advice}`);
     });
+}
+
+async function backupAndWarn(ctx: Context, file: string): Promise<void> {
+  // Scripts may use a verb as the name of a file, so it cannot be refused.
+  const advice = adviceForBackup(file);
+  if (advice !== undefined)
+    ctx.stderr.write(`WARNING: this saves no volume, only the cluster's state to the file "${file}". ${advice}\n`);
+  await backup(ctx, file);
+  ctx.stderr.write(`This backup holds no volumes, only the cluster's state: "tscluster backups run" saves both.\n`);
 }
 
 export async function backup(ctx: Context, file: string): Promise<void> {

@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { announceRoutes } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { applyOperations } from './apply.ts';
@@ -9,6 +10,7 @@ import { builderNames } from './builder.ts';
 import { printPreview } from './diff.ts';
 import { addPlanOptions, planDeploy } from './plan.ts';
 import { readStack } from './read.ts';
+import { findSavedVolumes } from './saved-volumes.ts';
 import { summaryOf, summaryText } from './summary.ts';
 
 interface Options extends BuildOptions, WaitOptions {
@@ -41,13 +43,15 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   const read = await readStack(ctx, stack, options);
   const source = options.build === true ? await buildStack(ctx, read, options) : read;
   const planned = await planDeploy(ctx, source, options);
-  const summary = summaryOf(planned);
+  const saved = await findSavedVolumes(ctx, planned);
+  const summary = summaryOf(planned, saved);
   if (options.dryRun === true) {
     printPreview(ctx, summary);
     if (summary.some(({ Tasks }) => Tasks?.Created.some(({ NodeID }) => NodeID === ''))) ctx.fail(1);
     return;
   }
   if (options.quiet !== true) ctx.stdout.write(summaryText(summary));
+  printWarnings(ctx, { Warnings: [...saved.values()].flat() });
   const targets = await applyOperations(ctx, planned);
   const specs = source.plan.services.map(({ spec }) => spec);
   const wait = () => waitForServices(ctx, targets, { ...options, named: true });

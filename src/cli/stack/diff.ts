@@ -4,6 +4,7 @@ import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { addPlanOptions, type PlanOptions, planDeploy } from './plan.ts';
 import { readStack } from './read.ts';
+import { findSavedVolumes } from './saved-volumes.ts';
 import { type Entry, summaryOf, summaryText } from './summary.ts';
 
 interface Options extends PlanOptions {
@@ -31,7 +32,8 @@ export function define(command: Command, ctx: Context): void {
 async function diff(ctx: Context, stack: string | undefined, options: Options): Promise<void> {
   const { format } = options;
   if (format !== undefined && format !== 'json') throw new CliError(`Error: unknown format "${format}": use json`);
-  const entries = summaryOf(await planDeploy(ctx, await readStack(ctx, stack, options), options));
+  const planned = await planDeploy(ctx, await readStack(ctx, stack, options), options);
+  const entries = summaryOf(planned, await findSavedVolumes(ctx, planned));
   if (format === undefined) printPreview(ctx, entries);
   else ctx.stdout.write(`${JSON.stringify(entries)}\n`);
   if (entries.some(({ Action }) => Action !== 'unchanged')) ctx.fail(1);

@@ -23,7 +23,11 @@ export interface Entry {
   readonly Problems?: readonly Problem[];
 }
 
-export function summaryOf({ operations, checked, byHand, mounts }: Deploy): readonly Entry[] {
+/** `warnings`: those that the leader does not give, by the name of a service. */
+export function summaryOf(
+  { operations, checked, byHand, mounts }: Deploy,
+  warnings?: ReadonlyMap<string, readonly string[]>,
+): readonly Entry[] {
   const shown = operations.filter((one) => !(one.kind === 'service' && one.isInterim));
   return shown.map((operation) => {
     const { kind, name, action, changes, note } = operation;
@@ -45,7 +49,7 @@ export function summaryOf({ operations, checked, byHand, mounts }: Deploy): read
         Tasks: result?.forecast,
         Mounts: kind === 'service' ? mounts?.get(name) : undefined,
       }),
-      Warnings: result?.warnings ?? [],
+      Warnings: result === undefined ? [] : [...result.warnings, ...(warnings?.get(name) ?? [])],
       ...nonEmpty({ Problems: remainingProblems(operation) }),
     };
   });

@@ -1,9 +1,11 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
+import { replacedKeepDays } from '../../model/replaced-copy.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collectFilter } from '../options.ts';
 import { humanSize } from '../output/text.ts';
+import { printWarnings } from '../output/warnings.ts';
 
 interface Options {
   readonly all?: boolean;
@@ -14,7 +16,10 @@ interface Options {
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
-    .option('-a, --all', 'Also remove unused named volumes')
+    .option(
+      '-a, --all',
+      `Also remove unused named volumes, and the newest files that a restore or import replaced, which otherwise stay for ${replacedKeepDays} days`,
+    )
     .option('--filter <filter>', 'Only these: label=KEY, label=KEY=VALUE, label!=KEY', collectFilter)
     .option('-f, --force', 'Do not ask')
     .action((options: Options) => prune(ctx, options));
@@ -24,12 +29,17 @@ export function define(command: Command, ctx: Context): void {
 async function prune(ctx: Context, { all = false, filter, force = false }: Options): Promise<void> {
   if (!force) {
     const which = all ? 'all volumes' : 'all volumes without a name';
+    const newest = all
+      ? 'Those may be the only copy of what was written since a backup.'
+      : `Of those, each volume's newest copy stays for ${replacedKeepDays} days.`;
     throw new CliError(
-      `This removes ${which} that no service uses, with their files, on every node, and the old copies of moved volumes. To do it, add --force.`,
+      `This removes ${which} that no service uses, with their files, on every node. It also removes the old copies of moved volumes, and the files that a restore or import replaced. ${newest} To do it, add --force.`,
     );
   }
   const filters = { ...filter, ...(all ? { all: ['true'] } : {}) };
-  const { VolumesDeleted: names, SpaceReclaimed: bytes = 0 } = await (await ctx.client()).volumes.prune(filters);
+  const pruned = await (await ctx.client()).volumes.prune(filters);
+  const { VolumesDeleted: names, SpaceReclaimed: bytes = 0 } = pruned;
+  printWarnings(ctx, pruned);
   if ((names ?? []).length > 0) ctx.stdout.write(`Deleted Volumes:\n${(names ?? []).join('\n')}\n\n`);
   ctx.stdout.write(`Total reclaimed space: ${humanSize(bytes)}\n`);
 }

@@ -7,6 +7,7 @@ import { serveArchive } from './volume-archives.ts';
 
 const archives: VolumeArchives = {
   export: ({ write }) => write(Buffer.alloc(1e6)),
+  checkImport: async () => ({}),
   async import({ input }) {
     for await (const _ of input);
   },

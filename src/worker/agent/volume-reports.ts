@@ -117,6 +117,8 @@ export async function answerTo(volumes: NodeVolumes | undefined, request: Volume
       return { volumes: ((await volumes?.list(request.withSizes, request.name)) ?? []).slice(0, volumeFactsMax) };
     case 'removeVolume':
       return { removed: (await volumes?.remove(request.name, request.moveId, request.keepsOld)) ?? false };
+    case 'checkImport':
+      return defined({ target: await volumes?.archives?.checkImport(request.name) });
     default:
       request satisfies never;
       return { error: 'this node is older than the managers, and does not know how' };

@@ -15,6 +15,7 @@ import type {
   LogQuery,
 } from '../../model/messages/assignment.ts';
 import type { ImageInventory, StoredImage } from '../../model/messages/image.ts';
+import type { ImportTarget } from '../../model/messages/node-request.ts';
 import type {
   CopyRequest,
   ExecRequest,
@@ -168,6 +169,7 @@ export interface VolumeArchives {
   save(request: VolumesSave): Promise<void>;
   /** All files or none. Errors: `conflict` if the volume is in use or not empty. */
   import(request: VolumeImport): Promise<void>;
+  checkImport(name: string): Promise<ImportTarget>;
 }
 
 export interface VolumeExport extends Pick<Transfer, 'name' | 'write' | 'signal'> {

@@ -1,6 +1,6 @@
 /** Exports, backups and imports of this node's plain volumes. */
 
-import { mkdtemp, realpath, rename } from 'node:fs/promises';
+import { realpath, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { makeFolder, syncFolder } from '../../lib/atomic-file.ts';
@@ -8,14 +8,19 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { SerialQueues } from '../../lib/serial-queue.ts';
 import { unlessStalled } from '../../lib/stall.ts';
+import type { ImportTarget } from '../../model/messages/node-request.ts';
+import { replacedName } from '../../model/replaced-copy.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
 import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../executor/port.ts';
-import { namesIn, removeTree } from '../system/files.ts';
-import { checkRoom, refuseInnerMounts } from './confined.ts';
+import { namesIn } from '../system/files.ts';
+import { checkRoom, refuseInnerMounts, roomOn } from './confined.ts';
+import { type DraftOf, Drafts } from './drafts.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
+import { diskOf } from './own-disks.ts';
 import { takeSnapshot } from './snapshot.ts';
+import type { Swaps } from './swaps.ts';
 import type { Packing } from './tar.ts';
 import { pack, unpack } from './tar.ts';
 import { isPlain, type VolumeRecords } from './volume-records.ts';
@@ -24,6 +29,7 @@ export interface ArchivesOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly records: VolumeRecords;
+  readonly swaps: Swaps;
   /** By volume. A task that asks for one waits here. */
   readonly queues: SerialQueues<string>;
   readonly refuseUsed: (name: string) => Promise<void>;
@@ -40,13 +46,11 @@ export class Archives implements VolumeArchives {
   readonly #busy = new Set<string>();
   readonly #imports = new Map<string, { readonly facts: VolumeFacts; readonly done: Promise<void> }>();
   /** Archives are unpacked here, so a volume gets all files or none. Snapshots lie here too. */
-  readonly #drafts: string;
-  readonly #swept: Promise<void>;
+  readonly #drafts: Drafts;
 
   constructor(options: ArchivesOptions) {
     this.#options = options;
-    this.#drafts = join(options.directory, '.imports');
-    this.#swept = removeTree(this.#drafts).catch(() => {}); // the next start tries again
+    this.#drafts = new Drafts(options.directory);
   }
 
   export(request: VolumeExport): Promise<void> {
@@ -69,17 +73,17 @@ export class Archives implements VolumeArchives {
     // The tasks do not wait for a program that hangs on its disk.
     const whilePaused = (work: () => Promise<void>) =>
       this.#inQueues([name], () => pauseUsers([name], failure, () => abortable(work(), signal)));
-    const sendSnapshot = async (into: string) => {
+    const sendSnapshot = async (into: DraftOf) => {
       if (!(await succeeds(takeSnapshot({ directory, names: [name], into, whilePaused, onProgress, signal, clock }))))
         return false;
       await this.#checkSource(name);
-      await sendFrom(into);
+      await sendFrom(into(name));
       return true;
     };
     await this.#checkSource(name);
     if (isLive) return sendFrom(directory);
-    if ((await isUsed(name)) && (await succeeds(checkRoom(directory, 0))) && (await this.#inDraft(sendSnapshot)))
-      return;
+    const hasRoom = async () => succeeds(checkRoom(await diskOf(directory, name), 0));
+    if ((await isUsed(name)) && (await hasRoom()) && (await this.#drafts.during([name], sendSnapshot))) return;
     signal.throwIfAborted();
     // Without a snapshot, the pause lasts until the client has read all.
     await whilePaused(() => sendFrom(directory));
@@ -91,25 +95,27 @@ export class Archives implements VolumeArchives {
     return unlessStalled(clock, 'the backup', (onStep, stalled) => {
       const signal = AbortSignal.any([request.signal, stalled]);
       const onProgress = () => (onStep(), request.onProgress());
-      const sendFrom = async (root: string, pausedMs: number) => {
+      const sendFrom = async (rootOf: (name: string) => string, pausedMs: number) => {
         request.onCopied(pausedMs);
         for (const name of names) {
-          const end = await pack(join(root, name), { name, isLive, write, onProgress, signal }, clock);
+          const end = await pack(join(rootOf(name), name), { name, isLive, write, onProgress, signal }, clock);
           await write(end);
           await write(new Uint8Array());
         }
       };
       return this.#alone(names, async () => {
         for (const name of names) await this.#checkSource(name);
-        if (isLive) return sendFrom(directory, 0);
+        if (isLive) return sendFrom(() => directory, 0);
         // Also without a task, since one that starts must not wait for the upload.
-        await this.#inDraft(async (into) => sendFrom(into, await this.#copy({ ...request, onProgress, signal }, into)));
+        await this.#drafts.during(names, async (into) =>
+          sendFrom(into, await this.#copy({ ...request, onProgress, signal }, into)),
+        );
       });
     });
   }
 
   /** Returns how long tasks were paused. */
-  async #copy(request: VolumesSave, into: string): Promise<number> {
+  async #copy(request: VolumesSave, into: DraftOf): Promise<number> {
     const { directory, isUsed, pauseUsers, clock } = this.#options;
     const { names, pauseLimitMs, onProgress } = request;
     const failure = new AbortController();
@@ -133,11 +139,19 @@ export class Archives implements VolumeArchives {
     return name === undefined ? work() : this.#options.queues.run(name, () => this.#inQueues(others, work));
   }
 
-  async #inDraft<T>(work: (draft: string) => Promise<T>): Promise<T> {
-    await this.#swept;
-    await makeFolder(this.#drafts, 0o700);
-    const draft = await mkdtemp(`${this.#drafts}/`);
-    return work(draft).finally(() => removeTree(draft));
+  async checkImport(name: string): Promise<ImportTarget> {
+    checkVolumeName(name);
+    try {
+      await this.#checkFolder(name);
+    } catch (error) {
+      if (isKind(error, 'failed_precondition')) return { refusal: error.message };
+      throw error;
+    }
+    await this.#drafts.swept;
+    // The room of a draft comes back: a restore ends a backup that is under way.
+    const wasBusy = this.#busy.size > 0;
+    const room = await roomOn(await diskOf(this.#options.directory, name));
+    return wasBusy || this.#busy.size > 0 ? {} : { room };
   }
 
   import(request: VolumeImport): Promise<void> {
@@ -195,44 +209,46 @@ export class Archives implements VolumeArchives {
   }
 
   async #checkTarget({ name, replaces }: VolumeImport): Promise<void> {
-    const { directory, records, refuseUsed } = this.#options;
-    checkUnmarked(name, await records.mark(name));
-    if (!isPlain((await records.read(name)) ?? {})) throw refused('its volume of this name is not a plain one');
+    const { directory, swaps, refuseUsed } = this.#options;
+    await this.#checkFolder(name);
     await refuseUsed(name);
-    await makeFolder(directory);
-    const [mount] = mountsIn(join(await realpath(directory), name), await mountTable());
-    if (mount !== undefined) throw refused(`${mount} is mounted: unmount it first`);
+    await swaps.settle(name);
     if (replaces !== true && (await this.#isFilled(name)))
       throw new ClusterError(
         'conflict',
         'the volume is not empty: use another name, or add --replace, which keeps its files as an old copy',
       );
-    await checkRoom(directory, 0);
+    await checkRoom(await diskOf(directory, name), 0);
+  }
+
+  /** What keeps any import out, also once the volume's tasks have stopped. */
+  async #checkFolder(name: string): Promise<void> {
+    const { directory, records } = this.#options;
+    checkUnmarked(name, await records.mark(name));
+    if (!isPlain((await records.read(name)) ?? {}))
+      throw refused('its volume of this name is not a plain one: remove it with "tscluster volume rm --node"');
+    await makeFolder(directory);
+    const folder = join(await realpath(directory), name);
+    const inner = mountsIn(folder, await mountTable()).find((path) => path !== folder);
+    if (inner !== undefined)
+      throw refused(`${inner} is mounted: unmount it first. A disk for the whole volume belongs at ${folder}`);
   }
 
   async #isFilled(name: string): Promise<boolean> {
     return (await namesIn(join(this.#options.directory, name, '_data'))).length > 0;
   }
 
-  /** After a crash between this and the next rename the volume is missing, so no task starts. */
-  async #setAside(name: string): Promise<void> {
-    const { directory, records, clock } = this.#options;
-    const old = `${name.slice(0, 200)}.old-${new Date(clock.now()).toISOString().replace(/[-:]/g, '')}`;
-    await records.writeMark(old, { state: 'old', moveId: 'import', of: name });
-    await records.write({ labels: {}, ...(await records.read(name)), name: old });
-    await rename(join(directory, name, '_data'), join(directory, old, '_data'));
-    await syncFolder(join(directory, old));
-  }
-
   async #fill(request: VolumeImport, { name, labels, createdAt, usedBy }: VolumeFacts): Promise<void> {
-    const { directory, records, clock } = this.#options;
-    await this.#inDraft(async (draft) => {
-      await makeFolder(join(draft, '_data'));
+    const { directory, records, swaps, clock } = this.#options;
+    await this.#drafts.during([name], async (draftOf) => {
+      const [draft, files] = [draftOf(name), join(draftOf(name), '_data')];
+      await makeFolder(files);
       await unpack(draft, request, clock);
-      await checkRoom(directory, 0);
+      await checkRoom(draft, 0);
       await makeFolder(join(directory, name));
-      if (request.replaces === true && (await this.#isFilled(name))) await this.#setAside(name);
-      await rename(join(draft, '_data'), join(directory, name, '_data'));
+      if (request.replaces === true && (await this.#isFilled(name)))
+        await swaps.swap(name, files, replacedName(name, clock.now()));
+      else await rename(files, join(directory, name, '_data'));
       await records.writeUse(name, { usedBy, usedAt: clock.now() });
       // With a new time of creation, `prune` does not take an old copy for one of these files.
       await records.write({ name, labels, ...(await records.read(name)), createdAt });

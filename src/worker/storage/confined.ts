@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { DiskRoom } from '../../model/messages/node-request.ts';
 import { removeTree } from '../system/files.ts';
 import { type Running, start } from '../system/run.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
@@ -126,11 +127,24 @@ export async function refuseInnerMounts(folder: string): Promise<void> {
 /** A full disk would stop the target's daemon and harm its tasks. */
 const reserveBytesMax = 1e9;
 const roomCheckMs = 250;
+/** The types of btrfs, ZFS and bcachefs. */
+const compressingTypes = [0x9123683e, 0x2fc12fc1, 0xca451a4e];
+
+export async function roomOn(path: string): Promise<DiskRoom> {
+  const { bavail, blocks, bsize, type } = await statfs(path);
+  const reserveBytes = Math.min(reserveBytesMax, Math.ceil((blocks * bsize) / 20));
+  return {
+    path,
+    freeBytes: bavail * bsize,
+    reserveBytes,
+    ...(compressingTypes.includes(type) && { compresses: true }),
+  };
+}
 
 /** Errors: `failed_precondition` unless `bytes` more leave a reserve on the disk. */
 export async function checkRoom(folder: string, bytes: number): Promise<void> {
-  const { bavail, blocks, bsize } = await statfs(folder);
-  const [free, needed] = [bavail * bsize, bytes + Math.min(reserveBytesMax, (blocks * bsize) / 20)];
+  const { freeBytes: free, reserveBytes } = await roomOn(folder);
+  const needed = bytes + reserveBytes;
   if (free >= needed) return;
   const text = `its disk is too full: ${Math.floor(free / 1e6)} MB are free, and ${Math.ceil(needed / 1e6)} MB are needed`;
   throw new ClusterError('failed_precondition', text);

@@ -29,7 +29,7 @@ test('a snapshot that lacks a file is refused, although its programs have ended 
     takeSnapshot({
       directory,
       names: ['data'],
-      into,
+      into: () => into,
       whilePaused: (work) => work(),
       onProgress: () => {},
       signal: new AbortController().signal,

@@ -5,15 +5,17 @@ import { PassThrough } from 'node:stream';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/group-by.ts';
 import { checkRoom, runConfined } from './confined.ts';
+import type { DraftOf } from './drafts.ts';
 import { type Purpose, rsync } from './rsync.ts';
 
 export interface Snapshot {
   /** It has a folder for each volume. */
   readonly directory: string;
   readonly names: readonly string[];
-  /** An empty folder, which gets the same layout. The caller removes it. */
-  readonly into: string;
+  /** An empty folder on each disk, which gets the same layout. The caller removes them. */
+  readonly into: DraftOf;
   /** No task of these volumes runs during `work`, unless `signal` aborts first. */
   readonly whilePaused: (work: () => Promise<void>) => Promise<void>;
   /** The caller has no faster way for large sparse files. */
@@ -29,10 +31,14 @@ const holeBytesMax = 1e9;
 /** Errors: `failed_precondition` without rsync or room, or for large holes; those of the pause. */
 export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
   const { names, into, whilePaused } = snapshot;
-  const { bytes, holeBytes } = await measure(snapshot);
+  let holeBytes = 0;
+  for (const [draft, onDisk] of groupBy(names, into)) {
+    const size = await measure({ ...snapshot, names: onDisk });
+    holeBytes += size.holeBytes;
+    await checkRoom(draft, size.bytes);
+  }
   if (holeBytes > holeBytesMax && snapshot.acceptsHoles !== true)
     throw new ClusterError('failed_precondition', 'its sparse files are too large');
-  await checkRoom(into, bytes);
   // `--sparse` also turns written zeros into holes, and not every tar can unpack those.
   const purpose = { name: 'snapshot', flags: `--whole-file ${holeBytes > 0 ? '--sparse' : ''}`, isDurable: false };
   for (const name of names) await pass(snapshot, { name, purpose, isFinal: false });
@@ -71,7 +77,8 @@ interface LocalPass {
 }
 
 async function pass(snapshot: Snapshot, { name, purpose, isFinal }: LocalPass): Promise<void> {
-  const { directory, into, onProgress, clock } = snapshot;
+  const { directory, onProgress, clock } = snapshot;
+  const into = snapshot.into(name);
   const failure = new AbortController();
   const signal = AbortSignal.any([snapshot.signal, failure.signal]);
   const changes = isFinal ? 'sinceLastPass' : 'all';

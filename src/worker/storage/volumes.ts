@@ -4,7 +4,7 @@
  * and mode included.
  */
 
-import { readdir, realpath, rename } from 'node:fs/promises';
+import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
@@ -25,9 +25,11 @@ import { FilePrograms } from './file-programs.ts';
 import { watchFolders } from './folder-watch.ts';
 import { acceptIncoming, incomingOf } from './incoming.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
+import { diskOf } from './own-disks.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
 import { moving, rsync } from './rsync.ts';
+import { realFolderOf, Swaps, unlinkOldCopy } from './swaps.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
   checkPlain,
@@ -88,6 +90,7 @@ export class Volumes implements NodeVolumes {
   readonly #mounts: VolumeMounts;
   readonly #plugins: PluginVolumes;
   readonly #records: VolumeRecords;
+  readonly #swaps: Swaps;
   /** Two tasks that use a new volume at once: the second waits until the first has filled it. */
   readonly #queues = new SerialQueues<string>();
   readonly archives: Archives;
@@ -104,6 +107,7 @@ export class Volumes implements NodeVolumes {
     this.#directory = directory;
     this.#programs = new FilePrograms(clock);
     this.#records = new VolumeRecords(directory);
+    this.#swaps = new Swaps(directory, this.#records);
     this.#plugins = new PluginVolumes(options.plugins ?? new Plugins(clock), join(directory, '.plugin-mounts.json'));
     const mounts = `/run/${memoryFolderName(directory)}`;
     this.#mounts = new VolumeMounts({ directory: mounts, programs: this.#programs, clock });
@@ -111,6 +115,7 @@ export class Volumes implements NodeVolumes {
       directory,
       clock,
       records: this.#records,
+      swaps: this.#swaps,
       queues: this.#queues,
       refuseUsed: (name) => this.#refuseUsed(name, options.hasProcess),
       isUsed: async (name) => (await this.#usersOf(name, options.hasProcess)).length > 0,
@@ -137,6 +142,7 @@ export class Volumes implements NodeVolumes {
     checkVolumeName(request.name);
     await this.archives.untilImported(request.name, signal);
     return this.#queues.run(request.name, async () => {
+      await this.#swaps.settle(request.name);
       signal?.throwIfAborted();
       checkUnmarked(request.name, await this.#records.mark(request.name));
       this.#used.set(request.taskId, (this.#used.get(request.taskId) ?? new Set()).add(request.name));
@@ -148,6 +154,7 @@ export class Volumes implements NodeVolumes {
   }
 
   async has(name: string): Promise<boolean> {
+    await this.#swaps.settle(name);
     // A node may know a name as a file system that the managers take for a plain volume.
     return (await this.#records.hasFiles(name)) || !isPlain((await this.#records.read(name)) ?? {});
   }
@@ -191,6 +198,7 @@ export class Volumes implements NodeVolumes {
   }
 
   async list(withSizes: boolean, only?: string): Promise<readonly VolumeFacts[]> {
+    await this.#swaps.recovered;
     const arriving = this.archives.arriving();
     const names = (await this.#records.names()).filter((name) => only === undefined || name === only);
     const stored = (await this.#records.facts(names)).filter(({ name }) => !arriving.some((one) => one.name === name));
@@ -208,7 +216,9 @@ export class Volumes implements NodeVolumes {
       const mark = await this.#records.mark(name);
       if (mark === undefined) await this.#refuseUsed(name);
       const record = await this.#records.read(name);
-      if (record === undefined && mark === undefined && !(await this.#records.hasFiles(name))) return false;
+      // The same command may have removed the volume of an old copy, and so unmounted their disk.
+      if (record === undefined && mark === undefined && !(await this.#records.hasFiles(name)))
+        return unlinkOldCopy(this.#directory, name);
       if (record !== undefined || mark === undefined) checkMark(mark, moveId);
       if (record?.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
       await (keepsOld && mark?.replaces ? this.#dropIncoming(name, mark.replaces) : this.#removeFolder(name));
@@ -253,7 +263,7 @@ export class Volumes implements NodeVolumes {
     } else if (await this.has(name))
       throw new ClusterError('failed_precondition', `it has other files in ${join(this.#directory, name)}`);
     await makeFolder(this.#directory);
-    await checkRoom(this.#directory, sizeBytes);
+    await checkRoom(await diskOf(this.#directory, name), sizeBytes);
     await this.#records.writeMark(name, mark);
     if (original.stamp !== undefined) await this.#records.writeStamp(name, original.stamp);
     await this.#records.writeUses(name, { ...original, usedAt: this.#options.clock.now() });
@@ -387,14 +397,14 @@ export class Volumes implements NodeVolumes {
   }
 
   async #refuseMounts(name: string): Promise<void> {
-    const [left] = mountsIn(join(await realpath(this.#directory), name), await mountTable());
+    const [left] = mountsIn(await realFolderOf(this.#directory, name), await mountTable());
     if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
   }
 
   /** Unmounts first, so that remote data is never deleted. */
   async #removeFolder(name: string): Promise<void> {
     // The mount table has real paths, and the data directory may be a symlink.
-    const folder = join(await realpath(this.#directory), name);
+    const folder = await realFolderOf(this.#directory, name);
     for (const path of mountsIn(folder, await mountTable()))
       await this.#programs.run('umount', ['-i', '-c', '--', path]);
     await this.#refuseMounts(name);
@@ -402,5 +412,6 @@ export class Volumes implements NodeVolumes {
     await removeTree(join(folder, '_data'));
     await removeTree(join(folder, 'volume.json')); // before the mark
     await removeTree(folder);
+    await unlinkOldCopy(this.#directory, name);
   }
 }

@@ -1,0 +1,91 @@
+/** Tells of the backups of volumes that a deploy makes anew. Only the repository remembers them. */
+
+import type { Client } from '../../client/index.ts';
+import { deadline } from '../../lib/clock.ts';
+import { messageOf } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/group-by.ts';
+import { listed } from '../../lib/listed.ts';
+import { humanSize } from '../../lib/text.ts';
+import { backupSettings } from '../../model/backup-settings.ts';
+import { replicasOf } from '../../model/defaults.ts';
+import type { BackupRun } from '../../model/messages/backups.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { imaginedTask } from '../../tasks/imagined.ts';
+import { parseSlot } from '../../tasks/name.ts';
+import { isDefined, volumesOf } from '../../tasks/volumes.ts';
+import type { Context } from '../context.ts';
+import { ago } from '../output/time.ts';
+import type { Deploy } from './plan.ts';
+
+interface AddedVolume {
+  readonly name: string;
+  readonly service: string;
+  /** False: its task has to wait, perhaps for this very backup. */
+  readonly starts: boolean;
+}
+
+/** For the nodes, and again for the repository. A deploy must not depend on either. */
+const waitLimitS = 5;
+
+/** Warnings, by the name of a service. It never fails. */
+export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<ReadonlyMap<string, readonly string[]>> {
+  const added = addedVolumes(deploy);
+  if (added.length === 0) return new Map();
+  const client = await ctx.client();
+  const inTime = <T>(work: Promise<T>) =>
+    deadline(ctx.clock, waitLimitS * 1000, work, () => new Error(`no answer within ${waitLimitS} s`));
+  const absent = await inTime(absentOf(client, added)).catch(() => []);
+  if (absent.length === 0) return new Map();
+  const runs = await inTime(client.backups.list()).catch((error: unknown) => {
+    const names = listed(absent.map(({ name }) => name));
+    ctx.stderr.write(
+      `WARNING: cannot tell whether the new volume ${names} has a backup (${messageOf(error)}): see "tscluster backups ls"\n`,
+    );
+    return [];
+  });
+  const warningsOf = (volumes: readonly AddedVolume[]) =>
+    volumes.flatMap((one) => warningOf(one, runs, ctx.clock.now()));
+  return new Map([...groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]));
+}
+
+/** The local volumes of new tasks that their slots did not have. Most deploys have none. */
+function addedVolumes({ operations, checked }: Deploy): readonly AddedVolume[] {
+  const added = operations.flatMap((operation) => {
+    if (operation.kind !== 'service' || operation.isInterim) return [];
+    const { name: service, spec, existing } = operation;
+    const tasks = checked.services?.findLast(({ name }) => name === service)?.forecast.Created ?? [];
+    return tasks.flatMap(({ Name, NodeID }) => {
+      const slot = parseSlot(Name).number || 0;
+      const before = existing !== undefined && slot <= replicasOf(existing.Spec) ? namesIn(existing.Spec, slot) : [];
+      const names = namesIn(spec, slot).filter((name) => !before.includes(name));
+      return names.map((name) => ({ name, service, starts: NodeID !== '' }));
+    });
+  });
+  return [...new Map(added.map((one) => [one.name, one])).values()];
+}
+
+function namesIn(spec: ServiceSpec, slot: number): readonly string[] {
+  const volumes = volumesOf(imaginedTask({ id: '', spec }, slot), undefined);
+  return volumes.filter(({ mount }) => !isDefined(mount)).map(({ name }) => name);
+}
+
+/** Those whose files are nowhere, if the cluster has a repository. */
+async function absentOf(client: Client, added: readonly AddedVolume[]): Promise<readonly AddedVolume[]> {
+  if (backupSettings.backupTo.read((await client.swarm.inspect()).Spec.Labels) === '') return [];
+  const present = ((await client.volumes.list()).Volumes ?? []).filter(
+    ({ Status, Driver, Options }) =>
+      (Status?.Nodes ?? []).length > 0 || Driver !== 'local' || Object.keys(Options ?? {}).length > 0,
+  );
+  return added.filter(({ name }) => !present.some(({ Name }) => Name === name));
+}
+
+/** It names the backup, because the next run saves the empty volume as the newest. */
+function warningOf({ name, starts }: AddedVolume, runs: readonly BackupRun[], now: number): readonly string[] {
+  const run = runs.findLast(({ Volumes }) => Volumes.some(({ Name }) => Name === name));
+  const saved = run?.Volumes.find(({ Name }) => Name === name);
+  if (run === undefined || saved === undefined) return [];
+  const backup = `a backup of it from ${ago(run.CreatedAt, now).toLowerCase()} (${humanSize(saved.Size)})`;
+  return [
+    `volume "${name}" ${starts ? 'starts empty' : 'is on no node'}, although the repository has ${backup}. To restore that: tscluster volume restore ${name} --at ${run.ID}`,
+  ];
+}

@@ -1,0 +1,16 @@
+/** The old copy in which a restore or import keeps the files that it has replaced. */
+
+/** How long a plain `volume prune` spares the newest one of a volume. */
+export const replacedKeepDays = 7;
+
+/** `data.old-20260102T030405.678Z`. Nodes of every release report the time only in this name. */
+export function replacedName(volume: string, now: number): string {
+  return `${volume.slice(0, 200)}.old-${new Date(now).toISOString().replace(/[-:]/g, '')}`;
+}
+
+/** Undefined: `replacedName` did not make this name. */
+export function replacedAt(name: string): number | undefined {
+  const form = /^.+\.old-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)$/;
+  const at = form.test(name) ? Date.parse(name.replace(form, '$1-$2-$3:$4:$5')) : Number.NaN;
+  return Number.isNaN(at) ? undefined : at;
+}

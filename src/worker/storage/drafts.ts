@@ -1,0 +1,56 @@
+/** Temporary folders for snapshots and for archives that are unpacked, on the volume's disk. */
+import { mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { assert } from '../../lib/assert.ts';
+import { makeFolder } from '../../lib/atomic-file.ts';
+import { removeTree } from '../system/files.ts';
+import { diskOf, namesOnOwnDisks } from './own-disks.ts';
+
+/** Volumes on one disk get the same folder. */
+export type DraftOf = (name: string) => string;
+
+const draftsOn = (disk: string): string => join(disk, '.imports');
+
+export class Drafts {
+  readonly #directory: string;
+  /** Resolves when the drafts of an earlier daemon are gone. */
+  readonly swept: Promise<void>;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+    this.swept = this.#sweep().catch(() => {}); // the next start tries again
+  }
+
+  /** The folders are empty, and go with the end of `work`. A volume has one draft at a time. */
+  async during<T>(names: readonly string[], work: (draftOf: DraftOf) => Promise<T>): Promise<T> {
+    await this.swept;
+    const [byDisk, byName] = [new Map<string, string>(), new Map<string, string>()];
+    try {
+      for (const name of names) {
+        const disk = await diskOf(this.#directory, name);
+        const draft = byDisk.get(disk) ?? (await this.#make(disk));
+        byDisk.set(disk, draft);
+        byName.set(name, draft);
+      }
+      return await work((name) => {
+        const draft = byName.get(name);
+        assert(draft !== undefined, 'each volume has a draft');
+        return draft;
+      });
+    } finally {
+      await Promise.all([...byDisk.values()].map(removeTree));
+    }
+  }
+
+  async #make(disk: string): Promise<string> {
+    // The sweep has missed a disk that was mounted after the daemon's start.
+    if (disk !== this.#directory) await removeTree(draftsOn(disk));
+    await makeFolder(draftsOn(disk), 0o700);
+    return mkdtemp(`${draftsOn(disk)}/`);
+  }
+
+  async #sweep(): Promise<void> {
+    const own = (await namesOnOwnDisks(this.#directory)).map((name) => join(this.#directory, name));
+    await Promise.allSettled([this.#directory, ...own].map((disk) => removeTree(draftsOn(disk))));
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Puts new files in place of a volume's present ones, which become an old copy under another name.
+ * That takes two renames, and `swap.json` lets a later daemon undo the first.
+ *
+ * On a volume's own disk, the old copy is the folder `NAME/.old/OLD`. A link gives it its place
+ * among the volumes.
+ */
+import { readlink, realpath, rename, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { makeFolder, syncFolder, writeAtomically } from '../../lib/atomic-file.ts';
+import { SerialQueues } from '../../lib/serial-queue.ts';
+import { codeOf } from '../../lib/user-file.ts';
+import { isVolumeName } from '../../model/values/volume-options.ts';
+import { namesIn, readJson, removeTree } from '../system/files.ts';
+import { namesOnOwnDisks } from './own-disks.ts';
+import type { VolumeRecords } from './volume-records.ts';
+
+const oldCopies = '.old';
+
+/** The real path of a volume's folder, or of an old copy's on the disk of its volume. */
+export async function realFolderOf(directory: string, name: string): Promise<string> {
+  return join(await realpath(directory), (await linkedPathOf(directory, name)) ?? name);
+}
+
+/** False: the name is no link to an old copy. */
+export async function unlinkOldCopy(directory: string, name: string): Promise<boolean> {
+  if ((await linkedPathOf(directory, name)) === undefined) return false;
+  await removeTree(join(directory, name));
+  return true;
+}
+
+async function linkedPathOf(directory: string, name: string): Promise<string | undefined> {
+  const target = await readlink(join(directory, name)).catch(() => ''); // most are no links
+  const [volume = ''] = target.split('/');
+  return isVolumeName(volume) && target === join(volume, oldCopies, name) ? target : undefined;
+}
+
+export class Swaps {
+  readonly #directory: string;
+  readonly #records: VolumeRecords;
+  readonly #queues = new SerialQueues<string>();
+  /** Resolves when each volume that an earlier daemon left in a swap has files again. */
+  readonly recovered: Promise<void>;
+
+  constructor(directory: string, records: VolumeRecords) {
+    this.#directory = directory;
+    this.#records = records;
+    this.recovered = this.#recover().catch(() => {}); // the next start tries again
+  }
+
+  /** `files` is a folder on the volume's disk. If this fails, the volume still has whole files. */
+  swap(name: string, files: string, old: string): Promise<void> {
+    const [folder, records] = [join(this.#directory, name), this.#records];
+    const work = async () => {
+      await writeAtomically(this.#noteOf(name), JSON.stringify({ old }));
+      const place = await this.#placeOf(name, old);
+      await makeFolder(place, 0o700);
+      if (place !== join(this.#directory, old)) await this.#link(name, old);
+      for (const parent of [dirname(place), folder, this.#directory]) await syncFolder(parent);
+      await records.writeMark(old, { state: 'old', moveId: 'import', of: name });
+      await records.write({ labels: {}, ...(await records.read(name)), name: old });
+      await rename(join(folder, '_data'), join(place, '_data'));
+      await syncFolder(place);
+      await rename(files, join(folder, '_data'));
+    };
+    return this.#queues.run(name, () => work().finally(() => this.#settle(name)));
+  }
+
+  /** Undoes a swap that was cut off, so that nobody takes the volume for a missing one. */
+  settle(name: string): Promise<void> {
+    return this.#queues.run(name, () => this.#settle(name));
+  }
+
+  async #settle(name: string): Promise<void> {
+    const { old } = (await readJson<{ readonly old?: string }>(this.#noteOf(name))) ?? {};
+    if (old === undefined || !isVolumeName(old)) return;
+    const [folder, place] = [join(this.#directory, name), await this.#placeOf(name, old)];
+    const isSetAside = async () => (await namesIn(place)).includes('_data');
+    if ((await isSetAside()) && !(await this.#records.hasFiles(name)))
+      await rename(join(place, '_data'), join(folder, '_data'));
+    await syncFolder(folder);
+    // An old copy without files would count as the newest, and `prune` would delete a real one.
+    if (!(await isSetAside())) for (const path of [place, join(this.#directory, old)]) await removeTree(path);
+    await removeTree(this.#noteOf(name));
+  }
+
+  async #recover(): Promise<void> {
+    // If one fails, the next use of its volume tries again and says why.
+    for (const name of await this.#records.names()) await this.settle(name).catch(() => {});
+    // A disk may come from another host, or outlive this one's system.
+    for (const name of await namesOnOwnDisks(this.#directory))
+      for (const old of await namesIn(join(this.#directory, name, oldCopies))) await this.#link(name, old);
+  }
+
+  async #link(name: string, old: string): Promise<void> {
+    await symlink(join(name, oldCopies, old), join(this.#directory, old)).catch((error: unknown) => {
+      if (codeOf(error) !== 'EEXIST') throw error;
+    });
+  }
+
+  async #placeOf(name: string, old: string): Promise<string> {
+    const hasOwnDisk = (await namesOnOwnDisks(this.#directory)).includes(name);
+    return hasOwnDisk ? join(this.#directory, name, oldCopies, old) : join(this.#directory, old);
+  }
+
+  #noteOf(name: string): string {
+    return join(this.#directory, name, 'swap.json');
+  }
+}
