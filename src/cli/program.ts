@@ -180,7 +180,11 @@ export const topVerbs: readonly TopVerb[] = [
     name: 'restore',
     group: 'Cluster',
     summary: 'Restore a cluster from a backup, with this node as its manager',
-    examples: ['tscluster restore --from restic.env', 'tscluster restore /mnt/nas/cluster.backup'],
+    examples: [
+      'tscluster restore --from restic.env',
+      'tscluster restore --from restic.env --rehearse',
+      'tscluster restore /mnt/nas/cluster.backup',
+    ],
     load: () => import('./cluster/restore.ts'),
   },
   {

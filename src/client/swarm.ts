@@ -18,6 +18,9 @@ export interface SwarmUpdateOptions {
 /** The cluster as a whole: membership of this node, settings, backup and recovery. */
 type Addresses = Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined };
 
+type RepositoryOptions = Addresses & { readonly at?: string | undefined };
+type Restored = { readonly NodeID: string; readonly BackupID: string; readonly CreatedAt: string };
+
 function addressQuery({ ListenAddr, AdvertiseAddr, DataPathAddr }: Addresses): Query {
   return { listenAddr: ListenAddr, advertiseAddr: AdvertiseAddr, dataPathAddr: DataPathAddr };
 }
@@ -96,12 +99,18 @@ export class SwarmClient {
    * The same from the repository of this `restic.env`. `at`: the id of a backup, by default the
    * newest.
    */
-  restoreFrom(
-    env: Buffer,
-    { at, ...addresses }: Addresses & { readonly at?: string | undefined },
-  ): Promise<{ readonly NodeID: string; readonly BackupID: string; readonly CreatedAt: string }> {
+  restoreFrom(env: Buffer, options: RepositoryOptions): Promise<Restored> {
+    return this.#startFrom('/tscluster/restore/repository', env, options);
+  }
+
+  /** Starts another cluster from that backup, which cannot affect the real one. */
+  rehearse(env: Buffer, options: RepositoryOptions): Promise<Restored> {
+    return this.#startFrom('/tscluster/rehearsal', env, options);
+  }
+
+  #startFrom(path: string, env: Buffer, { at, ...addresses }: RepositoryOptions): Promise<Restored> {
     const call = { query: { at, ...addressQuery(addresses) }, headers: { 'Content-Type': 'application/octet-stream' } };
-    return this.#http.json('POST', '/tscluster/restore/repository', { ...call, upload: Readable.from([env]) });
+    return this.#http.json('POST', path, { ...call, upload: Readable.from([env]) });
   }
 
   /** Says which receivers are set. It fails unless they all accept the test. */

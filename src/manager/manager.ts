@@ -22,6 +22,7 @@ import { createAllocator } from './allocator/index.ts';
 import { Backend } from './backend.ts';
 import { RepositoryAccess } from './backups/access.ts';
 import { BackupLoop } from './backups/loop.ts';
+import { repositoryFor } from './backups/rehearsal.ts';
 import { CertificateAuthority } from './ca/ca.ts';
 import { NetworkKeyRotation } from './ca/network-keys.ts';
 import { changedRoot, desiredCertificate } from './ca/rotation.ts';
@@ -117,7 +118,7 @@ export class Manager {
     this.#images = images;
     this.#streams = new NodeStreams({ view: store.view, clock, random, ask, released, images });
     this.#broker = new LogBroker({ store, clock, random, open: (id, signal) => this.#streams.openLogs(id, signal) });
-    const repositoryOf = internet?.repositoryOf;
+    const repositoryOf = this.#repositories();
     this.#backups = repositoryOf && new RepositoryAccess({ ...options, view: store.view, repositoryOf });
     const shared = { ...options, streams: this.#streams, broker: this.#broker, backups: this.#backups, leadership };
     this.service = new PeerApi({ ...shared, store: attributed(store, 'roles'), released });
@@ -143,6 +144,11 @@ export class Manager {
     this.#broker.close();
     this.#streams.close();
     this.backend.close();
+  }
+
+  #repositories(): Internet['repositoryOf'] {
+    const { store, internet: { repositoryOf } = {} } = this.#options;
+    return repositoryOf && ((env) => repositoryFor(store.view, repositoryOf(env)));
   }
 
   #imagesOn(blobs: BlobStore): ManagerImages {
@@ -276,7 +282,8 @@ export class Manager {
   }
 
   #backupLoop(confirmLead: () => Promise<void>): BackupLoop | undefined {
-    const { store, clock, random, log, internet: { repositoryOf } = {} } = this.#options;
+    const { store, clock, random, log } = this.#options;
+    const repositoryOf = this.#repositories();
     if (repositoryOf === undefined) return undefined;
     return new BackupLoop({
       store: attributed(store, 'leader'),

@@ -37,6 +37,8 @@ export interface Cluster extends StoreObject {
    * `node rm`, because a removed manager that starts again must still learn of the recovery.
    */
   readonly earlierManagers?: readonly string[];
+  /** It is a rehearsal, made from the backups of the cluster with this id. It only reads those. */
+  readonly rehearsalOf?: string;
   /** Chosen at `init`; absent: the defaults (`defaultClusterNetwork`). */
   readonly network?: ClusterNetwork;
   /**

@@ -40,6 +40,8 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
   [backupsKind, ({ table, object }) => table === 'cluster' && hasBackupSetting(object?.spec.Labels)],
   [dataPathKind, ({ table, object }) => table === 'cluster' && object?.dataPath !== undefined],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
+  // An older leader would find no backups, and could write to the repository.
+  ['rehearsal', ({ table, object }) => table === 'cluster' && object?.rehearsalOf !== undefined],
   ['one-node label of volumes', ({ table, object }) => table === 'volume' && oneNodeLabel.read(object?.spec.Labels)],
   ...labelKinds.map(
     (kind) =>

@@ -19,6 +19,7 @@ const runAgain = [{ run: 'tscluster backups run' }];
 export function* backupProblems({ view, now }: ClusterFacts): Iterable<Found> {
   const cluster = view.cluster();
   if (cluster === undefined) return;
+  if (cluster.rehearsalOf !== undefined) return yield* rehearsalProblems(view);
   if (backupSecretOf(view) === '') return yield* noBackups(view);
   const { isHeld, running, last } = cluster.backups ?? {};
   if (isHeld) {
@@ -42,6 +43,13 @@ export function* backupProblems({ view, now }: ClusterFacts): Iterable<Found> {
     const text = `old backups were not removed: ${last.pruneError}`;
     yield { code: 'backups-not-pruned', level: 'advice', check: 'backups', text };
   }
+}
+
+export function* rehearsalProblems(view: ClusterView): Iterable<Found> {
+  const realId = view.cluster()?.rehearsalOf;
+  if (realId === undefined) return;
+  const text = `this is a rehearsal of cluster ${realId}: a service that you start has the real passwords, and can reach whatever they open`;
+  yield { code: 'rehearsal', level: 'advice', check: 'backups', text };
 }
 
 function* noBackups(view: ClusterView): Iterable<Found> {

@@ -58,7 +58,7 @@ export class BackupSite {
   }
 
   static async up(setup: Setup): Promise<BackupSite> {
-    const hosts = await Hosts.up({ prefix: 'bak', network: '10.203.53', count: 6 });
+    const hosts = await Hosts.up({ prefix: 'bak', network: '10.203.53', count: 7 });
     const s3 = setup.storage === 'S3' ? await startMinio(join(hosts.dir, 's3'), `${hosts.outside}:9000`) : undefined;
     return new BackupSite(hosts, setup, s3);
   }

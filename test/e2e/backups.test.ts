@@ -357,6 +357,27 @@ function restores() {
       expect(Math.min(first, second)).toBeGreaterThan(100);
     });
 
+  test('a rehearsal beside the cluster starts a service on its backup, and only reads the repository', async () => {
+    const spare = host(7);
+    const [starts, nodes] = [await ok('exec files.1 cat /files/starts'), await nodeTable(asked)];
+    const calls = join(spare.dir, 'restic-calls');
+    site.hook('restic', `[ $host != n7 ] || echo "$*" >> ${calls}`);
+    await site.start(spare);
+    const warning = expect.stringMatching(/this is a rehearsal .* can reach whatever they open/);
+    const begun = await spare.cli(['restore', '--from', site.envFile(), '--rehearse']);
+    expect(begun).toMatchObject({ code: 0, stdout: expect.stringContaining('1 pushed image'), stderr: warning });
+    for (const args of [['info'], ['service', 'ls']])
+      expect(await spare.cli(args)).toMatchObject({ stdout: expect.not.stringContaining('rehears'), stderr: warning });
+    await spare.ok(['volume', 'restore', 'files']);
+    await spare.ok(['service', 'start', 'files']);
+    const rehearsed = () => spare.ok(['exec', 'files.1', 'cat', '/files/starts']);
+    await eventually(rehearsed).toMatch(new RegExp(`^${starts}\\d+\\n$`));
+    expect(await spare.cli(['backups', 'resume'])).toMatchObject(failure('is a rehearsal'));
+    for (const call of readFileSync(calls, 'utf8').trim().split('\n')) expect(call).toContain('--no-lock');
+    expect([await ok('exec files.1 cat /files/starts'), await nodeTable(asked)]).toEqual([starts, nodes]);
+    await spare.powerOff();
+  });
+
   test('restic.env alone brings back a cluster that has burnt, which then saves nothing until it is told to', async () => {
     // The restored cluster waits this long for the old nodes, and never less than half a minute.
     await ok('update --node-grace 30s');

@@ -110,6 +110,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/plan/check': 'full', // shows whether guessed data is that of a secret
   'GET /tscluster/problems': 'read',
   'GET /tscluster/recovery': 'full', // asks all managers
+  'POST /tscluster/rehearsal': 'full',
   'POST /tscluster/restore': 'full',
   'POST /tscluster/restore/repository': 'full',
   'GET /tscluster/rebalance': 'read',

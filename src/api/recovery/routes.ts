@@ -35,13 +35,18 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
     return respond.json(reply, nodeId);
   });
 
-  app.post('/tscluster/restore/repository', async (request, reply) => {
-    refuseMember(context);
-    if (!Buffer.isBuffer(request.body)) throw invalid("restic's variables are missing");
-    const asked = { text: request.body.toString(), at: param(request, 'at'), ...addressesOf(request) };
-    const { nodeId, run } = await node.restoreFrom(asked);
-    return respond.json(reply, { NodeID: nodeId, BackupID: run.id, CreatedAt: time(run.at) });
-  });
+  // A rehearsal has its own path, because an older daemon would ignore a parameter and restore.
+  for (const [path, method] of [
+    ['/tscluster/restore/repository', 'restoreFrom'],
+    ['/tscluster/rehearsal', 'rehearse'],
+  ] as const)
+    app.post(path, async (request, reply) => {
+      refuseMember(context);
+      if (!Buffer.isBuffer(request.body)) throw invalid("restic's variables are missing");
+      const asked = { text: request.body.toString(), at: param(request, 'at'), ...addressesOf(request) };
+      const { nodeId, run } = await node[method](asked);
+      return respond.json(reply, { NodeID: nodeId, BackupID: run.id, CreatedAt: time(run.at) });
+    });
 }
 
 function addressesOf(request: FastifyRequest): AddressRequest {

@@ -8,9 +8,12 @@ import { kindsOfLabels } from '../../model/label-kinds.ts';
 import { isExclusive } from '../../model/lease.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
+import { wholeCluster, worstFirst } from '../../model/problem.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { rehearsalProblems } from '../../problems/backups.ts';
 import { explainService } from '../../problems/explain.ts';
+import { about } from '../../problems/facts.ts';
 import { serviceProblems } from '../../problems/services.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { controlOf, isReadOnly } from '../access/rights.ts';
@@ -146,7 +149,10 @@ function statusWriter(
 ): (json: string, service: Service) => string {
   if (!flag(request, 'status')) return (json) => json;
   const find = serviceProblems(view, now);
-  return (json, service) => withMember(json, 'ServiceStatus', serviceStatus(view, service, find(service)));
+  // Whoever lists services must not take them for the real ones.
+  const rehearsal = about(wholeCluster, rehearsalProblems(view));
+  return (json, service) =>
+    withMember(json, 'ServiceStatus', serviceStatus(view, service, worstFirst([...rehearsal, ...find(service)])));
 }
 
 function matches(service: Service, filters: Filters): boolean {

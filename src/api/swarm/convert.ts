@@ -21,6 +21,7 @@ export function convertCluster(cluster: Cluster) {
       IngressPool: ingressPool,
       DataPath: isChanging(order) ? 'changing' : order.wanted,
       ...(cluster.unlockKeyAt === undefined ? {} : { UnlockKeyMade: time(cluster.unlockKeyAt) }),
+      ...(cluster.rehearsalOf === undefined ? {} : { RehearsalOf: cluster.rehearsalOf }),
     },
   };
 }

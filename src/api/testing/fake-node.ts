@@ -146,6 +146,7 @@ export class FakeNode implements NodeBackend {
   }
 
   restoreFrom: NodeBackend['restoreFrom'] = () => Promise.reject(noBackups());
+  rehearse: NodeBackend['rehearse'] = () => Promise.reject(noBackups());
 
   async resolveImage(reference: string) {
     if (!reference.startsWith('registry.test/')) throw new ClusterError('not_found', `No such image: ${reference}`);

@@ -121,7 +121,18 @@ test('restore sends the backup and the secret that opens it, and prints the ways
   expect(daemon.posts()).toMatchObject([
     { path: '/tscluster/restore', query: { advertiseAddr: '10.0.0.9', dataPathAddr: 'eth1' } },
   ]);
-  expect(stderr).toBe('WARNING: it is behind NAT\n');
+  expect(stderr).toMatch(/^This restore replaces the cluster.* --rehearse .*\nWARNING: it is behind NAT\n$/);
+});
+
+test('a daemon that knows no rehearsal gets no request that it could take for a restore', async () => {
+  writeFileSync(join(daemon.dir, 'restic.env'), 'RESTIC_REPOSITORY=/repository\nRESTIC_PASSWORD=x\n');
+  daemon.on('GET', '/_ping', () => ({}));
+  const rehearsal = await daemon.run(['restore', '--from', 'restic.env', '--rehearse']);
+  expect(rehearsal).toMatchObject({ code: 1, stderr: expect.not.stringContaining('replaces') });
+  expect((await daemon.run(['restore', '--rehearse', 'a.backup'])).stderr).toContain('--rehearse needs --from');
+  expect(daemon.posts().map(({ path }) => path)).toEqual(['/tscluster/rehearsal']);
+  const { stderr } = await daemon.run(['restore', '--from', 'restic.env']);
+  expect(stderr).toMatch(/^This restore replaces the cluster.* use --rehearse\.\n/);
 });
 
 test.each([[['restore']], [['backup', 'verify']]])('%j refuses another file before it asks for a key', async (line) => {

@@ -20,6 +20,7 @@ interface Options {
   readonly dataPathAddr?: string;
   readonly from?: string;
   readonly listenAddr?: string;
+  readonly rehearse?: true;
 }
 
 export function define(command: Command, ctx: Context): void {
@@ -31,12 +32,18 @@ export function define(command: Command, ctx: Context): void {
     .option(
       '--from <file>',
       "Restore from the repository of scheduled backups that this file of restic's variables opens",
+    )
+    .option(
+      '--rehearse',
+      'With --from: start a separate copy of the cluster, with its services stopped, while the real one runs on',
     );
   addDaemonFlags(command, []);
   command.action(async (file: string | undefined, options: Options) => {
     adoptSocket(command);
-    const { from, at } = options;
-    if (file === undefined && from) await fromRepository(ctx, from, options);
+    const { from, at, rehearse } = options;
+    if (rehearse && file !== undefined)
+      throw new CliError('Error: --rehearse needs --from restic.env. To test a file, use "tscluster backup verify"');
+    if (file === undefined && from) await (rehearse ? startRehearsal : fromRepository)(ctx, from, options);
     else if (file !== undefined && (from ?? at) === undefined) await fromFile(ctx, file, options);
     else throw new CliError('Error: name either a file of "tscluster backup", or a repository with --from restic.env');
   });
@@ -50,6 +57,7 @@ async function fromFile(ctx: Context, file: string, options: Options): Promise<v
   if (file.endsWith('.env'))
     ctx.stderr.write(`For the repository of scheduled backups, use "tscluster restore --from ${file}".\n`);
   const bytes = await readBackup(ctx, file);
+  ctx.stderr.write(`${replacesText} use "tscluster backup verify", or --rehearse with --from restic.env.\n`);
   const secret = await ctx.readLine(secretPrompt);
   const { madeAt } = openBackup(bytes, secret); // before a daemon is started
   const client = await ctx.client();
@@ -65,10 +73,40 @@ ${await joinCommands(client, nodeId)}`);
   printFirstWarnings(ctx, await client.info());
 }
 
-async function fromRepository(ctx: Context, file: string, options: Options): Promise<void> {
-  if (options.at === '') throw new CliError('Error: --at is empty');
+/** It fails before a daemon is started. */
+async function readEnv(ctx: Context, file: string, { at }: Options): Promise<Buffer> {
+  if (at === '') throw new CliError('Error: --at is empty');
   const env = await readData(ctx, file, 'an env file');
-  parseResticEnv(env.toString(), file); // before a daemon is started
+  parseResticEnv(env.toString(), file);
+  return env;
+}
+
+async function startRehearsal(ctx: Context, file: string, options: Options): Promise<void> {
+  const env = await readEnv(ctx, file, options);
+  const client = await ctx.client();
+  const { BackupID, CreatedAt } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
+    client.swarm.rehearse(env, { ...addressesOf(options), at: options.at }),
+  );
+  ctx.stdout.write(`This node now runs a rehearsal of backup ${BackupID} from ${CreatedAt}.\n`);
+  // The rehearsal runs by now, so the next steps and the warning hold also after a failure.
+  try {
+    await followJob(ctx, await client.backups.restore({ images: true, at: BackupID }));
+  } finally {
+    ctx.stdout.write(`
+Its services are stopped, and those with shared storage cannot start. Restore volumes, and start what you need:
+
+    tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
+    tscluster service start SERVICE
+
+To end it, run "tscluster leave --force", stop the daemon, and delete its data directory.
+`);
+    printFirstWarnings(ctx, await client.info());
+  }
+}
+
+async function fromRepository(ctx: Context, file: string, options: Options): Promise<void> {
+  const env = await readEnv(ctx, file, options);
+  ctx.stderr.write(`${replacesText} use --rehearse.\n`);
   const client = await ctx.client();
   const { NodeID, BackupID, CreatedAt } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
     client.swarm.restoreFrom(env, { ...addressesOf(options), at: options.at }),
@@ -98,6 +136,9 @@ async function restoreImages(ctx: Context, env: Buffer, at: string): Promise<voi
   await secrets.roll(ID, Version.Index, { Name: Spec.Name, Labels: Spec.Labels ?? {}, Data: env.toString('base64') });
   await followJob(ctx, await backups.restore({ images: true, at }));
 }
+
+const replacesText =
+  'This restore replaces the cluster, and takes over every node of it that it can reach. To only try a backup,';
 
 const heldText = `This cluster neither saves nor prunes backups. When the cluster that made them is gone for good:
 

@@ -3,7 +3,6 @@ import type { ApiCluster, ApiInfo } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import { tunnelPort } from '../../model/data-path.ts';
-import type { Labels } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { inspectFormatHelp } from '../options.ts';
 import { compileTemplate } from '../output/template.ts';
@@ -64,9 +63,11 @@ function addressText({ DefaultAddrPool, SubnetSize, DataPathPort, TsCluster }: A
   ].join('');
 }
 
-function backupsText(labels: Labels | undefined): string {
+function backupsText({ Spec, TsCluster }: ApiCluster): string {
+  const labels = Spec?.Labels;
   const { backupTo, backupSchedule, backupKeep } = backupSettings;
   if (backupTo.read(labels) === '') return '';
+  if (TsCluster?.RehearsalOf !== undefined) return row('Backups', `secret ${backupTo.read(labels)}, read-only`, 1);
   const keep = Object.entries(backupKeep.read(labels)).map(([unit, count]) => `${count}${unit}`);
   const text = `secret ${backupTo.read(labels)}, schedule "${backupSchedule.read(labels)}" (UTC), keep ${keep.join()}`;
   return row('Backups', text, 1);
@@ -89,7 +90,7 @@ function clusterText(swarm: ApiInfo['Swarm']): string {
     swarm.ControlAvailable
       ? row('Cluster ID', swarm.Cluster?.ID, 1) + row('Managers', swarm.Managers, 1) + row('Nodes', swarm.Nodes, 1)
       : '',
-    swarm.ControlAvailable ? addressText(swarm.Cluster ?? {}) + backupsText(swarm.Cluster?.Spec?.Labels) : '',
+    swarm.ControlAvailable ? addressText(swarm.Cluster ?? {}) + backupsText(swarm.Cluster ?? {}) : '',
     active ? row('Node address', swarm.NodeAddr, 1) : '',
     row('Data path address', swarm.TsCluster?.DataPathAddr, 1),
     ...(swarm.TsCluster?.AddressNotes ?? []).map((note) => row('Note', note, 1)),

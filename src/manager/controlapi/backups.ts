@@ -12,6 +12,7 @@ import type { ControlApiOptions, Handler } from './context.ts';
 
 export const beginBackupWork: Handler<'backups.begin'> = async (options, { work, by }) => {
   options.log.info('a user asks for work on the backups', { by, ...work });
+  if (work.kind === 'run') refuseRehearsal(options.store.view);
   return loopOf(options).begin(work);
 };
 
@@ -22,11 +23,20 @@ export const openRepository: Handler<'backups.open'> = () =>
 
 export const resumeBackups: Handler<'backups.resume'> = ({ store }) =>
   store.transact((tx) => {
+    refuseRehearsal(tx);
     resticEnvOf(tx);
     const wasHeld = tx.cluster()?.backups?.isHeld === true;
     if (wasHeld) changeBackupStatus(tx, ({ isHeld: _, ...status }) => ({ ...status, since: tx.now }));
     return { wasHeld };
   });
+
+function refuseRehearsal(view: ClusterView): void {
+  if (view.cluster()?.rehearsalOf === undefined) return;
+  throw new ClusterError(
+    'failed_precondition',
+    'this cluster is a rehearsal, which never saves or prunes backups and cannot become the real one: to replace that, remove the rehearsal, and run "tscluster restore" without --rehearse',
+  );
+}
 
 function loopOf({ backups }: ControlApiOptions): NonNullable<ControlApiOptions['backups']> {
   if (backups !== undefined) return backups;

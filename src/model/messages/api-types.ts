@@ -314,6 +314,8 @@ export interface ApiCluster {
     readonly IngressPool?: string;
     /** `plain`, `encrypted`, or `changing`. */
     readonly DataPath?: string;
+    /** The cluster is a rehearsal, made from the backups of the one with this id. */
+    readonly RehearsalOf?: string;
   };
 }
 

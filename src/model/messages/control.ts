@@ -377,6 +377,11 @@ export interface NodeBackend {
   restoreFrom(
     request: AddressRequest & { readonly text: string; readonly at: string },
   ): Promise<{ nodeId: string; run: RunMark }>;
+  /**
+   * Starts another cluster from that backup, which cannot affect the real one. Errors:
+   * `failed_precondition` if this host has volumes.
+   */
+  rehearse(request: Parameters<NodeBackend['restoreFrom']>[0]): ReturnType<NodeBackend['restoreFrom']>;
   /** Errors: `unauthenticated` for a wrong key, `conflict` if the node is not locked. */
   unlock(key: string): Promise<void>;
   /** Stops the containers, because the host shuts down. They start again with the next daemon. */

@@ -7,6 +7,8 @@ import { X509Certificate } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import type { Repository } from '../../manager/backups/repository.ts';
 import { availabilityOf } from '../../manager/ca/ca.ts';
 import { noBackups } from '../../manager/controlapi/backups.ts';
 import { type HostNetwork, planAddresses } from '../../model/address-plan.ts';
@@ -22,7 +24,7 @@ import type {
 } from '../../model/messages/control.ts';
 import { parseResticEnv } from '../../model/restic-env.ts';
 import { unlockIdentity } from '../../pki/autolock.ts';
-import { openBackup } from '../../pki/backup.ts';
+import { type OpenedBackup, openBackup } from '../../pki/backup.ts';
 import { createRequest, generateKey } from '../../pki/certificate.ts';
 import { certificatesIn, isTrusted } from '../../pki/facts.ts';
 import { IdentityStore, lostIdentityAdvice } from '../../pki/identity-store.ts';
@@ -32,6 +34,7 @@ import { GrpcDialer } from '../../rpc/client.ts';
 import type { AgentActivity } from '../../worker/agent/agent.ts';
 import { fetchState } from '../recovery/offsite.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from '../recovery/recovery.ts';
+import { rehearsalBackup } from '../recovery/rehearsal.ts';
 import { dataPathOf, nodeAddresses } from './addresses.ts';
 import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
@@ -49,6 +52,8 @@ export interface ClusterNodeOptions extends MembershipOptions {
   readonly resolveImage: (reference: string, auth: string | undefined) => Promise<ResolvedImage>;
   readonly login: (host: string, auth: string) => Promise<void>;
 }
+
+type RepositoryRequest = Parameters<NodeBackend['restoreFrom']>[0];
 
 export class ClusterNode implements NodeBackend {
   readonly #options: ClusterNodeOptions;
@@ -184,10 +189,34 @@ export class ClusterNode implements NodeBackend {
     secret,
     ...request
   }: AddressRequest & { readonly file: Uint8Array; readonly secret: string }): Promise<{ nodeId: string }> {
+    return this.#startFrom(async () => openBackup(file, secret), request);
+  }
+
+  async restoreFrom({ text, at, ...request }: RepositoryRequest): ReturnType<NodeBackend['restoreFrom']> {
+    this.#assertNoMember();
+    const { run, ...state } = await fetchState(this.#repositoryOf(text), at);
+    return { ...(await this.restore({ ...request, ...state })), run };
+  }
+
+  async rehearse({ text, at, ...request }: RepositoryRequest): ReturnType<NodeBackend['rehearse']> {
+    this.#assertNoMember();
+    await refuseVolumes(this.#options);
+    const { run, file, secret } = await fetchState(this.#repositoryOf(text), at);
+    const rewrite = () => rehearsalBackup(openBackup(file, secret), text, this.#options);
+    return { ...(await this.#startFrom(rewrite, request)), run };
+  }
+
+  #repositoryOf(text: string): Repository {
+    const repository = this.#options.internet?.repositoryOf?.(parseResticEnv(text, 'the file'));
+    if (repository === undefined) throw noBackups();
+    return repository;
+  }
+
+  #startFrom(open: () => Promise<Pick<OpenedBackup, 'snapshot'>>, request: AddressRequest): Promise<{ nodeId: string }> {
     this.#assertNoMember();
     return this.#exclusively(async () => {
       const { clock, random, dataDir, route } = this.#options;
-      const backup = openBackup(file, secret);
+      const backup = await open();
       const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
       await assertFree(addresses.listenAddr);
       await this.#forget();
@@ -197,18 +226,6 @@ export class ClusterNode implements NodeBackend {
       await this.#begin(identity, { isAlone: true });
       return { nodeId };
     });
-  }
-
-  async restoreFrom({
-    text,
-    at,
-    ...request
-  }: Parameters<NodeBackend['restoreFrom']>[0]): ReturnType<NodeBackend['restoreFrom']> {
-    this.#assertNoMember();
-    const repository = this.#options.internet?.repositoryOf?.(parseResticEnv(text, 'the file'));
-    if (repository === undefined) throw noBackups();
-    const { run, ...state } = await fetchState(repository, at);
-    return { ...(await this.restore({ ...request, ...state })), run };
   }
 
   async leave(force: boolean): Promise<FinalBackup | undefined> {
@@ -333,4 +350,14 @@ async function knownRoutes({ log }: ClusterNodeOptions): Promise<readonly HostNe
     log.warn('asking for the routes of this host', { reason: messageOf(error) });
     return [];
   }
+}
+
+/** They may be a real cluster's only copy, and a rehearsal's tasks would start on them. */
+async function refuseVolumes({ worker, dataDir }: ClusterNodeOptions): Promise<void> {
+  const names = ((await worker.executor.volumes?.list(false)) ?? []).map(({ name }) => name);
+  if (names.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `a rehearsal needs a host without volumes, because its services would change them, and this one has ${listed(names.sort())}: use another host. If an earlier rehearsal left them, stop the daemon and delete ${dataDir}`,
+  );
 }

@@ -14,6 +14,7 @@ import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Internet } from '../../manager/internet.ts';
+import { tellOfLostState } from '../../manager/notifier/lost-state.ts';
 import { openAlone } from '../../manager/raft/alone.ts';
 import { joinGroup } from '../../manager/raft/join.ts';
 import type { Store } from '../../manager/store/port.ts';
@@ -187,12 +188,15 @@ export class ManagerRole implements ProblemSource {
     if (raft === undefined || !hasLog(dataDir)) return;
     const self = { raftId: raft.id, nodeId: identity.subject.nodeId, addr };
     const { store, close } = await openAlone({ self, directory, dataKeys: raft.dataKeys, clock, random, log });
+    let file: string | undefined;
     try {
       const cluster = store.view.cluster();
       if (cluster === undefined) return;
-      const file = await this.#backups.keep(sealBackup(cluster, store.snapshot(), clock.now()));
+      file = await this.#backups.keep(sealBackup(cluster, store.snapshot(), clock.now()));
       log.warn('a backup has what this manager knew before the recovery', { file });
     } finally {
+      // The way into the new group must not wait for a receiver.
+      void tellOfLostState({ view: store.view, nodeId: self.nodeId, file }, this.#options);
       await close();
     }
   }

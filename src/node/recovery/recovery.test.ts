@@ -206,3 +206,26 @@ test('a manager that lost its log refuses to recover, and still starts afterward
   await expect(manager.node.recover(addresses)).rejects.toThrow('tscluster restore');
   await manager.restart();
 });
+
+test('a manager that gives up its state sends one message, with the file that has it', async () => {
+  const texts: string[] = [];
+  const send = async ({ body }) => ({ status: texts.push(JSON.parse(body).text) && 200 });
+  const [old, machine] = [await host(undefined, undefined, { send }), await host()];
+  await old.init();
+  const [file, secret] = [await backupOf(old.node), tokenOf(old)];
+  const backend = old.node.manager();
+  await backend.call('secret.create', { spec: { Name: 'chat', Labels: {}, Data: btoa('https://chat.test/') } });
+  await vi.waitFor(() => {
+    const { spec, meta } = backend.view.cluster();
+    const Labels = { 'tscluster.notify': 'chat' };
+    return backend.call('cluster.update', { version: meta.version, spec: { ...spec, Labels } });
+  }, 30_000);
+  await old.node.stop();
+  await machine.node.restore({ ...addresses, file, secret });
+  await old.restart();
+  await until(() => old.node.manager()?.members().length === 2);
+  const told = texts.filter((text) => text.includes('given up its own state'));
+  expect(told).toHaveLength(1);
+  const kept = await readFile(/\S+\.backup$/.exec(told[0])[0]);
+  expect((await verifyBackup(kept, secret)).count('secret')).toBe(1);
+});

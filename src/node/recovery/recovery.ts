@@ -128,7 +128,7 @@ export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer):
   throw new ClusterError(
     'failed_precondition',
     `the cluster of this backup still has a running manager (${alive.join(', ')}), and a restore would undo every change since the backup. ` +
-      'To test the file, run "tscluster backup verify". If that manager has lost its quorum, run "tscluster recover" there. ' +
+      'To test a file, run "tscluster backup verify", and to try a repository, add --rehearse. If that manager has lost its quorum, run "tscluster recover" there. ' +
       'To go back to the backup on purpose, stop the daemons of all managers first',
   );
 }

@@ -4,10 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type Clock, sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
 import { freePort } from '../../lib/testing/free-port.ts';
+import type { Internet } from '../../manager/internet.ts';
 import { MemoryTaskDisk } from '../../worker/agent/task-db.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
@@ -16,7 +18,7 @@ import { ClusterNode } from '../member/cluster-node.ts';
  * A node with its own directory and port on the loopback interface; `restart` is the daemon started
  * again.
  */
-export async function host(ip = '127.0.0.1', port?: number) {
+export async function host(ip = '127.0.0.1', port?: number, internet?: Internet) {
   const dataDir = await mkdtemp(join(tmpdir(), 'cluster-node-'));
   const addr = `${ip}:${port ?? (await freePort())}`;
   const disk = new MemoryTaskDisk();
@@ -31,6 +33,7 @@ export async function host(ip = '127.0.0.1', port?: number) {
       random: realRandom,
       log: { ...silentLog, warn: (message) => void warnings.push(message) },
       worker: { executor, openTaskDb: () => disk.open() },
+      ...defined({ internet }),
       machine: {
         hostname: 'h',
         version: '0',
@@ -54,6 +57,7 @@ export async function host(ip = '127.0.0.1', port?: number) {
     addr,
     dataDir,
     warnings,
+    executor,
     identityPath: join(dataDir, 'identity.json'),
     node: make(),
     init: () => self.node.init(initRequest),

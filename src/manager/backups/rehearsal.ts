@@ -1,0 +1,29 @@
+/** The repository as a rehearsal has it: read-only, with the real cluster's backups as its own. */
+
+import { ClusterError } from '../../lib/errors.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { Repository, Snapshot } from './repository.ts';
+
+/** Any other cluster gets `repository` itself. */
+export function repositoryFor(view: ClusterView, repository: Repository): Repository {
+  const { id = '', rehearsalOf: realId } = view.cluster() ?? {};
+  if (realId === undefined) return repository;
+  const refuse = (): Promise<never> =>
+    Promise.reject(new ClusterError('failed_precondition', 'a rehearsal only reads the repository'));
+  // With the real lineage, a restored folder would outrank the real one if its host joined later.
+  const adopt = (snapshot: Snapshot): Snapshot => ({
+    ...snapshot,
+    host: snapshot.host.replace(realId, id),
+    tags: snapshot.tags.map((tag) => (tag.startsWith('lineage=') ? tag.replace(realId, id) : tag)),
+  });
+  return {
+    open: (signal) => repository.open(signal),
+    ids: (signal) => repository.ids(signal),
+    snapshots: async (signal) => (await repository.snapshots(signal)).map(adopt),
+    read: (snapshot, signal) => repository.read(snapshot, signal),
+    create: refuse,
+    save: refuse,
+    unlock: refuse,
+    forget: refuse,
+  };
+}

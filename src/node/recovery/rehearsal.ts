@@ -1,0 +1,173 @@
+/**
+ * Turns the state of a backup into that of a rehearsal: another cluster with the same services,
+ * which cannot reach or speak for the real one. design/recovery.md has the reasons.
+ */
+
+import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { invalid } from '../../lib/errors.ts';
+import { newId } from '../../lib/ids.ts';
+import type { Random } from '../../lib/random.ts';
+import { serialise } from '../../manager/store/snapshot.ts';
+import { MemoryStore } from '../../manager/store/store.ts';
+import type { Backup } from '../../model/backup.ts';
+import { backupSettings } from '../../model/backup-settings.ts';
+import { addressPoolsLabel } from '../../model/cluster-labels.ts';
+import { dataPathOf, encryptedAtInit } from '../../model/data-path.ts';
+import { defaultClusterSpec } from '../../model/defaults.ts';
+import { isJobSpec } from '../../model/job.ts';
+import { newKindsOf } from '../../model/kinds.ts';
+import type { Cluster, Network, RootCa, Secret, Service, TableName, Tables, Volume } from '../../model/objects.ts';
+import { tableNames } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
+import { backupSecretOf } from '../../model/restic-env.ts';
+import { formatRoute } from '../../model/routes.ts';
+import { routesOf } from '../../model/routing.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import type { Labels, Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import type { Change, ClusterView } from '../../model/view.ts';
+import type { OpenedBackup } from '../../pki/backup.ts';
+import { newJoinToken } from '../../pki/join-token.ts';
+import { createAuthority } from '../../pki/root.ts';
+import { isMigration } from '../../tasks/migration.ts';
+import { definitionOf, isDefined, isRemote } from '../../tasks/volumes.ts';
+
+/** What a rehearsal does not take from the backup. */
+export interface Rehearsal {
+  readonly id: string;
+  readonly rootCa: RootCa;
+  /** The user's `restic.env`: the repository may have moved, and these keys may only read. */
+  readonly resticEnv: string;
+  readonly now: number;
+}
+
+/** A new table has to say here what a rehearsal keeps of it. */
+export type Rows = { readonly [T in TableName]: readonly Tables[T][] };
+
+/** No node has this plugin, so a task that needs it waits, and its name tells the user why. */
+export const absentDriver = 'no-shared-storage-in-a-rehearsal';
+
+/** Settings are kept by name, so that a later one is off until it is listed here. */
+const keptSettings: readonly string[] = [backupSettings.backupTo.name, addressPoolsLabel];
+
+/** A backup from which a manager starts as a rehearsal. Errors: `invalid` for a damaged one. */
+export async function rehearsalBackup(
+  backup: Pick<OpenedBackup, 'snapshot'>,
+  resticEnv: string,
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+): Promise<Pick<OpenedBackup, 'snapshot'>> {
+  const store = new MemoryStore({ now: () => clock.now() });
+  await store.restore(backup.snapshot());
+  const authority = createAuthority(clock.now());
+  const token = (): string => newJoinToken(authority.certPem, random);
+  const rootCa = { ...authority, joinTokens: { worker: token(), manager: token() } };
+  const rows = rewriteState(store.view, { id: newId(random), rootCa, resticEnv, now: clock.now() });
+  const tables = tableNames.map((table) => ({ table, rows: rows[table] }));
+  return { snapshot: () => serialise({ version: store.view.version, tables }) };
+}
+
+/** Pure. Errors: `invalid`. */
+export function rewriteState(view: ClusterView, rehearsal: Rehearsal): Rows {
+  const real = view.cluster();
+  if (real === undefined) throw invalid('this backup has no cluster in it');
+  const cluster = rewriteCluster(real, rehearsal);
+  const services = [...view.list('service')].filter(({ spec }) => !isOneOff(spec.Labels));
+  const rows: Rows = {
+    cluster: [cluster],
+    node: [],
+    service: services.map((service) => rewriteService(view, service)),
+    task: [],
+    secret: [...view.list('secret')].map((secret) => rewriteSecret(view, secret, rehearsal)),
+    config: [...view.list('config')],
+    network: [...view.list('network')].map(rewriteNetwork),
+    // A rollback would bring back all that the specs lose here.
+    revision: [],
+    access: [],
+    volume: [...view.list('volume')].map((volume) => rewriteVolume(view, volume)),
+    move: [],
+    // These are the keys of the real sites, and of their account at the CA.
+    certificate: [],
+    image: [...view.list('image')].map((image) => ({ ...image, holders: [] })),
+    backup: [...view.list('backup')].map((backup) => rewriteBackup(backup, real.id, rehearsal.id)),
+  };
+  // The store would ask the new manager whether it reads these, before it has described itself.
+  const changes = tableNames.flatMap((table) =>
+    rows[table].map((object) => ({ table, action: 'create', id: object.id, expected: 0, object }) as Change),
+  );
+  return { ...rows, cluster: [{ ...cluster, kinds: [...new Set([...(real.kinds ?? []), ...newKindsOf(changes)])] }] };
+}
+
+/** It names what stays, so a later field stays out, like all keys and the addresses of managers. */
+function rewriteCluster(real: Cluster, { id, rootCa, now }: Rehearsal): Cluster {
+  return {
+    id,
+    meta: real.meta,
+    rehearsalOf: real.id,
+    spec: { ...defaultClusterSpec, Labels: filterLabels(real.spec.Labels, (name) => keptSettings.includes(name)) },
+    rootCa,
+    removedNodes: {},
+    nextRaftId: 1,
+    backups: { since: now, isHeld: true },
+    ...defined({ network: real.network, generation: real.generation }),
+    ...(dataPathOf(real).wanted === 'encrypted' && { dataPath: encryptedAtInit }),
+  };
+}
+
+function rewriteService(view: ClusterView, service: Service): Service {
+  const { id, meta, specVersion, registryAuth } = service;
+  const spec = { ...service.spec, Labels: rewriteLabels(service.spec), TaskTemplate: rewriteTask(service.spec) };
+  const runsOnce = isJobSpec(spec) || isMigration(view, service);
+  return { id, meta, spec: runsOnce ? withoutRuns(spec) : spec, specVersion, stopped: true, ...defined({ registryAuth }) };
+}
+
+/** A job that had only lost its schedule and its history would run when its stack starts. */
+function withoutRuns(spec: ServiceSpec): ServiceSpec {
+  const TaskTemplate = { ...spec.TaskTemplate, RestartPolicy: { Condition: 'none' } };
+  return { ...spec, TaskTemplate, Mode: { Replicated: { Replicas: 0 } } };
+}
+
+function rewriteLabels(spec: ServiceSpec): Labels {
+  const labels = filterLabels(spec.Labels, (name) => !name.startsWith(ownLabels.schedule.name));
+  const routes = routesOf(spec).map((route) => formatRoute(route.tls === 'auto' ? { ...route, tls: 'internal' } : route));
+  return routes.length === 0 ? labels : { ...labels, [ownLabels.routes.name]: routes.join(' ') };
+}
+
+function rewriteTask({ TaskTemplate: { LogDriver: _, Placement, ...task } }: ServiceSpec): TaskSpec {
+  return {
+    ...task,
+    ContainerSpec: { ...task.ContainerSpec, ...defined({ Mounts: task.ContainerSpec.Mounts?.map(rewriteMount) }) },
+    Placement: defined({ Platforms: Placement?.Platforms }),
+  };
+}
+
+function rewriteMount(mount: Mount): Mount {
+  if (!isDefined(mount)) return mount;
+  return { ...mount, VolumeOptions: { ...mount.VolumeOptions, DriverConfig: { Name: absentDriver } } };
+}
+
+function rewriteVolume(view: ClusterView, volume: Volume): Volume {
+  if (!isRemote(definitionOf(view, volume.id))) return volume;
+  const { Name, Labels } = volume.spec;
+  return { ...volume, spec: { Name, Labels, Driver: absentDriver } };
+}
+
+/** On a macvlan or ipvlan network, a task would take the address of a real one in the same LAN. */
+function rewriteNetwork(network: Network): Network {
+  if (network.spec.Driver === 'overlay') return network;
+  const { id, meta, spec } = network;
+  return { id, meta, spec: { Name: spec.Name, Labels: spec.Labels, Driver: 'overlay' } };
+}
+
+function rewriteSecret(view: ClusterView, secret: Secret, { resticEnv }: Rehearsal): Secret {
+  if (secret.spec.Name !== backupSecretOf(view)) return secret;
+  return { ...secret, spec: { ...secret.spec, Data: Buffer.from(resticEnv).toString('base64') } };
+}
+
+/** As `manager/backups/rehearsal.ts` shows the snapshots. */
+function rewriteBackup(backup: Backup, realId: string, id: string): Backup {
+  return { ...backup, folders: backup.folders.map((one) => ({ ...one, lineage: one.lineage.replace(realId, id) })) };
+}
+
+function filterLabels(labels: Labels, keeps: (name: string) => boolean): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => keeps(name)));
+}
