@@ -212,7 +212,10 @@ export class ClusterNode implements NodeBackend {
     return repository;
   }
 
-  #startFrom(open: () => Promise<Pick<OpenedBackup, 'snapshot'>>, request: AddressRequest): Promise<{ nodeId: string }> {
+  #startFrom(
+    open: () => Promise<Pick<OpenedBackup, 'snapshot'>>,
+    request: AddressRequest,
+  ): Promise<{ nodeId: string }> {
     this.#assertNoMember();
     return this.#exclusively(async () => {
       const { clock, random, dataDir, route } = this.#options;

@@ -63,7 +63,10 @@ async function production(): Promise<World> {
     tx.create('move', { id: 'real-move', volumes: ['old'], from: 'n1', to: 'n2', phase: 'done' });
     tx.create('certificate', { id: 'account', account: { keyPem: 'real-key', thumbprint: 'real-print' } });
     tx.create('image', { id: 'sha256:1', repository: 'own', names: ['own:1'], platforms: [], holders: ['real-node'] });
-    tx.create('backup', { id: 'data', folders: [{ volume: 'data', lineage: 'cluster', generation: 1, slots: ['db.1'] }] });
+    tx.create('backup', {
+      id: 'data',
+      folders: [{ volume: 'data', lineage: 'cluster', generation: 1, slots: ['db.1'] }],
+    });
   });
   await world.spec('migrate', { TaskTemplate: nginx({ RestartPolicy: { Condition: 'none' } }) });
   await world.spec('web', { TaskTemplate: nginx({ LogDriver: remoteLog }) });
@@ -72,12 +75,17 @@ async function production(): Promise<World> {
   await world.spec('api', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
   await world.spec('db', { TaskTemplate: mounting('data') });
   await world.spec('files', { TaskTemplate: mounting('share', { VolumeOptions: { DriverConfig: { Options: nfs } } }) });
-  await world.spec('cloud', { TaskTemplate: mounting('disk', { VolumeOptions: { DriverConfig: { Name: 'real-ebs' } } }) });
+  await world.spec('cloud', {
+    TaskTemplate: mounting('disk', { VolumeOptions: { DriverConfig: { Name: 'real-ebs' } } }),
+  });
   await world.spec('gallery', { TaskTemplate: mounting('media') });
   await world.spec('newsletter', { Mode: { GlobalJob: {} } });
   const schedule = { 'tscluster.schedule': '* * * * *', 'tscluster.schedule.overlap': 'replace' };
   await world.spec('invoices', { Labels: schedule, Mode: { ReplicatedJob: {} } });
-  await world.spec('db-run-1', { Labels: { 'tscluster.one-off': '{"serviceLabels":{}}' }, Mode: { ReplicatedJob: {} } });
+  await world.spec('db-run-1', {
+    Labels: { 'tscluster.one-off': '{"serviceLabels":{}}' },
+    Mode: { ReplicatedJob: {} },
+  });
   await world.store.transact((tx) => {
     tx.create('revision', { id: 'web.0', serviceId: 'web', number: 0, spec: tx.get('service', 'web').spec });
     tx.update('node', { ...tx.get('node', 'n1'), role: 'manager', manager: { raftId: 1, addr: 'real-n1:2377' } });
@@ -206,7 +214,8 @@ describe('on real nodes', () => {
       async *read({ id }) {
         yield [...stored].find(([snapshot]) => snapshot.id === id)[1];
       },
-      save: async (header, bytes) => void stored.set({ ...header, id: `s${changes.push('save')}` }, await buffer(bytes)),
+      save: async (header, bytes) =>
+        void stored.set({ ...header, id: `s${changes.push('save')}` }, await buffer(bytes)),
       create: async () => void changes.push('create'),
       unlock: async () => void changes.push('unlock'),
       forget: async () => void changes.push('forget'),

@@ -117,7 +117,14 @@ function rewriteService(view: ClusterView, service: Service): Service {
   const { id, meta, specVersion, registryAuth } = service;
   const spec = { ...service.spec, Labels: rewriteLabels(service.spec), TaskTemplate: rewriteTask(service.spec) };
   const runsOnce = isJobSpec(spec) || isMigration(view, service);
-  return { id, meta, spec: runsOnce ? withoutRuns(spec) : spec, specVersion, stopped: true, ...defined({ registryAuth }) };
+  return {
+    id,
+    meta,
+    spec: runsOnce ? withoutRuns(spec) : spec,
+    specVersion,
+    stopped: true,
+    ...defined({ registryAuth }),
+  };
 }
 
 /** A job that had only lost its schedule and its history would run when its stack starts. */
@@ -128,7 +135,9 @@ function withoutRuns(spec: ServiceSpec): ServiceSpec {
 
 function rewriteLabels(spec: ServiceSpec): Labels {
   const labels = filterLabels(spec.Labels, (name) => !name.startsWith(ownLabels.schedule.name));
-  const routes = routesOf(spec).map((route) => formatRoute(route.tls === 'auto' ? { ...route, tls: 'internal' } : route));
+  const routes = routesOf(spec).map((route) =>
+    formatRoute(route.tls === 'auto' ? { ...route, tls: 'internal' } : route),
+  );
   return routes.length === 0 ? labels : { ...labels, [ownLabels.routes.name]: routes.join(' ') };
 }
 
