@@ -11,6 +11,7 @@ import { Notifier } from '../../manager/notifier/index.ts';
 import { nginx, nodeDraft, World, worldOf } from '../../manager/orchestrator/testing/world.ts';
 import { tableNames } from '../../model/objects.ts';
 import { started } from '../../model/stopped.ts';
+import { createAuthority } from '../../pki/root.ts';
 import { addresses, host, until } from '../testing/host.ts';
 import { recordRecovery } from './recovery.ts';
 import { absentDriver, rehearsalBackup, rewriteState } from './rehearsal.ts';
@@ -187,6 +188,8 @@ async function observe(snapshot: AsyncIterable<Uint8Array>) {
 
 test('a rehearsal calls nobody, runs no job and mounts no shared storage, unlike a restore', async () => {
   const real = await production();
+  const rootCa = { ...createAuthority(real.clock.now()), joinTokens: {} };
+  await real.store.transact((tx) => tx.update('cluster', { ...tx.cluster(), rootCa }));
   const restored = await observe(real.store.snapshot());
   const everybody = ['chat.test', 'monitor.test', 'shop.org', 'real-n1:2377', 'real-manager:2377'];
   expect(restored.contacts).toEqual(expect.arrayContaining(everybody));
@@ -263,7 +266,7 @@ describe('on real nodes', () => {
   test('a host with a cluster or a volume refuses it', async () => {
     const { worker, spare, request } = await withBackup();
     await expect(worker.node.rehearse(request)).rejects.toThrow('already part of a swarm');
-    await spare.executor.volumes.moves.create({ name: 'precious', labels: {}, options: {} }, {});
+    Object.assign(spare.executor, { volumes: { list: async () => [{ name: 'precious' }] } });
     await expect(spare.node.rehearse(request)).rejects.toThrow(/without volumes.* has precious/);
     expect(spare.node.info().state).toBe('inactive');
   });
