@@ -306,7 +306,7 @@ function restores() {
     const starts = () => ok('exec files.1 cat /files/starts');
     const before = await starts();
     await asked.ok(['exec', 'files.1', 'sh', '-c', 'echo mistake > /files/starts']);
-    expect(await cli('volume restore files')).toMatchObject(failure(/node n1 has the files.* stops files .*--force/));
+    expect(await cli('volume restore files')).toMatchObject(failure(/node n1 has the files.* stops files.1 .*--force/));
     expect(await ok('volume restore --all')).toContain('skipped files: node n1 has it');
     expect(await starts()).toBe('mistake\n');
     expect(await ok('volume restore --force files')).toContain('stay as an old copy');

@@ -139,6 +139,14 @@ describe('the tasks of a restored volume', () => {
     expect([idsOf(running(run)), holds(run)]).toEqual([before, []]);
   });
 
+  test('do not stop if their node has no room for the backup', async () => {
+    const run = await withBackup();
+    const before = idsOf(running(run));
+    run.host('a1').volumes.fault = 'full';
+    expect((await run.work(forced)).Failures).toEqual([expect.stringContaining('node a1 cannot take it')]);
+    expect([idsOf(running(run)), holds(run)]).toEqual([before, []]);
+  });
+
   test('get a warning if they have another volume, which is of a later moment', async () => {
     const run = await withBackup({ volumes: ['data', 'log'] });
     expect((await run.work(forced)).Warnings).toEqual([expect.stringMatching(/also use log.*--at/)]);

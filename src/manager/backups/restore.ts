@@ -18,6 +18,7 @@ import { type Run, runNamed, type SavedVolume } from './catalogue.ts';
 import { type Work, waitUntil } from './job.ts';
 import { Replacement } from './replace.ts';
 import { chooseAll, chooseOne, liveFolderOf, missingVolumesOf, targetOf, tasksInTheWay } from './restore-plan.ts';
+import { refuseUnfitTarget } from './target-check.ts';
 
 type Request = Extract<BackupRequest, { kind: 'restore' }>;
 
@@ -56,6 +57,7 @@ export async function restore(
         job.refusal = describeEffects(view, saved, node, backup);
         return;
       }
+      await refuseUnfitTarget(work, saved, node);
       await stopSaving();
       job.lines.push(`restoring ${saved.volume} on node ${hostnameOf(node)}: ${backup}, ${humanSize(saved.bytes)}`);
       await new Replacement(work, saved, node, request.force === true).run();
