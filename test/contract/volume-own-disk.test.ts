@@ -89,6 +89,12 @@ test('a backup and an export copy each volume on its own disk', async () => {
   expect([copies, drafts()]).toEqual([[`${own}volumes/log/_data/rows\n`, own], '']);
 });
 
+test('a disk that is more than half full is still saved, by way of the other disk', async () => {
+  sh('mount -o remount,size=64M volumes; head -c 10M /dev/urandom >volumes/data/_data/more');
+  const [archive] = await saved(['data']);
+  expect([sh('tar -xO ./rows', archive), drafts()]).toEqual(['old\n', '']);
+});
+
 test('the files that an import replaces stay on the disk, as an old copy like any other', async () => {
   await replace();
   const [data, old] = await volumes.list(true);

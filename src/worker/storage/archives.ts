@@ -18,7 +18,7 @@ import { namesIn } from '../system/files.ts';
 import { checkRoom, refuseInnerMounts, roomOn } from './confined.ts';
 import { type DraftOf, Drafts } from './drafts.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
-import { diskOf } from './own-disks.ts';
+import { diskOf, snapshotDiskOf } from './own-disks.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Swaps } from './swaps.ts';
 import type { Packing } from './tar.ts';
@@ -82,8 +82,9 @@ export class Archives implements VolumeArchives {
     };
     await this.#checkSource(name);
     if (isLive) return sendFrom(directory);
-    const hasRoom = async () => succeeds(checkRoom(await diskOf(directory, name), 0));
-    if ((await isUsed(name)) && (await hasRoom()) && (await this.#drafts.during([name], sendSnapshot))) return;
+    const hasRoom = async () => succeeds(checkRoom(await snapshotDiskOf(directory, name), 0));
+    if ((await isUsed(name)) && (await hasRoom()) && (await this.#drafts.during([name], snapshotDiskOf, sendSnapshot)))
+      return;
     signal.throwIfAborted();
     // Without a snapshot, the pause lasts until the client has read all.
     await whilePaused(() => sendFrom(directory));
@@ -107,7 +108,7 @@ export class Archives implements VolumeArchives {
         for (const name of names) await this.#checkSource(name);
         if (isLive) return sendFrom(() => directory, 0);
         // Also without a task, since one that starts must not wait for the upload.
-        await this.#drafts.during(names, async (into) =>
+        await this.#drafts.during(names, snapshotDiskOf, async (into) =>
           sendFrom(into, await this.#copy({ ...request, onProgress, signal }, into)),
         );
       });
@@ -240,7 +241,7 @@ export class Archives implements VolumeArchives {
 
   async #fill(request: VolumeImport, { name, labels, createdAt, usedBy }: VolumeFacts): Promise<void> {
     const { directory, records, swaps, clock } = this.#options;
-    await this.#drafts.during([name], async (draftOf) => {
+    await this.#drafts.during([name], diskOf, async (draftOf) => {
       const [draft, files] = [draftOf(name), join(draftOf(name), '_data')];
       await makeFolder(files);
       await unpack(draft, request, clock);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { assert } from '../../lib/assert.ts';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { removeTree } from '../system/files.ts';
-import { diskOf, namesOnOwnDisks } from './own-disks.ts';
+import { type diskOf, namesOnOwnDisks } from './own-disks.ts';
 
 /** Volumes on one disk get the same folder. */
 export type DraftOf = (name: string) => string;
@@ -22,12 +22,16 @@ export class Drafts {
   }
 
   /** The folders are empty, and go with the end of `work`. A volume has one draft at a time. */
-  async during<T>(names: readonly string[], work: (draftOf: DraftOf) => Promise<T>): Promise<T> {
+  async during<T>(
+    names: readonly string[],
+    chooseDisk: typeof diskOf,
+    work: (draftOf: DraftOf) => Promise<T>,
+  ): Promise<T> {
     await this.swept;
     const [byDisk, byName] = [new Map<string, string>(), new Map<string, string>()];
     try {
       for (const name of names) {
-        const disk = await diskOf(this.#directory, name);
+        const disk = await chooseDisk(this.#directory, name);
         const draft = byDisk.get(disk) ?? (await this.#make(disk));
         byDisk.set(disk, draft);
         byName.set(name, draft);

@@ -2,10 +2,12 @@
  * A user may mount a disk at a volume's folder. All copies of that volume then lie on its disk,
  * beside `_data`: they need its room, and a rename cannot leave it.
  */
-import { realpath } from 'node:fs/promises';
+import { realpath, statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import type { DiskRoom } from '../../model/messages/node-request.ts';
 import { isVolumeName } from '../../model/values/volume-options.ts';
 import { isMissing } from '../system/files.ts';
+import { roomOn } from './confined.ts';
 import { mountTable } from './mount-table.ts';
 
 /** The names of the volumes that have a disk of their own. */
@@ -21,4 +23,16 @@ export async function namesOnOwnDisks(directory: string): Promise<readonly strin
 /** The volume's folder if that is a disk of its own, and otherwise `directory`. */
 export async function diskOf(directory: string, name: string): Promise<string> {
   return (await namesOnOwnDisks(directory)).includes(name) ? join(directory, name) : directory;
+}
+
+/**
+ * Chooses the disk for a volume's snapshot. Its own has no room for one once it is half full, and
+ * a backup that failed from then on would cost more than the room of another disk.
+ */
+export async function snapshotDiskOf(directory: string, name: string): Promise<string> {
+  const disk = await diskOf(directory, name);
+  if (disk === directory) return disk;
+  const [{ blocks, bfree, bsize }, own, other] = await Promise.all([statfs(disk), roomOn(disk), roomOn(directory)]);
+  const usable = ({ freeBytes, reserveBytes }: DiskRoom) => freeBytes - reserveBytes;
+  return usable(own) >= Math.min((blocks - bfree) * bsize, usable(other)) ? disk : directory;
 }
