@@ -73,6 +73,18 @@ describe('the tasks of a restored volume', () => {
     expect([tagsOf(run), run.view.serviceByName('db').updateStatus.state]).toEqual([[1, 1, 1], 'paused']);
   });
 
+  test('get the release of an update that had just reached them', async () => {
+    const run = await withBackup();
+    run.world.slowContainers = true;
+    await run.put(withImage(specOf('db'), 2), 0);
+    const job = await run.begin(forced);
+    await run.until('it is held', () => holds(run).length);
+    run.world.slowContainers = false;
+    expect((await run.end(job)).Failures).toEqual([]);
+    await run.world.pass(30_000);
+    expect([tagsOf(run), run.view.serviceByName('db').updateStatus.state]).toEqual([[2], 'completed']);
+  });
+
   test('return with the old release after a failed migration', async () => {
     const run = await empty();
     const migration = neverRestarts(specOf('migrate', []));
@@ -250,9 +262,11 @@ test('a restore without force leaves a folder alone that has returned since the 
   await run.call('service.act', { verb: 'stop', of: 'service', id: 'db' });
   await run.until('db has stopped', () => !run.at());
   await run.world.pass(2_000);
+  const isFound = run.world.files.destroyed('data', run.host('a1'));
   const comeBack = run.host('a1').volumes.disk.vanish('data');
   await run.until('it is missing', () => run.view.get('node', 'a1').claims[0].state === 'missing');
   comeBack();
+  isFound();
   expect((await run.restore('data')).Failures).toEqual([expect.stringMatching(/--force.*no files were changed/)]);
 });
 

@@ -1,6 +1,6 @@
 /**
- * Faults of the product that are not mended yet. A run that meets one notes it, and goes on. The
- * seed of an entry must fail without that entry, so whoever mends the fault has to delete it.
+ * Faults of the product that are not mended yet. A run that meets one notes it, and goes on. Each
+ * has a test that provokes it without its entry, so whoever mends the fault has to delete both.
  */
 import type { Violation } from './violations.ts';
 import type { World } from './world.ts';
@@ -8,7 +8,6 @@ import type { World } from './world.ts';
 export interface KnownFault {
   readonly name: string;
   readonly invariant: Violation['invariant'];
-  readonly seed: number;
   /** The fact that tells this fault from any other that breaks the invariant. */
   explains(violation: Violation, world: World): boolean;
 }
@@ -17,7 +16,6 @@ export const knownFaults: readonly KnownFault[] = [
   {
     name: 'a restored cluster takes the data path back to that of its backup in one step',
     invariant: 'drops',
-    seed: 25,
     explains: ({ hosts = [] }, { agents, dataPaths }) =>
       agents.some((agent) => hosts.includes(agent.name) && dataPaths.followsLostOrder(agent)),
   },

@@ -1,13 +1,13 @@
 /** The seeds are fixed, so that a failure is about the change. `seeds-client.test.ts` tries new ones. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import * as problems from '../../src/problems/services.ts';
-import { knownFaults } from './known-faults.ts';
 import { pairs } from './operator/overlaps.ts';
+import { Run } from './run.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
 import { invariants } from './violations.ts';
 
-const withRarePairs = [20, 46, 90, 195];
-const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs, ...knownFaults.map(({ seed }) => seed)])];
+const withRarePairs = [46, 71, 90, 195];
+const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs])];
 const results = new Map<number, Promise<Result>>();
 
 function resultOf(seed: number): Promise<Result> {
@@ -26,11 +26,19 @@ test('each listed pair of operations overlaps on one of those seeds', async () =
   expect(pairs.map((pair) => pair.join(' and ')).filter((pair) => !seen.has(pair))).toEqual([]);
 });
 
-test.each(knownFaults)('expected to fail on seed $seed: $name', async (fault) => {
-  const { failure } = await play(fault.seed, { knownFaults: knownFaults.filter((other) => other !== fault) });
-  expect(failure).toContain(invariants[fault.invariant]);
-  // With the entry the seed passes, so it is this fault that breaks the invariant.
-  expect((await resultOf(fault.seed)).knownFaults).toContain(fault.name);
+test('expected to fail: a restored cluster takes the data path back in one step', async () => {
+  const provoke = async (options: object) => {
+    const run = new Run(2, 5, options);
+    await run.world.setUp();
+    const restore = await run.backUp();
+    await run.call('cluster.dataPath', { mode: 'encrypted' });
+    await run.world.until(() => run.world.dataPaths.unfinished(), 30_000);
+    await restore();
+    await run.world.pass(45_000);
+  };
+  await expect(provoke({ knownFaults: [] })).rejects.toThrow(invariants.drops);
+  // With its entry the run passes, so it is this fault that breaks the invariant.
+  await provoke({});
 });
 
 test('the operator notices problems that offer an empty start, but not the backup', async () => {
@@ -41,5 +49,5 @@ test('the operator notices problems that offer an empty start, but not the backu
     return (service) => JSON.parse(hide(JSON.stringify(problemsOf(service))));
   });
   onTestFinished(() => spy.mockRestore());
-  expect((await play(20)).failure).toContain(invariants.loses);
+  expect((await play(70)).failure).toContain(invariants.loses);
 });

@@ -18,7 +18,7 @@ import { moveOrder } from './replacement.ts';
 export function decideLeave(wanted: readonly Task[], context: SlotContext, next?: Creation): readonly Action[] {
   const actions = wanted.flatMap((task) => {
     const order = leaveRuleOf(task)?.order;
-    if (order === 'at-once') return next === undefined ? stopAtOnce(task, wanted) : desire(task, TaskState.shutdown);
+    if (order === 'at-once') return next === undefined ? stopAtOnce(task, wanted) : interrupt(task);
     return order === 'trial' ? beginTrial(task, wanted, context) : [];
   });
   return next === undefined ? actions : [...actions, next];
@@ -35,6 +35,12 @@ export function findInterrupted(wanted: readonly Task[], { service }: SlotContex
   // An update may have made a later task, which has never run.
   const task = wanted.findLast(({ runningSince }) => runningSince !== undefined) ?? wanted.at(-1);
   return task === undefined || endedByItself(task) ? undefined : task;
+}
+
+/** An update tries each slot once, so an attempt that never ran leaves no history. */
+function interrupt(task: Task): Action {
+  const isUntried = task.handover !== undefined && task.runningSince === undefined;
+  return desire(task, isUntried ? TaskState.remove : TaskState.shutdown);
 }
 
 function stopAtOnce(task: Task, wanted: readonly Task[]): Action {
