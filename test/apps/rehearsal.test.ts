@@ -29,7 +29,8 @@ test("the manual's steps fetch a dropped table back, and the real apps lose no r
   await sql('drop table invoices');
   await apps.expectWhole();
   const failures = ledgers().map((ledger) => [...ledger.failures]);
-  const tasks = await running(manager, 'orders_db');
+  const taskIds = async () => (await running(manager, 'orders_db')).map(({ id }) => id);
+  const tasks = await taskIds();
 
   await spare.start();
   await follow('Start a rehearsal');
@@ -46,9 +47,11 @@ test("the manual's steps fetch a dropped table back, and the real apps lose no r
   const again = await spare.cli(['restore', '--from', envFile, '--rehearse']);
   expect(again).toMatchObject({ code: 1, stderr: expect.stringContaining('a host without volumes') });
   const token = (await manager.ok(['join-token', 'worker', '-q'])).trim();
+  apps.messages.allow(/node n4 has another copy/);
   await spare.ok(['join', '--token', token, `${manager.address}:2377`]);
-  await expect.poll(() => manager.ok(['volume', 'ls'])).toMatch(new RegExp(`orders_data .*${spare.name}`));
+  const warnings = async () => (await manager.cli(['service', 'ls'])).stderr;
+  await expect.poll(warnings).toMatch(/orders_db\.1 uses its volume .* node n4 has another copy/);
   await apps.expectWhole();
-  expect(await running(manager, 'orders_db')).toEqual(tasks);
+  expect(await taskIds()).toEqual(tasks);
   expect(ledgers().map((ledger) => ledger.failures)).toEqual(failures);
 });
