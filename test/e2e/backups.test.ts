@@ -359,7 +359,7 @@ function restores() {
 
   test('a rehearsal beside the cluster starts a service on its backup, and only reads the repository', async () => {
     const spare = host(7);
-    const [starts, nodes] = [await ok('exec files.1 cat /files/starts'), await nodeTable(asked)];
+    const [starts, nodes] = [await ok('exec files.1 cat /files/starts'), await ok('node ls -q')];
     const calls = join(spare.dir, 'restic-calls');
     site.hook('restic', `[ $host != n7 ] || echo "$*" >> ${calls}`);
     await site.start(spare);
@@ -374,7 +374,7 @@ function restores() {
     await eventually(rehearsed).toMatch(new RegExp(`^${starts}\\d+\\n$`));
     expect(await spare.cli(['backups', 'resume'])).toMatchObject(failure('is a rehearsal'));
     for (const call of readFileSync(calls, 'utf8').trim().split('\n')) expect(call).toContain('--no-lock');
-    expect([await ok('exec files.1 cat /files/starts'), await nodeTable(asked)]).toEqual([starts, nodes]);
+    expect([await ok('exec files.1 cat /files/starts'), await ok('node ls -q')]).toEqual([starts, nodes]);
     await spare.powerOff();
   });
 
