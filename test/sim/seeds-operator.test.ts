@@ -49,5 +49,5 @@ test('the operator notices problems that offer an empty start, but not the backu
     return (service) => JSON.parse(hide(JSON.stringify(problemsOf(service))));
   });
   onTestFinished(() => spy.mockRestore());
-  expect((await play(70)).failure).toContain(invariants.loses);
+  expect((await play(71)).failure).toContain(invariants.loses);
 });
