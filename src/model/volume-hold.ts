@@ -1,4 +1,4 @@
-/** The record that the files of a volume are being replaced. `design/volumes.md` has the reasons. */
+/** The record that a volume's files are being replaced. `design/volumes.md` has the reasons. */
 
 /**
  * While it lasts, no task starts on its folders, and no other command touches the volume. The
@@ -13,7 +13,7 @@ export interface VolumeHold {
   readonly to: string;
   /** The id of another node, whose files the tasks use until then. */
   readonly from?: string;
-  /** Its work has failed or lost its leader. It ends once the node has taken or dropped the files. */
+  /** Its work has failed or lost its leader. It ends when the node takes or drops the files. */
   readonly isAbandoned?: true;
 }
 

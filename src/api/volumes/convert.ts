@@ -50,6 +50,8 @@ export function volumeDocuments(view: ClusterView, { volumes }: VolumeList): rea
 export function volumeDocument(view: ClusterView, name: string, found: readonly VolumeOnNode[]): VolumeDocument {
   const cluster = view.get('volume', name);
   const [first] = found;
+  // The store has no labels for the copy of a node that is down.
+  const labelled = found.find(({ labels }) => Object.keys(labels).length > 0);
   const created = [...(cluster === undefined ? [] : [cluster.meta.createdAt]), ...found.map((one) => one.createdAt)];
   const sizes = found.flatMap(({ sizeBytes }) => sizeBytes ?? []);
   return {
@@ -57,7 +59,7 @@ export function volumeDocument(view: ClusterView, name: string, found: readonly 
     Driver: cluster?.spec.Driver || first?.driver || 'local',
     Mountpoint: '',
     CreatedAt: timeText(Math.min(...created)),
-    Labels: cluster?.spec.Labels ?? first?.labels ?? {},
+    Labels: cluster?.spec.Labels ?? labelled?.labels ?? {},
     Options: cluster === undefined ? (first?.options ?? {}) : shownOptions(cluster.spec.DriverOpts ?? {}),
     Scope: cluster === undefined ? 'local' : 'global',
     Status: { Nodes: found.map((one) => nodeDocument(view, one)) },

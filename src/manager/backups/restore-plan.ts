@@ -135,7 +135,7 @@ export function isStartedJob(view: ClusterView, { desired, serviceId, serviceLab
   return desired === TaskState.complete || (desired === TaskState.running && isMigration(view, service));
 }
 
-/** A backup of 10407aa5 has no labels, so the volume gets those with which its tasks would make it. */
+/** A backup of 10407aa5 has no labels, so the volume also gets those of its mounts. */
 export function labelsToRestore(view: ClusterView, saved: SavedVolume): Labels {
   const { volume } = saved;
   const named = [...view.servicesUsingVolume(volume)].map((service) => imaginedTask(service));

@@ -18,7 +18,7 @@ export function beginHold(tx: Transaction, hold: VolumeHold): void {
   for (const node of heldNodeIds(hold).flatMap((id) => tx.get('node', id) ?? [])) tx.update('node', node);
 }
 
-/** For work that has ended without knowing what the node has done. `mover/holds.ts` finds that out. */
+/** For work that ends without knowing what the node has done. `mover/holds.ts` finds that out. */
 export function abandonHolds(tx: Transaction, isMeant: (hold: VolumeHold) => boolean): void {
   const holds = volumeHolds(tx);
   if (!holds.some((hold) => isMeant(hold) && !hold.isAbandoned)) return;
