@@ -1,4 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { silentLog } from '../../lib/log.ts';
+import { HoldLoop } from '../../manager/mover/holds.ts';
 import { rights } from '../access/rights.ts';
 import { runContainer } from '../testing/container.ts';
 import { TestApi } from '../testing/fake-node.ts';
@@ -10,6 +12,12 @@ test.each(['GET', 'PUT'] as const)('%s of an archive says why it cannot work', a
   const { description } = api.node.store.view.get('node', 'old');
   await api.node.addNode('dev', { description: { ...description, streams: true } });
   await api.post('/volumes/create', { Name: 'nfs', DriverOpts: { type: 'nfs', device: 'nas:/srv' } });
+  // A failed import answers once the leader has ended its hold.
+  const { store, clock } = api.node;
+  const holds = new HoldLoop({ store, clock, log: silentLog, ask: async () => ({ volumes: [] }) });
+  holds.start();
+  const ticker = setInterval(() => void clock.advance(100), 10);
+  onTestFinished(() => (clearInterval(ticker), holds.stop()));
   const refusal = async (name: string, node: string) =>
     (await api.send({ method, url: `/tscluster/volumes/${name}/archive?node=${node}` })).body['message'];
   expect(await refusal('data', 'old')).toContain('older version: upgrade it');
@@ -18,5 +26,6 @@ test.each(['GET', 'PUT'] as const)('%s of an archive says why it cannot work', a
   expect(await refusal('nfs', 'dev')).toContain('not a plain volume');
   expect(await refusal('a%2Fb', 'dev')).toContain('volume name');
   expect(rights[`${method} /tscluster/volumes/:id/archive`]).toBe('full');
+  expect(store.view.cluster().volumeHolds).toBeUndefined();
   await api.app.close();
 });
