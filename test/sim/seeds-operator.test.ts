@@ -1,6 +1,8 @@
 /** The seeds are fixed, so that a failure is about the change. `seeds-client.test.ts` tries new ones. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as problems from '../../src/problems/services.ts';
+import { isOnNode } from '../../src/tasks/task.ts';
 import { pairs } from './operator/overlaps.ts';
 import { Run } from './run.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
@@ -50,4 +52,12 @@ test('the operator notices problems that offer an empty start, but not the backu
   });
   onTestFinished(() => spy.mockRestore());
   expect((await play(71)).failure).toContain(invariants.loses);
+});
+
+test('the operator notices a restore that stops all tasks of its node', async () => {
+  const spy = vi
+    .spyOn(restorePlan, 'tasksInTheWay')
+    .mockImplementation((view, { to }) => [...view.tasksOfNode(to)].filter(isOnNode));
+  onTestFinished(() => spy.mockRestore());
+  expect((await play(90)).failure).toContain(invariants.stops);
 });

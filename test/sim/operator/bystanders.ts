@@ -86,6 +86,9 @@ export class Bystanders {
     const node = view.get('node', task.nodeId);
     if (node?.status.state !== 'ready' || node.spec.Availability === 'drain') return true;
     if (task.leave !== undefined && task.leave.reason !== 'volume') return true;
+    // A rebalancing ends its request to leave when it makes the successor.
+    const takesOver = (other: Task) => other.replaces === task.id && other.rebalancesTo !== undefined;
+    if (view.tasksOfSlot(task.serviceId, task.slot).some(takesOver)) return true;
     if (task.status.state === TaskState.failed || task.status.state === TaskState.complete) return true;
     const host = this.#terminal.world.agents.find(({ name }) => name === task.nodeId);
     return isWanted(task) && host?.executor.isRunning(task.id) !== true;
