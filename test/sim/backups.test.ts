@@ -2,7 +2,9 @@
  * Scheduled backups and restores. `Files` checks what each container finds, so a task that starts
  * empty fails a test by itself. `SimRepository` checks what runs offer and retention removes.
  */
+
 import { describe, expect, test, vi } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
@@ -240,6 +242,14 @@ describe('a volume that its owner has deleted', () => {
     await deleteData(run);
     await startsAnew(run);
     expect((await run.restore('data', { force: true })).Failures).toEqual([]);
+  });
+
+  test('keeps the record of its backup if its node refuses to delete it', async () => {
+    const run = await withBackup();
+    await removeDb(run);
+    vi.spyOn(run.host('a1').volumes.disk, 'remove').mockRejectedValue(new ClusterError('conflict', 'it is mounted'));
+    expect(await run.call('volume.remove', { name: 'data', force: false })).toContain('it is mounted');
+    expect(run.view.get('backup', 'data')?.folders).toHaveLength(1);
   });
 
   test('starts anew if a run had just saved it', async () => {
