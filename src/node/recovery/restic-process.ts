@@ -31,7 +31,8 @@ export interface ResticCall {
  * case one is killed. When the socket closes, as it does if the daemon dies, restic is interrupted,
  * which lets it remove its lock, and then killed. If memory runs out, the kernel ends restic before
  * any container. A restic that fails closes its input before it says why, so the feeder has to
- * outlive that.
+ * outlive that. It repeats its signal to the other holder of the input, because Perl leaves one
+ * that comes just before `wait` unhandled until the next.
  */
 const wrapper = String.raw`
 use Socket;
@@ -56,7 +57,9 @@ my $parent = $$; $SIG{USR1} = sub { close $feed };
 my $feeder = fork // kill 9, 0;
 if (!$feeder) {
   $SIG{PIPE} = 'IGNORE';
-  while (defined(my $bytes = frame())) { length $bytes ? syswrite $feed, $bytes : close($feed) && kill('USR1', $parent) }
+  vec(my $links, fileno $link, 1) = 1;
+  sub finish { close $feed; 1 while kill('USR1', $parent) && !select(my $closed = $links, undef, undef, 0.1) }
+  while (defined(my $bytes = frame())) { length $bytes ? syswrite $feed, $bytes : finish() }
   kill 'INT', $restic; sleep 5; kill 9, $restic; sleep }
 if (wait == $feeder) { kill 9, $restic; wait } else { kill 9, $feeder }
 my $status = $?;
