@@ -359,7 +359,9 @@ describe('the users of one volume', () => {
     await world.spec('web', mounts(reads));
     await world.spec('worker', mounts(writes));
     await world.node('n1', { state: 'down' });
-    expect(dataNotes(world.store.view, world.get('web')).waits).toEqual([expect.stringMatching(/\(it is down\)$/)]);
+    expect(dataNotes(world.store.view, world.get('web')).waits).toEqual([
+      expect.stringMatching(/\(it is down\); it stays with the files of db.1 and worker.1$/),
+    ]);
     await expect(move(world, { withoutData: true }, 'web.1')).rejects.toThrow('has to stay');
     expect(notes(world).waits).toEqual([expect.stringContaining('then worker.1 will start empty, too')]);
     await move(world, { withoutData: true });

@@ -31,13 +31,14 @@ export function waitAdvice(view: ClusterView, user: VolumeUser, home: Folder, no
   return `${backup === undefined ? '' : `; ${restoreText(backup, now)}`}${startEmptyAdvice(view, user, home)}`;
 }
 
-/** It names all who would lose their files, and is empty if `task move` would refuse. */
+/** It names all who would lose their files. A slot that cannot decide names those who can. */
 function startEmptyAdvice(view: ClusterView, user: VolumeUser, home: Folder): string {
   const writers = writersOf(view, user, home);
   const advice = `; ${startEmptyText(user.slot)}`;
   if (writers.length === 0) return advice;
-  if (!mayGiveUp(view, user, home)) return mayPartFrom(view, user, home) ? advice : '';
-  return `${advice} (then ${listed(writers.map(({ slot }) => slot))} will start empty, too)`;
+  const names = listed(writers.map(({ slot }) => slot));
+  if (mayGiveUp(view, user, home)) return `${advice} (then ${names} will start empty, too)`;
+  return mayPartFrom(view, user, home) ? advice : `; it stays with the files of ${names}`;
 }
 
 /** A slot, one of its volumes, and the node that a note is about. */
@@ -132,7 +133,9 @@ export function sharedHostTexts(
   const shared = [...byNode].filter(([nodeId, together]) => nodeId !== '' && together.length > 1);
   return shared.flatMap(([nodeId, together]) => {
     const last = together.at(-1);
-    const free = last && [...view.list('node')].find((node) => !byNode.has(node.id) && mayLiveOn(last, node));
+    const isFree = ({ id, status, spec }: Node) =>
+      !byNode.has(id) && status.state === 'ready' && spec.Availability === 'active';
+    const free = last && [...view.list('node')].find((node) => isFree(node) && mayLiveOn(last, node));
     // The cluster is too small for a node each, which its owner knows.
     if (last === undefined || free === undefined) return [];
     const names = listed(together.map(({ slot }) => slot));
