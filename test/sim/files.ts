@@ -21,12 +21,16 @@ export const databaseFolder = '/var/lib/postgresql/data';
 export interface Substitute {
   readonly text?: string;
   readonly host?: string;
+  /** Where the files are now. Unlike `host`, they may move before their first use. */
+  readonly lastHost?: string;
 }
 
 /** Writes that follow each other. A command that gives data up begins a new history. */
 interface History {
   text: string | undefined;
   readonly host: string | undefined;
+  /** Where it was last written or unpacked. */
+  lastHost: string | undefined;
   readonly beganAt: number;
   /** It has files. Until then it is only a permission. */
   isReal: boolean;
@@ -226,8 +230,13 @@ export class Files {
     const permitted = open.filter(
       (one) => !one.isReal && (one.text ?? found) === found && (one.host ?? host.name) === host.name,
     );
+    // A restore may unpack the very text that another host still has.
+    const equal = open.filter(({ isReal, text }) => isReal && text === found);
+    const isHere = ({ lastHost }: History) => lastHost === host.name;
     const history =
-      open.findLast(({ isReal, text }) => isReal && text === found) ??
+      equal.findLast(isHere) ??
+      equal.at(-1) ??
+      permitted.findLast((one) => isHere(one) && one.beganAt <= since) ??
       permitted.findLast(({ beganAt }) => beganAt <= since) ??
       permitted[0];
     if (history === undefined) {
@@ -237,6 +246,7 @@ export class Files {
     if (!use.writes || host.volumes.paused.has(volume)) return;
     this.#realize(volume, history);
     history.text = `write ${++this.#writes} on ${host.name}`;
+    history.lastHost = host.name;
     history.isDeleted = false;
     host.volumes.disk.contents.set(volume, history.text);
   }
@@ -255,8 +265,17 @@ export class Files {
     return histories;
   }
 
-  #newHistory({ text, host }: Substitute): History {
-    return { text, host, beganAt: this.#now, isReal: false, realSince: never, isDeleted: false, endedAt: never };
+  #newHistory({ text, host, lastHost }: Substitute): History {
+    return {
+      text,
+      host,
+      lastHost,
+      beganAt: this.#now,
+      isReal: false,
+      realSince: never,
+      isDeleted: false,
+      endedAt: never,
+    };
   }
 }
 

@@ -78,7 +78,7 @@ export class Restores {
       asking.volumes.add(volume);
     }
     const commands = this.#commands.filter(({ volumes }) => volumes.has(volume));
-    const consent = commands.length > 0 ? this.#world.files.giveUp(volume, { text }) : undefined;
+    const consent = commands.length > 0 ? this.#world.files.giveUp(volume, { text, lastHost: host }) : undefined;
     this.#lastTexts.set(volume, text);
     this.#world.trace(`${host} has restored "${volume}": ${text}`);
     // The leader refuses a second restore, so the oldest that has not ended is the one at work.

@@ -1,8 +1,10 @@
 /** The operator's commands on the repository. `Restores` knows what each may give up. */
+
 import { sleep } from '../../../src/lib/clock.ts';
 import type { BackupJob, BackupRequest } from '../../../src/model/messages/backups.ts';
 import type { Archive } from '../archives.ts';
 import type { SimRepository } from '../repository.ts';
+import { builds, pushBuild } from './objects.ts';
 import type { Overlaps } from './overlaps.ts';
 import type { Terminal } from './terminal.ts';
 
@@ -79,6 +81,11 @@ export class BackupCommands {
     await this.resume();
     while (this.#terminal.view?.cluster()?.backups?.running) await sleep(world.clock, 500);
     let failures = await this.#failuresOf('run');
+    // A backup in a file names images, but holds none.
+    if (/has no copy of/i.test(failures) && Number.isFinite(world.msSinceRecovery)) {
+      for (const build of builds) await pushBuild(this.#terminal, build);
+      failures = await this.#failuresOf('run');
+    }
     // Runs rightly go on complaining of a lost folder that no service needs, until its owner deletes it.
     for (let lost = lostIn(failures); lost !== undefined && !used.includes(lost.name); lost = lostIn(failures)) {
       const { name, node } = lost;

@@ -1,4 +1,5 @@
 /** The operator's commands on objects that hold no files of an application. */
+import { imageOf, push } from '../pushes.ts';
 import type { Terminal } from './terminal.ts';
 
 /** Creates the config or the network, or removes the one that is there. */
@@ -19,4 +20,11 @@ export async function rotateSecret(terminal: Terminal): Promise<void> {
   const { id, meta, spec } = secret;
   const request = { id, version: meta.version, spec: { ...spec, Data: btoa(`${atob(spec.Data)}\n`) }, roll: true };
   await terminal.call(`rotate the secret ${spec.Name}`, 'secret.update', request);
+}
+
+export const builds = [1, 2, 3];
+
+export function pushBuild(terminal: Terminal, build: number): Promise<unknown> {
+  const image = imageOf(`build ${build}`, { bytes: 1_000 });
+  return terminal.run('push an image', ({ images }) => push(images, image, '1'));
 }

@@ -3,7 +3,9 @@
  * answers to those commands say. That must get every service running, on the newest data that can
  * be had. Removing a node cannot be undone, so that also needs the word of one of them.
  */
+
 import { sleep } from '../../../src/lib/clock.ts';
+import { isJobSpec } from '../../../src/model/job.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
@@ -114,7 +116,9 @@ export class Remedies {
     if (view === undefined) return [];
     const problemsOf = serviceProblems(view, world.clock.now());
     const printed = ({ text, remedy }: Problem) => [text, ...remedy.map(({ run }) => run)].join('\n');
-    return [...view.list('service')].flatMap((service) =>
+    // A job that starts empty leaves its service behind, but goes along with it.
+    const services = [...view.list('service')].sort((one, other) => +isJobSpec(one.spec) - +isJobSpec(other.spec));
+    return services.flatMap((service) =>
       problemsOf(service)
         .filter(({ code }) => blocking.includes(code))
         // The age of a backup changes while the problem stays.

@@ -1,11 +1,12 @@
 /** The operator's rarer commands, which look after the cluster. None of them gives data up. */
+
 import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import { isOneOff } from '../../../src/model/one-off.ts';
 import { createRequest, generateKey } from '../../../src/pki/certificate.ts';
 import { HostBlobs } from '../blobs.ts';
-import { imageOf, push } from '../pushes.ts';
 import type { HostCommands } from './hosts.ts';
+import { builds, pushBuild } from './objects.ts';
 import type { Terminal } from './terminal.ts';
 
 export class UpkeepCommands {
@@ -67,8 +68,8 @@ export class UpkeepCommands {
 
   changeImages(): Promise<unknown> {
     const terminal = this.#terminal;
-    const image = imageOf(`build ${terminal.between(1, 3)}`, { bytes: 1_000 });
-    if (terminal.oneIn(2)) return terminal.run('push an image', ({ images }) => push(images, image, '1'));
+    const build = terminal.between(1, builds.length);
+    if (terminal.oneIn(2)) return pushBuild(terminal, build);
     if (terminal.oneIn(2)) return terminal.run('prune the images', ({ images }) => images.prune({}, 'operator'));
     return terminal.call('remove an image', 'image.remove', { name: 'shop/web:1' });
   }
