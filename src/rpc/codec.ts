@@ -252,7 +252,7 @@ const reply = record({
 });
 
 const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
-  hello: record({ description, addr: short }),
+  hello: record({ description, addr: short, tunnel: optional(record({ step: short, turn: whole })) }),
   describe: record({ description }),
   beat: anyRecord,
   lease: record({ askedAt: number, held: list(short, 10_000), wanted: list(short, 10_000) }),

@@ -1,5 +1,13 @@
 /** Which nodes hold up a change of the data path, and why. Pure. */
-import { type DataPathMode, type DataPathOrder, dataPathKind, tunnelPort } from '../model/data-path.ts';
+import {
+  type DataPathMode,
+  type DataPathOrder,
+  dataPathKind,
+  dataPathOf,
+  type TunnelReport,
+  tunnelPort,
+  usesTunnel,
+} from '../model/data-path.ts';
 import { kindsReadBy } from '../model/kinds.ts';
 import type { Node } from '../model/objects.ts';
 import { encryptionPlugin } from '../model/values/network-options.ts';
@@ -16,6 +24,21 @@ export function membersOf(view: ClusterView): readonly Node[] {
 
 export function hasCarriedOut({ tunnel }: Node, { step, turn }: DataPathOrder): boolean {
   return tunnel?.turn === turn && tunnel.step === step;
+}
+
+/**
+ * The order of a restored cluster whose node was told to encrypt after the backup. Undefined: the
+ * stored one holds. A node's word counts only in this direction, and only until its first report.
+ */
+export function keptEncryption(
+  view: ClusterView,
+  nodeId: string,
+  reached: Pick<TunnelReport, 'step' | 'turn'>,
+): DataPathOrder | undefined {
+  if (view.get('node', nodeId)?.isUnreported !== true || !usesTunnel(reached)) return undefined;
+  const order = dataPathOf(view.cluster());
+  if (usesTunnel(order) && (order.wanted === 'encrypted' || reached.turn <= order.turn)) return undefined;
+  return reached.turn < order.turn ? undefined : { step: reached.step, wanted: 'encrypted', turn: reached.turn + 1 };
 }
 
 /** Those that have not carried out the order, or miss the test packets of another. */

@@ -76,3 +76,31 @@ test('the test packets of a node that was removed are not missed', async () => {
   await settled();
   expect(order().step).toBe('sealed');
 });
+
+test.each([
+  { saved: 'plain', later: 'encrypted' },
+  { saved: 'encrypted', later: 'plain' },
+] as const)('a backup that is $saved, of nodes that are $later since, gives an encrypted cluster', async (modes) => {
+  const { run, world, order, settled } = await setUp();
+  const change = async (mode: string) => {
+    await run.call('cluster.dataPath', { mode });
+    await settled();
+  };
+  await change(modes.saved);
+  const restore = await run.backUp();
+  await change(modes.later);
+  const steps = new Set<string | undefined>();
+  await restore();
+  const until = world.clock.monotonic() + 45_000;
+  await run.until(
+    'the nodes have been back for a while',
+    () => {
+      for (const { executor } of world.agents) steps.add(executor.networks?.state.self?.tunnel?.step);
+      return world.clock.monotonic() > until;
+    },
+    60_000,
+  );
+  expect(world.dataPaths.unfinished()).toBeUndefined();
+  expect(order()).toMatchObject({ step: 'sealed', wanted: 'encrypted' });
+  if (modes.later === 'encrypted') expect([...steps]).toEqual(['sealed']);
+});

@@ -2,7 +2,8 @@
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
-import type { DataPathMode, DataPathOrder } from '../../src/model/data-path.ts';
+import { type DataPathMode, type DataPathOrder, dataPathOf } from '../../src/model/data-path.ts';
+import type { Cluster } from '../../src/model/objects.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
 import type { AgentHost } from './agent-host.ts';
 import type { World } from './world.ts';
@@ -24,9 +25,11 @@ export class DataPaths {
   readonly #random: Random;
   /** The host that `closed` is about, until its node is removed. */
   #deaf: string | undefined;
-  /** The hosts that have not left the step which they had when the cluster was restored. */
-  #lostSteps = new Map<AgentHost, DataPathOrder['step']>();
-  #restoredStep: DataPathOrder['step'] = 'plain';
+  /**
+   * Hosts that a restore has left at another step than the cluster, until they hear of it. The
+   * backup cannot know their step, so only they are not promised to understand the others.
+   */
+  #behind = new Map<AgentHost, DataPathOrder | undefined>();
   #isStopped = false;
 
   constructor(world: World, seed: number) {
@@ -51,39 +54,29 @@ export class DataPaths {
     this.#isStopped = true;
   }
 
-  recovered(): void {
-    this.#lostSteps = new Map(this.#world.agents.map((agent) => [agent, orderOf(agent)?.step ?? 'plain']));
-  }
-
-  /** The host still follows the lost cluster, and the restored one has begun at another step. */
-  followsLostOrder(agent: AgentHost): boolean {
-    return (this.#lostSteps.get(agent) ?? this.#restoredStep) !== this.#restoredStep;
-  }
-
   /** Call once per commit. */
   committed(events: readonly ChangeEvent[]): void {
     for (const event of events) {
       if (event.table === 'node' && event.after === undefined && event.before?.id === this.#deaf)
         this.#deaf = undefined;
-      if (event.table === 'cluster' && event.before === undefined)
-        this.#restoredStep = event.after?.dataPath?.step ?? 'plain';
-      if (event.table === 'cluster' && event.before?.dataPath !== undefined && event.after?.dataPath !== undefined)
-        this.#triedFirst(event.before.dataPath, event.after.dataPath);
+      if (event.table === 'cluster' && event.after !== undefined) this.#ordered(event.before, event.after);
     }
   }
 
   /** After every step: each node accepts what each other one sends. A host that is off counts too. */
   step(): void {
-    for (const [agent, step] of this.#lostSteps)
-      if ((orderOf(agent)?.step ?? 'plain') !== step) this.#lostSteps.delete(agent);
-    const nodes = this.#world.agents.filter(({ executor }) => executor.networks?.state.self !== undefined);
+    for (const [agent, order] of this.#behind)
+      if (orderOf(agent)?.step !== order?.step || orderOf(agent)?.turn !== order?.turn) this.#behind.delete(agent);
+    const nodes = this.#world.agents.filter(
+      (agent) => agent.executor.networks?.state.self !== undefined && !this.#behind.has(agent),
+    );
     const waysOf = (agent: AgentHost) => ways[orderOf(agent)?.step ?? 'plain'];
     for (const from of nodes) {
       const { sends } = waysOf(from);
       const deaf = nodes.find((to) => !waysOf(to).accepts.some((way) => way === sends));
       if (deaf === undefined) continue;
       const text = `${from.name} sends ${sends}, which ${deaf.name} drops`;
-      this.#world.violate({ invariant: 'drops', text, hosts: [from.name, deaf.name] });
+      this.#world.violate({ invariant: 'drops', text });
     }
   }
 
@@ -93,6 +86,18 @@ export class DataPaths {
     const last = wanted === 'plain' ? 'plain' : 'sealed';
     const late = this.#world.agents.find((agent) => (orderOf(agent)?.step ?? 'plain') !== last);
     return step === last && late === undefined ? undefined : `the data path is at ${step} on its way to ${wanted}`;
+  }
+
+  #ordered(before: Cluster | undefined, after: Cluster): void {
+    const { step, turn } = dataPathOf(after);
+    const { agents } = this.#world;
+    const hasReached = (agent: AgentHost) => orderOf(agent)?.step === step && orderOf(agent)?.turn === turn - 1;
+    const isTakenOver = turn !== dataPathOf(before).turn && agents.some(hasReached);
+    if (before === undefined || isTakenOver) {
+      const others = agents.filter((agent) => (orderOf(agent)?.step ?? 'plain') !== step);
+      this.#behind = new Map(others.map((agent) => [agent, orderOf(agent)]));
+    } else if (before.dataPath !== undefined && after.dataPath !== undefined)
+      this.#triedFirst(before.dataPath, after.dataPath);
   }
 
   #triedFirst(before: DataPathOrder, after: DataPathOrder): void {

@@ -1,7 +1,7 @@
 /**
  * `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. `--operator` runs
  * only the seeds that have one. `--jobs` is the number of processes, by default one for each core.
- * `--strict` also fails on the faults of `known-faults.ts`. Exit code 1: at least one seed failed.
+ * Exit code 1: at least one seed failed.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,11 +18,10 @@ const { values } = parseArgs({
     jobs: { type: 'string', default: String(availableParallelism()) },
     trace: { type: 'boolean', default: false },
     operator: { type: 'boolean', default: false },
-    strict: { type: 'boolean', default: false },
   },
 });
 const print = (line: string) => void process.stdout.write(`${line}\n`);
-const options = { ...(values.trace && { onTrace: print }), ...(values.strict && { knownFaults: [] }) };
+const options = values.trace ? { onTrace: print } : {};
 
 if (process.send === undefined) await playAll();
 else process.on('message', (seed: number) => void play(seed, options).then((result) => process.send?.(result)));
@@ -40,7 +39,6 @@ async function playAll(): Promise<void> {
     for (let seed = seeds.shift(); seed !== undefined; seed = seeds.shift()) {
       const result = await run(seed);
       results.push(result);
-      for (const name of result.knownFaults) print(`seed ${seed} meets a known fault: ${name}`);
       if (result.failure !== undefined) print(result.failure);
     }
   };

@@ -4,7 +4,6 @@ import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as problems from '../../src/problems/services.ts';
 import { isOnNode } from '../../src/tasks/task.ts';
 import { pairs } from './operator/overlaps.ts';
-import { Run } from './run.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
 import { invariants } from './violations.ts';
 
@@ -26,21 +25,6 @@ test('each listed pair of operations overlaps on one of those seeds', async () =
   const seen = new Set<string>();
   for (const seed of seeds) for (const pair of (await resultOf(seed)).overlaps) seen.add(pair);
   expect(pairs.map((pair) => pair.join(' and ')).filter((pair) => !seen.has(pair))).toEqual([]);
-});
-
-test('expected to fail: a restored cluster takes the data path back in one step', async () => {
-  const provoke = async (options: object) => {
-    const run = new Run(2, 5, options);
-    await run.world.setUp();
-    const restore = await run.backUp();
-    await run.call('cluster.dataPath', { mode: 'encrypted' });
-    await run.world.until(() => run.world.dataPaths.unfinished(), 30_000);
-    await restore();
-    await run.world.pass(45_000);
-  };
-  await expect(provoke({ knownFaults: [] })).rejects.toThrow(invariants.drops);
-  // With its entry the run passes, so it is this fault that breaks the invariant.
-  await provoke({});
 });
 
 test('the operator notices problems that offer an empty start, but not the backup', async () => {

@@ -4,8 +4,6 @@ import { SimulationFailure, World, type WorldOptions } from './world.ts';
 export interface Result {
   /** With the command that repeats it. */
   readonly failure: string | undefined;
-  /** The names of those that the run has met. */
-  readonly knownFaults: readonly string[];
   /** The pairs of operations that have overlapped. */
   readonly overlaps: readonly string[];
 }
@@ -31,5 +29,5 @@ export async function play(seed: number, options: WorldOptions = {}): Promise<Re
     },
   );
   const overlaps = [...(world.operator?.overlaps.seen ?? [])].map((pair) => pair.join(' and '));
-  return { failure, knownFaults: [...world.knownFaultsMet], overlaps };
+  return { failure, overlaps };
 }

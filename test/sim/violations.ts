@@ -1,4 +1,4 @@
-/** The invariants that a known fault may break, and what is recorded to recognise it. */
+/** Invariants by name, so that the test of a mutant can say which one must fail. */
 import type { World } from './world.ts';
 
 export const invariants = {
@@ -14,8 +14,6 @@ export const invariants = {
 export interface Violation {
   readonly invariant: keyof typeof invariants;
   readonly text: string;
-  /** The hosts that it is about. */
-  readonly hosts?: readonly string[];
 }
 
 /** A command has failed with `said`, after it changed the files of `volume` on `host`. */

@@ -28,7 +28,6 @@ import { Owners } from './data.ts';
 import { DataPaths } from './data-path.ts';
 import { Faults } from './faults.ts';
 import { Files } from './files.ts';
-import { type KnownFault, knownFaults } from './known-faults.ts';
 import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
@@ -63,8 +62,6 @@ export interface WorldOptions {
   readonly hasOperator?: boolean;
   /** One of those other users turns the tunnel on and off. */
   readonly changesDataPath?: boolean;
-  /** The faults of the product that do not end the run. By default all that are known. */
-  readonly knownFaults?: readonly KnownFault[];
 }
 
 const stepMs = 20;
@@ -97,9 +94,6 @@ export class World {
   readonly files = new Files(this);
   readonly restores = new Restores(this);
   readonly operator: Operator | undefined;
-  /** By name. */
-  readonly knownFaultsMet = new Set<string>();
-  readonly #knownFaults: readonly KnownFault[];
   readonly #users: readonly (Client | Owners | Operator | DataPaths)[];
   /** By Raft group: members of one do not hear those of another. */
   readonly #buses = new Map<number, MemoryBus>();
@@ -118,7 +112,6 @@ export class World {
     onBrokenInvariant((error) => this.fail(error.stack ?? error.message));
     this.#onTrace = options.onTrace;
     this.sabotage = options.sabotage ?? {};
-    this.#knownFaults = options.knownFaults ?? knownFaults;
     this.root = options.root;
     this.random = seededRandom(seed * 8 + 1);
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
@@ -224,7 +217,6 @@ export class World {
    */
   newGroup(): number {
     this.#group = this.clock.now();
-    this.dataPaths.recovered();
     return this.#group;
   }
 
@@ -266,13 +258,8 @@ export class World {
     this.#failure = new SimulationFailure(`at ${this.clock.monotonic()} ms: ${reason}`);
   }
 
-  /** Fails the run, unless a known fault of the product explains it. */
-  violate(violation: Violation): void {
-    const { invariant, text } = violation;
-    const known = this.#knownFaults.find((one) => one.invariant === invariant && one.explains(violation, this));
-    if (known === undefined) return this.fail(`${invariants[invariant]}: ${text}`);
-    if (!this.knownFaultsMet.has(known.name)) this.trace(`known fault: ${known.name}: ${text}`);
-    this.knownFaultsMet.add(known.name);
+  violate({ invariant, text }: Violation): void {
+    this.fail(`${invariants[invariant]}: ${text}`);
   }
 
   trace(line: string): void {

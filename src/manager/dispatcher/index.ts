@@ -30,6 +30,7 @@ import type { Cluster, NodeDescription } from '../../model/objects.ts';
 import { address, within } from '../../model/values/parse.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import type { Identity } from '../../rpc/port.ts';
+import { keptEncryption } from '../../tasks/data-path.ts';
 import { neededImages } from '../../tasks/images.ts';
 import { isReportKnown } from '../store/claims.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
@@ -46,7 +47,7 @@ import { Networks } from './network/index.ts';
 import { type NodeUpdate, NodeWriter } from './node-writer.ts';
 import { RegisteredNode } from './registered-node.ts';
 import { isRemovedNode, sendRemoved } from './removed-node.ts';
-import { type NetworkAck, Session, type SessionEvents } from './session.ts';
+import { type Hello, type NetworkAck, Session, type SessionEvents } from './session.ts';
 import { Updates } from './updates.ts';
 
 export interface DispatcherOptions {
@@ -186,7 +187,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   // Messages from agents.
 
-  hello(session: Session, description: NodeDescription, addr: string): void {
+  hello(session: Session, { description, addr, tunnel }: Hello): void {
     this.#admission.settled(session);
     const { nodeId } = session;
     const { store, log } = this.#options;
@@ -196,6 +197,11 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (refusal !== undefined) throw refusal;
     this.#admission.charge(nodeId);
     assertKnowsTunnel(store.view.cluster(), description.reads);
+    if (tunnel !== undefined && keptEncryption(store.view, nodeId, tunnel) !== undefined) {
+      // A session would begin with the backup's order, and take the node out of its tunnel.
+      this.#writer.write(nodeId, { earlierStep: tunnel });
+      throw new ClusterError('unavailable', 'the restored cluster is taking over the encrypted data path of this node');
+    }
     this.#nodes
       .get(nodeId)
       ?.session.close(new ClusterError('cancelled', 'replaced by a newer session of the same node'));

@@ -6,6 +6,7 @@ import { Loop } from '../../lib/loop.ts';
 import type { TunnelReport } from '../../model/data-path.ts';
 import type { NetworkProblem, Node, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
+import { keptEncryption } from '../../tasks/data-path.ts';
 import { applyReport } from '../store/claims.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
@@ -18,6 +19,8 @@ export interface NodeUpdate {
   readonly description?: NodeDescription;
   readonly networkProblems?: readonly NetworkProblem[];
   readonly tunnel?: TunnelReport;
+  /** What it had reached before a recovery. */
+  readonly earlierStep?: Pick<TunnelReport, 'step' | 'turn'>;
   readonly volumes?: readonly KnownVolume[];
 }
 
@@ -89,6 +92,7 @@ export class NodeWriter {
 }
 
 function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, evenIfSame: boolean): void {
+  if (update?.earlierStep !== undefined) keepEncryption(tx, nodeId, update.earlierStep);
   if (update?.volumes !== undefined) applyReport(tx, nodeId, update.volumes);
   const node = tx.get('node', nodeId);
   if (node === undefined || update === undefined) return;
@@ -109,6 +113,11 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
     ...(networkProblems.length === 0 ? {} : { networkProblems }),
     ...defined({ readmission, tunnel }),
   });
+}
+
+function keepEncryption(tx: Transaction, nodeId: string, reached: Pick<TunnelReport, 'step' | 'turn'>): void {
+  const [cluster, dataPath] = [tx.cluster(), keptEncryption(tx, nodeId, reached)];
+  if (cluster !== undefined && dataPath !== undefined) tx.update('cluster', { ...cluster, dataPath });
 }
 
 /**

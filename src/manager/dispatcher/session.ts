@@ -16,7 +16,7 @@ export type NetworkAck = Extract<AgentMessage, { kind: 'networkAck' }>;
 
 /** How the dispatcher handles the messages of a session. A thrown ClusterError ends the session. */
 export interface SessionEvents {
-  hello(session: Session, description: NodeDescription, addr: string): void;
+  hello(session: Session, hello: Hello): void;
   describe(session: Session, description: NodeDescription): void;
   heartbeat(session: Session): void;
   leaving(session: Session): void;
@@ -39,7 +39,7 @@ export interface SessionOptions {
   readonly leases?: { answer(session: Session, request: LeaseRequest): Promise<void> } | undefined;
 }
 
-type Hello = Extract<AgentMessage, { kind: 'hello' }>;
+export type Hello = Extract<AgentMessage, { kind: 'hello' }>;
 
 /** The most messages queued between an agent's hello and the welcome. */
 const waitingMax = 1_000;
@@ -145,13 +145,13 @@ export class Session {
    * All nodes register with a new leader at once, and each gets its full assignments. One turn for
    * each leaves time for heartbeats.
    */
-  #register({ description, addr }: Hello): void {
+  #register(hello: Hello): void {
     this.#waiting = [];
     this.#clock.defer(() => {
       const waiting = this.#waiting ?? [];
       this.#waiting = undefined;
       if (this.#state === 'closed') return;
-      this.#guarded(() => this.#events.hello(this, description, addr));
+      this.#guarded(() => this.#events.hello(this, hello));
       for (const message of waiting) this.#receive(message);
     });
   }

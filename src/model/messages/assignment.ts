@@ -122,7 +122,13 @@ export interface LogLine {
 
 /** Agent → manager. The first message of a session is `hello`. */
 export type AgentMessage =
-  | { readonly kind: 'hello'; readonly description: NodeDescription; readonly addr: string }
+  | {
+      readonly kind: 'hello';
+      readonly description: NodeDescription;
+      readonly addr: string;
+      /** Its step of the data path before this session, which a restored cluster may not know. */
+      readonly tunnel?: Pick<TunnelReport, 'step' | 'turn'>;
+    }
   | { readonly kind: 'describe'; readonly description: NodeDescription }
   | { readonly kind: 'beat' }
   /** For exclusive tasks. The answer is `leased`, or none. */

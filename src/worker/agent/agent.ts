@@ -207,6 +207,7 @@ class NodeAgent implements Agent {
       log,
       describe: async () => this.#halt.describe(await descriptionOf(options)),
       certificate: () => options.certificate?.(),
+      tunnel: () => options.network?.tunnel?.report(),
       recoveredAt: options.recoveredAt ?? 0,
       recovered: (recoveredAt) => options.onRecovered?.(recoveredAt),
       opened: () => this.#opened(),

@@ -11,6 +11,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { fraction, type Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
+import type { TunnelReport } from '../../model/data-path.ts';
 import { readableKinds } from '../../model/kinds.ts';
 import type { AgentMessage, ManagerMessage, ManagerPeer } from '../../model/messages/assignment.ts';
 import type { NodeCertificate, NodeDescription } from '../../model/objects.ts';
@@ -23,6 +24,7 @@ export interface SessionOptions {
   readonly describe: () => Promise<NodeDescription>;
   /** The certificate that a new session would present. */
   readonly certificate: () => NodeCertificate | undefined;
+  readonly tunnel?: () => TunnelReport | undefined;
   readonly managers: readonly ManagerPeer[];
   readonly clock: Clock;
   readonly random: Random;
@@ -168,7 +170,9 @@ export class ManagerSession {
       const stream = peer.openSession();
       const connection = new Connection({ stream, clock, recoveredAt: this.#recoveredAt, opened, received });
       this.#connection = connection;
-      connection.start({ kind: 'hello', description, addr });
+      const report = this.#options.tunnel?.();
+      const tunnel = report && { tunnel: { step: report.step, turn: report.turn } };
+      connection.start({ kind: 'hello', description, addr, ...tunnel });
       const end = await connection.ended;
       if (connection.welcomed) closed();
       return { end, welcomed: connection.welcomed };
