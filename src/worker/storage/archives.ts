@@ -18,7 +18,7 @@ import { namesIn } from '../system/files.ts';
 import { checkRoom, refuseInnerMounts, roomOn } from './confined.ts';
 import { type DraftOf, Drafts } from './drafts.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
-import { diskOf, snapshotDiskOf } from './own-disks.ts';
+import { diskOf, hasReflinks, snapshotDiskOf } from './own-disks.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Swaps } from './swaps.ts';
 import type { Packing } from './tar.ts';
@@ -65,7 +65,7 @@ export class Archives implements VolumeArchives {
     const { directory, isUsed, pauseUsers, clock } = this.#options;
     const { name, isLive, write, onProgress, signal } = request;
     const sendFrom = async (root: string) => {
-      const end = await pack(join(root, name), request, clock);
+      const end = await this.#pack(root, request);
       if (root === directory) await this.#checkSource(name); // an anonymous volume goes with its task
       signal.throwIfAborted();
       await write(end);
@@ -99,7 +99,7 @@ export class Archives implements VolumeArchives {
       const sendFrom = async (rootOf: (name: string) => string, pausedMs: number) => {
         request.onCopied(pausedMs);
         for (const name of names) {
-          const end = await pack(join(rootOf(name), name), { name, isLive, write, onProgress, signal }, clock);
+          const end = await this.#pack(rootOf(name), { name, isLive, write, onProgress, signal });
           await write(end);
           await write(new Uint8Array());
         }
@@ -113,6 +113,13 @@ export class Archives implements VolumeArchives {
         );
       });
     });
+  }
+
+  /** `root` has the volume's folder, or that of its snapshot. */
+  async #pack(root: string, request: Packing): Promise<Buffer> {
+    const { directory, clock } = this.#options;
+    const fills = root !== directory && (await hasReflinks(join(directory, request.name)));
+    return pack(join(root, request.name), { ...request, fills }, clock);
   }
 
   /** Returns how long tasks were paused. */
@@ -130,7 +137,7 @@ export class Archives implements VolumeArchives {
       if (hasTasks) pausedMs = Math.round(clock.monotonic() - began);
     };
     const whilePaused = (work: () => Promise<void>) => this.#inQueues(names, () => pause(work));
-    await takeSnapshot({ directory, names, into, whilePaused, acceptsHoles: true, onProgress, signal, clock });
+    await takeSnapshot({ directory, names, into, whilePaused, onProgress, signal, clock });
     for (const name of names) await this.#checkSource(name);
     return pausedMs;
   }

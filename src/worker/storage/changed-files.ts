@@ -10,8 +10,13 @@
 export const settleMs = 60_000;
 
 /** Elsewhere, as on tmpfs, a write through a memory map may leave the ctime as it is. */
-const isTrusted = 'case $(stat -f -c %T _data) in ext2/ext3|xfs|btrfs) ;; *) false;; esac';
+export const isTrusted = 'case $(stat -f -c %T _data) in ext2/ext3|xfs|btrfs) ;; *) false;; esac';
 const identity = String.raw`-printf '%D:%i:%C@ %p\0'`;
+
+/** A test for `find`. */
+export function settledBefore(beganAt: number): string {
+  return `! -newerct @${((beganAt - settleMs) / 1000).toFixed(3)}`;
+}
 
 function sort(list: string): string {
   return `sort -z -T $lists -o $lists/${list} $lists/${list}`;
@@ -40,10 +45,9 @@ export function sendChanged(isFinal: boolean): string {
 
 /** The source notes the files that had settled before a pass, and did not change in it. */
 export function noteCopied(beganAt: number): string {
-  const settled = `! -newerct @${((beganAt - settleMs) / 1000).toFixed(3)}`;
   const note = [
     '[ -f $lists/before ]',
-    `{ find _data -type f ${settled} ${identity} >$lists/after || true; }`,
+    `{ find _data -type f ${settledBefore(beganAt)} ${identity} >$lists/after || true; }`,
     sort('after'),
     'comm -z -12 $lists/before $lists/after >$lists/copied',
   ].join(' && ');

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { open, realpath, statfs } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
-import { join } from 'node:path';
+import { join, resolve as absolute } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -16,26 +16,34 @@ import { mountsIn, mountTable } from './mount-table.ts';
  * Runs a command in the volume's folder, with the daemon's socket as descriptor 3. A container may
  * swap a folder for a link at any time, so on this private mount the kernel follows no link, opens
  * no device and runs no code. `mount_setattr` (442) does that since Linux 5.14, while `mount` of
- * Ubuntu 22.04 may not know the option. The lock waits for the program of a daemon that died.
+ * Ubuntu 22.04 may not know the option. A source gets such a mount too, and is read-only there. The
+ * lock waits for the program of a daemon that died.
  */
 const confined = String.raw`
 use Socket;
 $^F = 4;
-chdir shift or die "chdir: $!\n";
+my ($folder, $socket, $source) = splice @ARGV, 0, 3;
+chdir $folder or die "chdir: $!\n";
 socket(my $link, AF_UNIX, SOCK_STREAM, 0) or die "socket: $!\n";
-fileno $link == 3 and connect($link, pack_sockaddr_un(shift)) or die "connect: $!\n";
+fileno $link == 3 and ($socket eq '' or connect($link, pack_sockaddr_un($socket))) or die "connect: $!\n";
 open(my $lock, '<', '.') or die "open: $!\n";
 flock($lock, 2) or die "flock: $!\n";
-system('mount', '-i', '--bind', '_data', '_data') == 0 or exit 1;
-my ($data, $attributes) = ('_data', pack 'Q4', 0x20000e, 0, 0, 0);
-syscall(442, -100, $data, 0, $attributes, 32) == 0 or die "copying a volume needs Linux 5.14: $!\n";
+sub confine {
+my ($from, $to, $attributes) = ($_[0], $_[1], pack 'Q4', $_[2], 0, 0, 0);
+system('mount', '-i', '--bind', $from, $to) == 0 or exit 1;
+syscall(442, -100, $to, 0, $attributes, 32) == 0 or die "copying a volume needs Linux 5.14: $!\n";
+}
+confine('_data', '_data', 0x20000e);
+confine($source, 'source/_data', 0x20000f) if $source ne '';
 exec @ARGV or die "exec: $!\n";`.replaceAll('\n', ' ');
 
 export interface Confined {
   /** It has the volume's `_data`. */
   readonly folder: string;
-  /** Of the socket. */
-  readonly name: string;
+  /** The folder of another volume, whose `_data` appears in the empty folder `source/_data`. */
+  readonly source?: string;
+  /** Of the socket, without which no bytes pass. */
+  readonly name?: string;
   /** For `sh`. Descriptor 3 reads `input`, and writes to `write`. */
   readonly script: string;
   readonly input?: AsyncIterable<Uint8Array>;
@@ -62,14 +70,18 @@ export async function runConfined(options: Confined): Promise<void> {
   const output = new Promise<void>((resolve) =>
     server.once('connection', (socket) => resolve(connect(socket, { ...options, signal }, fail))),
   );
-  const name = `${options.name}.sock`;
+  const name = options.name === undefined ? '' : `${options.name}.sock`;
+  const source = options.source === undefined ? '' : absolute(options.source, '_data');
   // The path of a socket has at most 107 bytes.
   const handle = await open(folder);
   try {
-    await removeTree(join(folder, name));
-    await once(server.listen(`/proc/self/fd/${handle.fd}/${name}`), 'listening');
+    if (name !== '') {
+      await removeTree(join(folder, name));
+      await once(server.listen(`/proc/self/fd/${handle.fd}/${name}`), 'listening');
+    }
     signal.throwIfAborted();
-    const running = start('unshare', ['--mount', 'perl', '-e', confined, folder, name, 'sh', '-c', script], onLine);
+    const command = ['perl', '-e', confined, folder, name, source, 'sh', '-c', script];
+    const running = start('unshare', ['--mount', ...command], onLine);
     signal.addEventListener('abort', running.kill);
     if (options.fills === true) watchRoom(folder, clock, signal).catch(fail);
     watchProgress(running, { ...options, signal }).catch(fail);
@@ -79,7 +91,7 @@ export async function runConfined(options: Confined): Promise<void> {
       throw new ClusterError('failed_precondition', messageOf(cause).replaceAll('\n', '; '), { cause });
     });
     signal.throwIfAborted();
-    await abortable(output, signal);
+    if (name !== '') await abortable(output, signal);
   } finally {
     ended.abort();
     server.close();

@@ -2,11 +2,11 @@
  * A user may mount a disk at a volume's folder. All copies of that volume then lie on its disk,
  * beside `_data`: they need its room, and a rename cannot leave it.
  */
-import { realpath, statfs } from 'node:fs/promises';
+import { constants, copyFile, realpath, stat, statfs, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { DiskRoom } from '../../model/messages/node-request.ts';
 import { isVolumeName } from '../../model/values/volume-options.ts';
-import { isMissing } from '../system/files.ts';
+import { isMissing, removeTree } from '../system/files.ts';
 import { roomOn } from './confined.ts';
 import { mountTable } from './mount-table.ts';
 
@@ -25,13 +25,28 @@ export async function diskOf(directory: string, name: string): Promise<string> {
   return (await namesOnOwnDisks(directory)).includes(name) ? join(directory, name) : directory;
 }
 
+/** Whether a copy beside the volume's `_data` shares its blocks. One caller at a time may ask. */
+export async function hasReflinks(folder: string): Promise<boolean> {
+  const [from, to] = [join(folder, 'reflink.from'), join(folder, 'reflink.to')];
+  try {
+    if ((await stat(folder)).dev !== (await stat(join(folder, '_data'))).dev) return false;
+    await writeFile(from, '');
+    await copyFile(from, to, constants.COPYFILE_FICLONE_FORCE);
+    return true;
+  } catch {
+    return false; // also on a full disk, where the copy fails with its own reason
+  } finally {
+    await Promise.allSettled([from, to].map(removeTree));
+  }
+}
+
 /**
- * Chooses the disk for a volume's snapshot. Its own has no room for one once it is half full, and
- * a backup that failed from then on would cost more than the room of another disk.
+ * Chooses the disk for a volume's snapshot. Without reflinks, its own has no room once it is half
+ * full, and a backup that failed from then on would cost more than the room of another disk.
  */
 export async function snapshotDiskOf(directory: string, name: string): Promise<string> {
   const disk = await diskOf(directory, name);
-  if (disk === directory) return disk;
+  if (disk === directory || (await hasReflinks(disk))) return disk;
   const [{ blocks, bfree, bsize }, own, other] = await Promise.all([statfs(disk), roomOn(disk), roomOn(directory)]);
   const usable = ({ freeBytes, reserveBytes }: DiskRoom) => freeBytes - reserveBytes;
   return usable(own) >= Math.min((blocks - bfree) * bsize, usable(other)) ? disk : directory;

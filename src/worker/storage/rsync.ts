@@ -36,44 +36,34 @@ const digest = String.raw`cd _data && {
 find . -printf '%p %y %m %U %G %Ts %l' \( -type f -printf ' %s\0' -o -printf '\0' \) | sort -z;
 find . -printf '%D %i\n' | sort -u | wc -l; } | sha256sum`.replaceAll('\n', ' ');
 
-/** What the passes are for. */
-export interface Purpose {
-  /** Keeps their files apart from those of other passes over the volume. */
-  readonly name: string;
-  /** For the target's rsync. */
-  readonly flags: string;
-  /** The copy has to survive a power cut. */
-  readonly isDurable: boolean;
-}
-
 /** rsync reads holes as zeros, and only compression keeps those off the network. */
-export const moving: Purpose = { name: 'rsync', flags: '--sparse --compress --compress-level=1', isDurable: true };
+const flags = '--sparse --compress --compress-level=1';
+const name = 'rsync';
 
-function scriptOf({ sends, isFinal, changes }: Transfer, purpose: Purpose, now: number): string {
+function scriptOf({ sends, isFinal, changes }: Transfer, now: number): string {
   // 23 and 24: files changed or vanished, as they do while a task runs.
   const passed = isFinal ? '0' : '0|23|24';
   // Size and time miss a write through a memory map.
   const withoutList = isFinal ? 'set -- "$@" --checksum' : 'true';
   const withList = sends ? sendChanged(isFinal) : outdateChanged(withoutList);
   return [
-    `lists=${purpose.name}.lists config=${purpose.name}.conf`,
-    `set -- ${purpose.flags}`,
+    `lists=${name}.lists config=${name}.conf`,
+    `set -- ${flags}`,
     changes === undefined ? withoutList : withList,
     // There may be a line for each file.
     `code=$({ { ${sends ? serve : pull}; echo $? >&5; } 2>&1 | sed -n 1,3p >&2; } 5>&1)`,
     `case $code in ${passed}) ;; *) echo "rsync ended with code $code" >&2; exit 1;; esac`,
     'exec 3>&-',
-    ...(!sends && purpose.isDurable ? ['sync -f _data'] : []),
+    ...(sends ? [] : ['sync -f _data']),
     ...(sends && !isFinal ? [noteCopied(now)] : []),
     ...(isFinal ? [digest] : []),
   ].join(' && ');
 }
 
 /** See `VolumeMoves.transfer`. `folder` has the volume's `_data`. */
-export async function rsync(folder: string, transfer: Transfer, purpose: Purpose, clock: Clock): Promise<string> {
-  const { name } = purpose;
+export async function rsync(folder: string, transfer: Transfer, clock: Clock): Promise<string> {
   const [lists, configFile] = [join(folder, `${name}.lists`), join(folder, `${name}.conf`)];
-  const script = scriptOf(transfer, purpose, clock.now());
+  const script = scriptOf(transfer, clock.now());
   let result = '';
   const onLine = (line: string) => (result = line);
   const side = transfer.sends ? { lingerMs: complaintMs } : { fills: true };

@@ -9,6 +9,8 @@ import { runConfined } from './confined.ts';
 
 /** ACLs travel as attributes, since `--acls` would name users as this host does. */
 const tar = "cd _data && TAR_OPTIONS= tar --file - --numeric-owner --xattrs --xattrs-include='*'";
+/** The same files give the same bytes, or restic would store them again in each run. */
+const repeatable = '--sort=name --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime';
 /** The end of an archive: two empty blocks, and what fills their record of twenty. */
 const endBytesMax = 21 * blockBytes;
 /** tar writes 10 kB at a time, and a small message to a manager costs as much as a full one. */
@@ -17,19 +19,21 @@ const complaintsMax = 3;
 
 export interface Packing extends VolumeExport {
   readonly onProgress: () => void;
+  /** The files are reflinks, which take room as tasks write. It then fails before the disk is full. */
+  readonly fills?: boolean;
 }
 
 /** tar also ends an archive that lacks files. So the end is returned, for the caller to send. */
 export async function pack(
   folder: string,
-  { isLive, write, onProgress, signal }: Packing,
+  { isLive, write, onProgress, fills = false, signal }: Packing,
   clock: Clock,
 ): Promise<Buffer> {
   const quiet = ['ignored', ...(isLive ? ['changed', 'removed', 'shrank'] : [])].map(
     (one) => `--warning=no-file-${one}`,
   );
   // Code 1: files have changed meanwhile.
-  const script = `${tar} --create --format=posix --sparse ${quiet.join(' ')} . 2>&1 >&3 || [ $? = 1 ]`;
+  const script = `${tar} --create --format=posix ${repeatable} --sparse ${quiet.join(' ')} . 2>&1 >&3 || [ $? = 1 ]`;
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   const writeAllButEnd = async (bytes: Uint8Array) => {
@@ -43,12 +47,11 @@ export async function pack(
   };
   const complaints: string[] = [];
   const onLine = (line: string) => void (complaints.length < complaintsMax && complaints.push(line));
-  await runConfined({ folder, name: 'tar', script, onLine, write: writeAllButEnd, onProgress, signal, clock }).finally(
-    () => {
-      signal.throwIfAborted();
-      if (complaints.length > 0) throw new ClusterError('failed_precondition', complaints.join('; '));
-    },
-  );
+  const program = { folder, name: 'tar', script, onLine, write: writeAllButEnd };
+  await runConfined({ ...program, fills, onProgress, signal, clock }).finally(() => {
+    signal.throwIfAborted();
+    if (complaints.length > 0) throw new ClusterError('failed_precondition', complaints.join('; '));
+  });
   return Buffer.concat(held);
 }
 

@@ -28,7 +28,7 @@ import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { diskOf } from './own-disks.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
-import { moving, rsync } from './rsync.ts';
+import { rsync } from './rsync.ts';
 import { realFolderOf, Swaps, unlinkOldCopy } from './swaps.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
@@ -284,7 +284,7 @@ export class Volumes implements NodeVolumes {
     const folder = (await this.#records.mark(transfer.name))?.replaces ? incomingOf(own) : own;
     if (!transfer.sends) await makeFolder(join(folder, '_data'));
     await refuseInnerMounts(folder);
-    return rsync(folder, transfer, moving, this.#options.clock);
+    return rsync(folder, transfer, this.#options.clock);
   }
 
   /** Runs one `du` with a timeout, keeping the sizes printed until then. */
