@@ -11,6 +11,7 @@ import { realClock } from '../../src/lib/real.ts';
 import { stallLimitMs } from '../../src/lib/stall.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
+import { acl, setAttribute } from './attribute.ts';
 
 let directory: string;
 let source: Volumes;
@@ -22,8 +23,6 @@ const bytesOf = (folder: string, script: string) =>
   execFileSync('sh', ['-ec', script], { cwd: join(directory, folder), maxBuffer: 1e8, stdio: 'pipe' });
 const sh = (folder: string, script: string) => bytesOf(folder, script).toString();
 const [original, copy] = ['a/data/_data', 'b/data/_data'];
-const setAttribute = (file: string, name: string, hex: string) =>
-  `perl -e '@a = ("${file}", "${name}", pack "H*", "${hex}"); syscall(${process.arch === 'x64' ? 188 : 5}, @a, length $a[2], 0) == 0 or die $!'`;
 
 async function exported({ isLive = false, parts = [] as Uint8Array[], onFirst = (): unknown => {} } = {}) {
   const write = async (bytes: Uint8Array) => void (parts.push(bytes) === 1 && (await onFirst()));
@@ -55,7 +54,6 @@ test.each([
   ['plain', (bytes: Buffer) => bytes],
   ['with gzip', gzipSync],
 ])('owners, modes, times, links, holes and attributes survive, %s', async (_, compress) => {
-  const acl = '0200000001000600ffffffff020004003930000004000400ffffffff10000400ffffffff20000400ffffffff';
   sh(
     original,
     `mkdir -p deep/er; echo x > deep/er/file; ln deep/er/file hard; touch -d @1000.5 old; ln -s old near

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { open, realpath, statfs } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
-import { join, resolve as absolute } from 'node:path';
+import { resolve as absolute, join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
