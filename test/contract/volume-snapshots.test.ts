@@ -182,7 +182,7 @@ describe('on any file system', () => {
   });
 
   test('the same files give the same archive, however they were read or copied', async () => {
-    sh(`for n in $(seq 50); do echo $n >file$n; done; ${everyKind('kinds')}`);
+    sh(`for n in $(seq 50); do echo $n >file$n; done; truncate -s 1M holes; ${everyKind('kinds')}`);
     const first = await saved();
     const second = await saved({ before: () => sh('cat file*; chmod u+r file2*') });
     expect(second.equals(first)).toBe(true);

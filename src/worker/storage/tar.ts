@@ -8,9 +8,16 @@ import { uncompressed } from '../system/uncompressed.ts';
 import { runConfined } from './confined.ts';
 
 /** ACLs travel as attributes, since `--acls` would name users as this host does. */
-const tar = "cd _data && TAR_OPTIONS= tar --file - --numeric-owner --xattrs --xattrs-include='*'";
-/** The same files give the same bytes, or restic would store them again in each run. */
-const repeatable = '--sort=name --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime';
+const tar = "tar --file - --numeric-owner --xattrs --xattrs-include='*'";
+const inData = 'cd _data && TAR_OPTIONS=';
+/**
+ * The same files give the same bytes, or restic would store them again in each run. The header of a
+ * sparse file has tar's process id, which is always 1 in a namespace.
+ */
+const create = [
+  `unshare --pid --fork ${tar} --create --format=posix --sparse --sort=name`,
+  '--pax-option=delete=atime,delete=ctime',
+].join(' ');
 /** The end of an archive: two empty blocks, and what fills their record of twenty. */
 const endBytesMax = 21 * blockBytes;
 /** tar writes 10 kB at a time, and a small message to a manager costs as much as a full one. */
@@ -33,7 +40,7 @@ export async function pack(
     (one) => `--warning=no-file-${one}`,
   );
   // Code 1: files have changed meanwhile.
-  const script = `${tar} --create --format=posix ${repeatable} --sparse ${quiet.join(' ')} . 2>&1 >&3 || [ $? = 1 ]`;
+  const script = `${inData} ${create} ${quiet.join(' ')} . 2>&1 >&3 || [ $? = 1 ]`;
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   const writeAllButEnd = async (bytes: Uint8Array) => {
@@ -60,7 +67,7 @@ export async function unpack(folder: string, { input: bytes, signal }: VolumeImp
   const options = '--extract --block-number --warning=no-timestamp --warning=no-unknown-keyword';
   // gzip's checksum comes after the end of the archive. Files that come there would be lost.
   const rest = `{ [ $(tr -d '\\0' <&3 | wc -c) = 0 ] || echo 'data follows the end of the archive: it is damaged, or several in one'; }`;
-  const script = `${tar} ${options} <&3 2>&1 && ${rest} && sync -f .`;
+  const script = `${inData} ${tar} ${options} <&3 2>&1 && ${rest} && sync -f .`;
   const complaints: string[] = [];
   let isWhole = false;
   // tar succeeds if its input ends between two files, or if it has to drop an attribute.
