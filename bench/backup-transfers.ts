@@ -11,8 +11,8 @@ import { Hosts, must, until } from '../test/e2e/hosts.ts';
 import { serveLocalImages } from '../test/e2e/images.ts';
 import { residentMb } from './processes.ts';
 
-/** Random files of 100 kB, which restic can neither compress nor skip. */
-const fill = 'cd "$1"; head -c "$2" /dev/urandom | split -a 6 -b 100kB; sync -f .';
+/** Random files, which restic can neither compress nor skip. */
+const fill = 'cd "$1"; head -c "$2" /dev/urandom | split -a 6 -b "$3"; sync -f .';
 
 interface Measured {
   readonly seconds: number;
@@ -35,7 +35,7 @@ function report(what: string, ours: Measured, theirs: Measured): void {
   console.log(`${what}: ${seconds} s, restic alone ${theirs.seconds.toFixed(1)} s, ratio ${ratio}; ${memory}`);
 }
 
-async function compare(hosts: Hosts, gb: number): Promise<void> {
+async function compare(hosts: Hosts, gb: number, fileSize: string): Promise<void> {
   const data = join(hosts.host(2).dir, 'data/worker/volumes/big/_data');
   const work = join(hosts.dir, 'work');
   const ok = (line: string) => hosts.host(1).ok(line.split(' '));
@@ -51,7 +51,7 @@ async function compare(hosts: Hosts, gb: number): Promise<void> {
   await ok(
     'service create --name big --init --constraint node.role==worker --mount source=big,target=/data busybox sleep 1d',
   );
-  await must('sh', ['-ec', fill, 'sh', data, String(Math.round(gb * 1e9))]);
+  await must('sh', ['-ec', fill, 'sh', data, String(Math.round(gb * 1e9)), fileSize]);
   await pause(settleMs);
   report(`first backup of ${gb} GB`, await ours('backups run'), await measure(hosts, () => alone('backup', data)));
   const first = await stored();
@@ -66,14 +66,14 @@ async function compare(hosts: Hosts, gb: number): Promise<void> {
   report(`restore of ${gb} GB`, await ours('volume restore --node n2 big'), await measure(hosts, restoreAlone));
 }
 
-export async function transfers(gb: number): Promise<void> {
+export async function transfers(gb: number, fileSize: string): Promise<void> {
   const hosts = await Hosts.up({ prefix: 'tsbbk', network: '10.96.53', count: 2 });
   try {
     await serveLocalImages(hosts);
     await formCluster(hosts, 1);
     await hosts.host(1).ok(beCalm);
-    console.log((await must('restic', ['version'])).trim());
-    await compare(hosts, gb);
+    console.log(`files of ${fileSize}, ${(await must('restic', ['version'])).trim()}`);
+    await compare(hosts, gb, fileSize);
   } finally {
     await hosts.down();
   }
