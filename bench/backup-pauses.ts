@@ -144,7 +144,7 @@ async function measurePostgres(disk: Disk, { type, checkpoint, pause }: Database
   const [pauses, copies, rooms]: [number[], number[], number[]] = [[], [], []];
   const gbOf = async (folder: string) => Number.parseInt(await disk.sh(`du -sb ${folder}`), 10) / 1e9;
   const changed = `cd ${data}; find . -type f -newerct '${settleMs / 1000} seconds ago' -print0`;
-  const copy = () => disk.sh(`${changed} | xargs -0 cp -a --parents -t ../../plain`);
+  const copy = () => disk.sh(`${changed} | xargs -0 cp -a --parents -t "$1/disk/plain"`);
   let changedGb = 0;
   for (let round = 0; round < rounds; round++) {
     await checkpoint();

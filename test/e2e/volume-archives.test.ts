@@ -1,13 +1,14 @@
 /** `volume export` and `volume import` on real hosts. */
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { Transport } from '../../src/client/transport.ts';
 import { VolumesClient } from '../../src/client/volumes.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { beCalm, beQuick, formCluster, nodeTable, running } from './cluster.ts';
 import { Hosts, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -41,6 +42,9 @@ async function beginExport(query = ''): Promise<IncomingMessage> {
 beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'exp', network: '10.203.2', count: 2 });
   file = join(hosts.dir, 'data.tar');
+  mkdirSync(join(hosts.dir, 'bin'));
+  writeFileSync(join(hosts.dir, 'bin/rsync'), `#!/bin/sh\nexec ${findProgram('rsync')} "$@"\n`, { mode: 0o755 });
+  vi.stubEnv('PATH', `${join(hosts.dir, 'bin')}${delimiter}${process.env['PATH']}`);
   await serveLocalImages(hosts);
   await formCluster(hosts, 1);
   await hosts.host(1).ok(beCalm);
@@ -58,8 +62,8 @@ test('the task goes on while its snapshot is read', async () => {
 });
 
 test('without a snapshot the task rests, and stays healthy; with --live it goes on', async () => {
-  // From here on the volume gets no snapshot.
-  await must('truncate', ['-s', '2G', pathOn(2, 'data/_data/.holes')]);
+  // From here on rsync is missing, so the volume gets no snapshot.
+  writeFileSync(join(hosts.dir, 'bin/rsync'), '#!/bin/sh\nexit 127\n');
   const [{ id }] = await tasks();
   const response = await beginExport();
   const before = rows();

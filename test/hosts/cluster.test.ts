@@ -283,7 +283,9 @@ test("an export freezes its task through systemd's cgroups, and another guest im
     `source=${volume},target=/data`,
   ];
   await create(host1, 'saved', [...on('host1', 'saved'), 'busybox', 'sleep', '86400']);
-  // More than all buffers hold, and too sparse for a snapshot: the pause waits for the reader.
+  // More than all buffers hold, and no room for a snapshot: the pause waits for the reader.
+  const drafts = '/var/lib/tscluster/worker/volumes/.imports';
+  await host1.sh(`mkdir -p ${drafts}; mount -t tmpfs -o size=1M small ${drafts}`);
   const sum = await inside(
     host1,
     'saved.1',
@@ -293,6 +295,7 @@ test("an export freezes its task through systemd's cgroups, and another guest im
   await host1.sh(
     `tscluster volume export saved | { timeout 50 sh -c "until ${frozen}; do sleep 1; done" && cat >/var/tmp/saved.tar; }`,
   );
+  await host1.sh(`umount -l ${drafts}`);
   expect(await inside(host1, 'saved.1', 'echo thawed')).toBe('thawed');
   await host1.sh('tscluster volume import copy --node host2 -i /var/tmp/saved.tar');
   await create(host1, 'copy', [...on('host2', 'copy'), 'busybox', 'sleep', '86400']);

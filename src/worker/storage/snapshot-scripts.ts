@@ -69,7 +69,7 @@ copy() {
   xargs -0 -r mkdir -p <folders && bytes <small && bytes -n 1 -P 2 <large && perl -0 -ne '${link}' links;
 };`;
 
-/** `complete LIST [FLAG…]`. It also copies a file that cp has missed, without room for a second. */
+/** `complete LIST [FLAG…]`. It also copies, in place, a file that cp has missed. */
 const complete = `
 complete() {
   sed -z 's,//.*,,' $1 >names && shift &&
@@ -85,7 +85,7 @@ elsif (index($original, "$path//$shape//") == 0) { print $original }
 elsif ($shape =~ /^d/) { print }
 else { unlink $path or die "$path: $!\n" }`;
 
-/** `compare LIST` writes `copied`. It removes the files that do not have their shape in the list. */
+/** `compare LIST` writes `copied`. It removes each file whose shape the list lacks. */
 const compare = `
 compare() { list . copy%i own && sort -z -m -T . $1 own >both && perl -0 -ne '${match}' both >copied; };`;
 
@@ -128,7 +128,7 @@ export const inPause = script(`
 briefly originals now && briefly copy now && briefly complete new &&
 { trusted || { comm -z -12 copied now >same && briefly complete same --checksum; }; }`);
 
-/** Prints `equal` if the copy is as the pause has listed it. The inodes stand for the hard links. */
+/** Prints `equal` if the copy is as the pause has listed it. Inodes stand for hard links. */
 export const afterPause = script(String.raw`
 inodes() { sed -z 's,.*//,,' $1 | sort -z -u -T . | tr -cd '\0' | wc -c; };
 briefly compare now && if cmp -s now copied && [ $(inodes now) = $(inodes own) ]; then echo equal; fi`);
