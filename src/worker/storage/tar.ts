@@ -26,7 +26,7 @@ const complaintsMax = 3;
 
 export interface Packing extends VolumeExport {
   readonly onProgress: () => void;
-  /** The files are reflinks, which take room as tasks write. It then fails before the disk is full. */
+  /** The files are reflinks, which take room as tasks write. tar ends before the disk is full. */
   readonly fills?: boolean;
 }
 
