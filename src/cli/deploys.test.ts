@@ -80,7 +80,9 @@ describe('what the allocator will lack is said at once', () => {
     const { deploy, run } = await cluster();
     const small = 'networks: { n: { ipam: { config: [{ subnet: 10.1.0.0/29 }] } } }';
     const { stderr } = await deploy(`services:\n${on('n', 'a', 'scale: 2')}${on('n', 'b')}${on('n', 'c')}${small}`);
-    expect(stderr).toMatch(/^service app_c cannot start in full: network app_n has 5 addresses, .* need 7: .*\n$/);
+    expect(stderr).toMatch(
+      /^WILL FAIL \(1 of 1\): service app_c cannot start in full: network app_n has 5 addresses, .* need 7: .*\n$/,
+    );
     expect((await run('service', 'scale', '-d', 'app_a=9')).stderr).toContain('need 14');
   });
 
@@ -101,7 +103,9 @@ describe('what the allocator will lack is said at once', () => {
       tx.update('cluster', { ...draft, network: { ...defaultClusterNetwork, addressPools: ['10.1.0.0/24'] } });
     });
     const { stderr } = await deploy(`services:\n${on('m', 'a')}${on('n', 'b')}networks: { m: , n: }`);
-    expect(stderr).toMatch(/^service app_b .* app_n has no subnet: address pools are exhausted.*\n$/);
+    expect(stderr).toMatch(
+      /^WILL FAIL \(1 of 1\): service app_b .* app_n has no subnet: address pools are exhausted.*\n$/,
+    );
   });
 
   test('ports', async () => {
@@ -109,7 +113,7 @@ describe('what the allocator will lack is said at once', () => {
     const { stderr } = await deploy(
       `services:\n${on('default', 'a', 'ports: [1-2768]')}${on('default', 'b', 'ports: [80]')}`,
     );
-    expect(stderr).toMatch(/^service app_b .* no port among 30000-32767 is free.*\n$/);
+    expect(stderr).toMatch(/^WILL FAIL \(1 of 1\): service app_b .* no port among 30000-32767 is free.*\n$/);
   });
 });
 

@@ -590,9 +590,12 @@ secrets:
       .on('POST', '/secrets/create', () => ({ status: 201, body: { ID: 'sec' } }))
       .on('POST', '/services/create', () => ({ status: 201, body: { ID: 'svc' } }));
     const result = await daemon.run(['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', 'stack.yml', 'app']);
-    const summary =
-      '+ network app_default: new\n+ secret app_pw: new\n+ service app_web: new\n3 new, 0 changed, 0 removed, 0 unchanged\n';
-    const stdout = `${summary}Creating network app_default\nCreating secret app_pw\nCreating service app_web\n`;
+    const stdout = `Creating network app_default
+Creating secret app_pw
+Creating service app_web
+3 new, 0 changed, 0 removed, 0 unchanged
+Not waiting, so the services may still fail: see "tscluster stack ps app", or deploy with --detach=false
+`;
     expect(result).toEqual({ code: 0, stdout, stderr: '' });
     const [, check, network, secret, created] = daemon.posts();
     expect(check?.body).toMatchObject({

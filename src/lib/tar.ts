@@ -90,20 +90,21 @@ export async function* archiveOf(files: Iterable<TarFile>): AsyncGenerator<Uint8
 
 function headerBlock(entry: TarEntry, flag: string): Buffer {
   const block = Buffer.alloc(blockBytes);
-  const write = (field: keyof typeof numbers, value: number) => {
-    const [at, length] = numbers[field];
-    const digits = value.toString(8).padStart(length - 1, '0');
-    if (digits.length < length) return void block.write(digits, at);
-    block.writeBigUInt64BE(BigInt(value), at + length - 8);
-    block[at] = 0x80;
-  };
   block.write(entry.name, 0, shortNameChars, 'latin1');
   block.write(flag, 156);
   block.write(entry.target, 157, shortNameChars, 'latin1');
   block.write('ustar  ', 257);
-  for (const field of entryNumbers) write(field, entry[field]);
-  write('checksum', checksumOf(block));
+  for (const field of entryNumbers) setNumber(block, field, entry[field]);
+  setNumber(block, 'checksum', checksumOf(block));
   return block;
+}
+
+export function setNumber(block: Buffer, field: keyof typeof numbers, value: number): void {
+  const [at, length] = numbers[field];
+  const digits = value.toString(8).padStart(length - 1, '0');
+  if (digits.length < length) return void block.write(digits, at);
+  block.writeBigUInt64BE(BigInt(value), at + length - 8);
+  block[at] = 0x80;
 }
 
 export function checksumOf(block: Buffer): number {

@@ -11,6 +11,6 @@ export function socketWarnings(mounts: readonly Mount[] = []): readonly string[]
     .filter(({ Type, Source = '' }) => Type === 'bind' && /^\/+(var\/+)?run\/+docker\.sock\/*$/.test(Source))
     .map(
       ({ Source, Target }) =>
-        `${Source} is Docker's socket, which knows nothing of this cluster: mount ${defaultSocket} at ${Target} instead`,
+        `${Source} is Docker's socket, which knows nothing of this cluster: mount ${defaultSocket} at ${Target} instead, with the constraint node.role==manager`,
     );
 }

@@ -2,6 +2,8 @@
  * Versions of secrets and configs. The content of an object never changes: new content is a new
  * object, which takes over the name. Specs name a version by its id. Pure.
  */
+
+import { packedLabel, withoutSharedWrites } from './packed-files.ts';
 import type { ConfigSpec, ServiceSpec } from './spec.ts';
 import type { ClusterView } from './view.ts';
 
@@ -10,7 +12,12 @@ export type FileKind = (typeof fileKinds)[number];
 
 /** Absent data means unchanged, because clients cannot read secrets. */
 export function sameContent(stored: ConfigSpec, given: ConfigSpec): boolean {
-  const sameData = !given.Data || Buffer.from(given.Data, 'base64').equals(Buffer.from(stored.Data, 'base64'));
+  const isUpload = [stored, given].every(({ Labels }) => Labels?.[packedLabel] !== undefined);
+  const bytesOf = ({ Data }: ConfigSpec) => {
+    const bytes = Buffer.from(Data, 'base64');
+    return isUpload ? withoutSharedWrites(bytes) : bytes;
+  };
+  const sameData = !given.Data || bytesOf(given).equals(bytesOf(stored));
   return sameData && (stored.Templating?.Name ?? '') === (given.Templating?.Name ?? '');
 }
 

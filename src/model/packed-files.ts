@@ -2,6 +2,8 @@
  * A file or folder that travels with a deploy: a secret with a tar archive, which the node unpacks.
  * Its first entry is the file or folder itself, and each folder comes before what it holds.
  */
+
+import { blockBytes, numberOf, padding, setNumber } from '../lib/tar.ts';
 import type { FileTarget, TaskSpec } from './spec.ts';
 
 /** An older node would mount the archive itself, and an older leader would send it there. */
@@ -24,6 +26,23 @@ export const packedBytesMax = 2 ** 20;
 
 export function isPacked(file: FileTarget | undefined): boolean {
   return file?.Mode === packedMode;
+}
+
+/**
+ * For comparing only. Git keeps no write bits of group and others, so clones differ in them, and in
+ * the checksums of the headers. The mount is read-only anyway.
+ */
+export function withoutSharedWrites(archive: Buffer): Buffer {
+  const bytes = Buffer.from(archive);
+  for (let at = 0; at + blockBytes <= bytes.length; ) {
+    const header = bytes.subarray(at, at + blockBytes);
+    const [mode, size] = [numberOf(header, 'mode'), numberOf(header, 'size')];
+    if (mode === undefined || size === undefined) break;
+    setNumber(header, 'mode', mode & 0o7755);
+    setNumber(header, 'checksum', 0);
+    at += blockBytes + size + padding(size).length;
+  }
+  return bytes;
 }
 
 export function hasPackedFiles(task: Partial<TaskSpec> | undefined): boolean {

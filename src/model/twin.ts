@@ -3,9 +3,14 @@
 import { stackLabel } from './service-labels.ts';
 import type { Mount, ServiceSpec } from './spec.ts';
 import { shownImageName } from './values/image-reference.ts';
+
+export function hasSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
+  return repositoryOf(one) === repositoryOf(other) || (hasOwnImage(one) && hasOwnImage(other));
+}
+
 /** The volume that both write, with the same image repository and at the same target. */
 export function twinVolume(one: ServiceSpec, other: ServiceSpec): string | undefined {
-  if (repositoryOf(one) !== repositoryOf(other) && !(hasOwnImage(one) && hasOwnImage(other))) return undefined;
+  if (!hasSameImage(one, other)) return undefined;
   const theirs = writtenBy(other);
   return writtenBy(one).find(({ Source, Target }) =>
     theirs.some((mount) => mount.Source === Source && mount.Target === Target),

@@ -8,6 +8,7 @@ import type { NetworkUse, PortEntry, ServiceEntry, StackFile } from './document.
 import type { Finding, Path } from './location.ts';
 import { PathError } from './location.ts';
 import { type ConvertInput, dnsName } from './names.ts';
+import { refusals } from './refusals.ts';
 
 type Uses = Readonly<Record<string, NetworkUse | null>>;
 
@@ -42,18 +43,18 @@ export function publishedPorts(entry: ServiceEntry, file: StackFile): readonly P
   return (entry.ports ?? []).filter(({ mode }) => host === undefined || (host === 'host' && mode === 'host'));
 }
 
+export function sharesNamespace({ network_mode: mode = '' }: ServiceEntry): boolean {
+  return /^(service|container):/.test(mode);
+}
+
 export function attachments(
   key: string,
   entry: ServiceEntry,
   { stack, file }: ConvertInput,
 ): NetworkAttachmentConfig[] {
   // Ignoring it would be dangerous: such a container may rely on the VPN of the other one.
-  if (/^(service|container):/.test(entry.network_mode ?? '')) {
-    throw new PathError(
-      ['network_mode'],
-      `: "${entry.network_mode}" is not supported: tasks share no network namespace`,
-    );
-  }
+  if (sharesNamespace(entry))
+    throw new PathError(['network_mode'], `: ${refusals.sharedNamespace(entry.network_mode ?? '')}`);
   const own = hostNetwork(entry, file);
   if (own !== undefined) return [{ Target: own }];
   return Object.entries(networkUses(entry, file))
@@ -97,7 +98,11 @@ export function otherNames(file: StackFile): OtherNames {
     if (path === undefined) continue;
     if (owners.get(idOf(one))?.size !== 1 || !isAlias(name)) {
       const why = isAlias(name) ? 'also stands for another service' : 'is no DNS name';
-      findings.push({ path, text: `"${name}" ${why}, so it does not lead to ${service}: use the name ${service}` });
+      findings.push({
+        kind: 'other-name',
+        path,
+        text: `"${name}" ${why}, so it does not lead to ${service}: use the name ${service}`,
+      });
     } else if (!taken.has(idOf(one))) {
       taken.add(idOf(one));
       given.set(`${network} ${service}`, [...(given.get(`${network} ${service}`) ?? []), name]);

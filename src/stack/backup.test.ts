@@ -7,7 +7,10 @@ async function plan(volume: string, environment = {}) {
   const loaded = await loadStack({ files: ['-'], cwd: import.meta.dirname, environment, readStdin });
   const [{ spec }] = (await planStack('st', loaded)).services;
   const [{ VolumeOptions }] = spec.TaskTemplate.ContainerSpec.Mounts;
-  return [VolumeOptions?.Labels?.['tscluster.backup'], loaded.warnings.filter((text) => text.includes('x-backup has'))];
+  return [
+    VolumeOptions?.Labels?.['tscluster.backup'],
+    loaded.notices.map(({ text }) => text).filter((text) => text.includes('x-backup has')),
+  ];
 }
 
 test.each([

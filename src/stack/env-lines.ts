@@ -33,7 +33,8 @@ export interface DotenvOptions {
   readonly file: string;
   /** For the variables in values. The caller adds each assignment before it takes the next. */
   readonly lookUp: LookUp;
-  warn(text: string): void;
+  /** `place`: the file and the line, with which the text begins. */
+  warn(text: string, place: string): void;
 }
 
 const blank = String.raw`\t\v\f\r \x85\xa0`;
@@ -56,7 +57,7 @@ export function* parseDotenv(text: string, { file, lookUp, warn }: DotenvOptions
     const { line } = scanner;
     const wrong = (reason: string) => invalid(`${file}:${line}: ${reason}`);
     const name = nameAt(scanner, wrong);
-    const say = (advice: string) => warn(`${file}:${line}: ${advice}`);
+    const say = (advice: string) => warn(`${file}:${line}: ${advice}`, `${file}:${line}`);
     const value = scanner.take(patterns.separator) === '' ? null : valueAt(scanner, { name, lookUp, wrong, say });
     if (name === '') say('this line has no effect: write NAME=value');
     else yield { line, name, value };

@@ -5,6 +5,7 @@ import type { EnvFile, Environment, Pairs, ServiceEntry } from './document.ts';
 import { type Assignment, parseDotenv, parseRaw } from './env-lines.ts';
 import { type LookUp, lookUpIn, type Variables } from './interpolate.ts';
 import { attempt } from './location.ts';
+import type { Notice } from './notices.ts';
 
 /** Undefined for an optional file that is missing. */
 type ReadText = (path: string, isRequired: boolean) => Promise<string | undefined>;
@@ -16,7 +17,7 @@ export class Environments {
   readonly #read: ReadText;
   readonly #budget: Budget;
   /** Services share files, and each thing is said once. */
-  readonly #warnings = new Set<string>();
+  readonly #notices = new Map<string, Notice>();
   /** The variables that the stack took from each `.env`. */
   readonly #used = new Map<string, Set<string>>();
 
@@ -26,13 +27,14 @@ export class Environments {
     this.#budget = budget;
   }
 
-  get warnings(): string[] {
+  get notices(): Notice[] {
     const used = [...this.#used].map(([path, names]) => {
       const more = names.size > namesShownMax ? ` and ${names.size - namesShownMax} more` : '';
       const shown = [...names].slice(0, namesShownMax).join(', ');
-      return `Using ${path} for ${shown}${more}, as docker compose does and docker stack deploy does not`;
+      const text = `Using ${path} for ${shown}${more}, as docker compose does and docker stack deploy does not`;
+      return { kind: 'dotenv', subject: path, text };
     });
-    return [...used, ...this.#warnings];
+    return [...used, ...this.#notices.values()];
   }
 
   /** Adds the variables of the `.env` in a directory, if it has one. */
@@ -75,8 +77,10 @@ export class Environments {
     const values = new Map<string, string>();
     for (const path of paths) {
       const text = (await this.#read(path, true)) ?? '';
-      for (const { name, value } of this.#parse(text, path, (name) => values.get(name) ?? project(name)))
+      for (const { name, value, line } of this.#parse(text, path, (name) => values.get(name) ?? project(name))) {
         if (value !== null) values.set(name, value);
+        else this.#note('no-label', `${path}:${line}`, `${path}:${line}: this line gives no label: write NAME=value`);
+      }
     }
     return { ...Object.fromEntries(values), ...labels };
   }
@@ -104,13 +108,19 @@ export class Environments {
     }
     const changed = differences(asWritten ?? read, read).map(({ name, line }) => `${name} (line ${line})`);
     if (changed.length === 0) return;
-    this.#warnings.add(
+    this.#note(
+      'env-syntax',
+      path,
       `${path} is read as docker compose reads it. Earlier versions and docker stack deploy give another value to ${changed.join(', ')}. ${advice}`,
     );
   }
 
+  #note(kind: string, subject: string, text: string): void {
+    this.#notices.set(text, { kind, subject, text });
+  }
+
   #parse(text: string, file: string, lookUp: LookUp): Iterable<Assignment> {
-    const warn = (warning: string) => void this.#warnings.add(warning);
+    const warn = (warning: string, place: string) => this.#note('env-line', place, warning);
     return parseDotenv(text, { file, lookUp: (name) => this.#counted(lookUp(name)), warn });
   }
 

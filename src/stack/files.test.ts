@@ -21,7 +21,7 @@ async function read(files: Record<string, string | Buffer | number>, environment
   }
   const loaded = await loadStack({ files: ['s.yml'], cwd: directory, environment, readStdin: expect.fail });
   const { services } = await planStack('st', loaded);
-  const warnings = loaded.warnings.map((text) => text.replaceAll(`${directory}/`, ''));
+  const warnings = loaded.notices.map(({ text }) => text).map((text) => text.replaceAll(`${directory}/`, ''));
   return { services, warnings, env: loaded.file.services['a']?.environment };
 }
 

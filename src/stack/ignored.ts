@@ -45,7 +45,9 @@ export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] 
   const key = path.at(-1) ?? '';
   const meant = key.startsWith('x-') ? suggestion(key, Object.keys(ownKeys)) : undefined;
   if (meant === undefined)
-    return [consequences.get(name) ?? []].flat().map((text) => ({ path, text: `${key} has no effect, and ${text}` }));
+    return [consequences.get(name) ?? []]
+      .flat()
+      .map((text) => ({ kind: name, path, text: `${key} has no effect, and ${text}` }));
   const result = meant === 'x-schedule' ? ', so the job runs all the time' : '';
-  return [{ path, text: `${key} has no effect here${result}: write "${meant}:" ${ownKeys[meant]}` }];
+  return [{ kind: meant, path, text: `${key} has no effect here${result}: write "${meant}:" ${ownKeys[meant]}` }];
 }

@@ -69,6 +69,8 @@ export function attempt<T>(refuse: Refuse, act: () => T): T | undefined {
 
 /** Something to say about a value of the file. */
 export interface Finding {
+  /** See `Notice`. */
+  readonly kind: string;
   readonly path: Path;
   readonly text: string;
 }

@@ -11,6 +11,7 @@ import { diffLabels, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
 import { twinVolume } from '../model/twin.ts';
 import type { FilePlan, NetworkPlan, StackPlan } from './convert.ts';
 import { inOrder } from './order.ts';
+import { refusals } from './refusals.ts';
 
 interface Common {
   readonly name: string;
@@ -91,10 +92,7 @@ function refuseTwins(services: readonly ServiceOperation[]): void {
     for (const { name, spec } of services.filter(({ action }) => action === 'new')) {
       const volume = twinVolume(spec, old.spec);
       if (volume === undefined) continue;
-      throw new ClusterError(
-        'conflict',
-        `service ${name} would start beside ${old.name}, which is no longer in the file and runs the same image on volume "${volume}". Nothing was changed: run "tscluster service rm ${old.name}" first, or deploy with --prune. The volume stays`,
-      );
+      throw new ClusterError('conflict', refusals.twin(name, old.name, volume));
     }
   }
 }

@@ -11,6 +11,7 @@ import type { Refuse } from './location.ts';
 import { atOnce, attempt, locatedError, type Path, PathError, type Unset } from './location.ts';
 import type { MergePart } from './merge.ts';
 import { normalize, type PathResolver } from './normalize.ts';
+import type { Notice } from './notices.ts';
 import { obstaclesMax } from './obstacles.ts';
 import { type ParsedYaml, parseYaml } from './yaml.ts';
 
@@ -48,7 +49,7 @@ export interface ParsedSource extends MergePart {
   /** The services that lack a key which was refused. */
   readonly incomplete: ReadonlySet<string>;
   readonly origins: ReadonlyMap<VolumeUse, Origin>;
-  readonly warnings: readonly string[];
+  readonly notices: readonly Notice[];
   readonly unset: readonly Unset[];
   readonly locate: ParsedYaml['locate'];
 }
@@ -101,7 +102,7 @@ export function parseSource(
       ignored,
       incomplete,
       origins: originsOf(data, file, place),
-      warnings: [...warnings, ...unsetWarnings(unset, place)],
+      notices: [...warnings.map((text) => ({ kind: text, text })), ...unsetNotices(unset, place)],
       unset,
       locate,
     };
@@ -175,13 +176,14 @@ function interpolateSections(
 }
 
 /** Names each variable once, where it is first used. */
-function unsetWarnings(unset: readonly Unset[], where: (path: Path) => string): string[] {
+function unsetNotices(unset: readonly Unset[], where: (path: Path) => string): Notice[] {
   const first = new Map<string, Path>();
   for (const { name, path } of unset) if (!first.has(name)) first.set(name, path);
-  return [...first].map(
-    ([name, path]) =>
-      `${where(path)}: the variable ${name} is not set, so it is empty: set it, or write $$ for a plain $`,
-  );
+  return [...first].map(([name, path]) => ({
+    kind: 'unset',
+    subject: name,
+    text: `${where(path)}: the variable ${name} is not set, so it is empty: set it, or write $$ for a plain $`,
+  }));
 }
 
 function includesOf(data: Data, paths: PathResolver): Include[] {

@@ -35,7 +35,7 @@ async function plan(files: string | Files, options: Parameters<typeof load>[1] =
     a,
     task: a?.TaskTemplate,
     container: a?.TaskTemplate.ContainerSpec,
-    warnings: loaded.warnings,
+    warnings: loaded.notices.map(({ text }) => text),
   };
 }
 
@@ -329,7 +329,7 @@ volumes:`);
     const { specs, warnings } = await plan(text);
     expect(specs['a']?.Labels).toMatchObject({ 'tscluster.depends-on': 'st_b=service_healthy,st_c=service_started' });
     expect(specs['c']?.Labels).not.toHaveProperty('tscluster.depends-on');
-    expect(warnings).toEqual(['Ignoring unsupported options: depends_on (without conditions)']);
+    expect(warnings).toEqual([]);
     const circle = 'services: { a: { image: x, depends_on: { b: } }, b: { image: x, depends_on: { a: } } }';
     await expect(plan(circle)).rejects.toThrow(
       'stack.yml:1: services.a.depends_on: it waits for a service that waits for it',

@@ -17,10 +17,11 @@ import type { Finding, Refuse } from './location.ts';
 import { atOnce, locatedError, type Path, PathError } from './location.ts';
 import { mergeFiles, mergeService, without } from './merge.ts';
 import { dnsName, scopedName } from './names.ts';
+import type { Notice } from './notices.ts';
 import type { Origin } from './parse.ts';
 import { declaredName, type ParsedSource, parseSource } from './parse.ts';
 import { atRoute } from './routes.ts';
-import { ignoredDependsOn, stackWarnings } from './warnings.ts';
+import { stackWarnings } from './warnings.ts';
 
 export interface ReadRequest {
   /** Paths, or `-` for standard input. */
@@ -43,7 +44,7 @@ export interface ReadRequest {
 
 export interface LoadedStack {
   readonly file: StackFile;
-  readonly warnings: readonly string[];
+  readonly notices: readonly Notice[];
   /** The variables that secrets and configs take their content from. */
   readonly environment: Variables;
   /** Of the shell and of `.env`. */
@@ -85,17 +86,17 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
   );
   const contents = Object.fromEntries(names.map((name) => [name, environment(name)]));
   const keys = all.flatMap((part) => part.ignored).filter(matters);
-  const ignored = [...new Set(keys.map((key) => key.name)), ...ignoredDependsOn(file)].sort();
-  const warnings = new Set([
-    ...(ignored.length > 0 ? [`Ignoring unsupported options: ${ignored.join(', ')}`] : []),
-    ...environments.warnings,
-    ...all.flatMap((part) => part.warnings),
-    ...all.flatMap((part) => part.ignored.flatMap(ignoredFindings).map((one) => warningOf([part], one))),
-    ...stackWarnings(file).map((one) => warningOf(parts, one)),
-  ]);
+  const ignored = [...new Set(keys.map((key) => key.name))].sort();
+  const notices = [
+    ...(ignored.length > 0 ? [{ kind: 'ignored', text: `Ignoring unsupported options: ${ignored.join(', ')}` }] : []),
+    ...environments.notices,
+    ...all.flatMap((part) => part.notices),
+    ...all.flatMap((part) => part.ignored.flatMap(ignoredFindings).map((one) => noticeOf([part], one))),
+    ...stackWarnings(file).map((one) => noticeOf(parts, one)),
+  ];
   return {
     file,
-    warnings: [...warnings],
+    notices: [...new Map(notices.map((one) => [one.text, one])).values()],
     environment: contents,
     variables: environment,
     directory,
@@ -149,9 +150,11 @@ async function findProject(request: ReadRequest, reader: Reader) {
 
 const projectVariable = 'COMPOSE_PROJECT_NAME';
 
-function warningOf(parts: readonly ParsedSource[], { path, text }: Finding): string {
+function noticeOf(parts: readonly ParsedSource[], { kind, path, text }: Finding): Notice {
   const best = placeOf(parts, path);
-  return `${best?.name}:${best?.line}: ${path.slice(0, 2).join('.')}: ${text}`;
+  const [section, subject = ''] = path;
+  const located = `${best?.name}:${best?.line}: ${path.slice(0, 2).join('.')}: ${text}`;
+  return { kind, subject, text: located, ...(section === 'services' && { services: [subject] }) };
 }
 
 /** Loads the files that the stack refers to, and converts the stack to API requests. */

@@ -10,6 +10,7 @@ import type { StackFile } from './document.ts';
 import type { Refuse } from './location.ts';
 import { at, PathError } from './location.ts';
 import { type ConvertInput, scopedName } from './names.ts';
+import { refusals } from './refusals.ts';
 
 export function routeOfEntry(entry: unknown): Route {
   if (!isRecord(entry)) return parseRoute(String(entry));
@@ -89,7 +90,7 @@ export function checkProxyPorts(
     const port = proxyPortOf(spec);
     if (port === undefined) continue;
     const target = spec.EndpointSpec?.Ports?.find(({ PublishedPort }) => PublishedPort === port)?.TargetPort;
-    const reason = `: tcp/${port} cannot be published, since route ${routeAddress(route)} of service ${routed.Name} needs the ports 80 and 443: write x-routes: ["HOST:${target}"] in its place, or ports: ["${8000 + port}:${target}"]`;
+    const reason = `: ${refusals.proxyPort(port, target, `route ${routeAddress(route)} of service ${routed.Name}`)}`;
     refuse(new PathError(['services', key, 'ports'], reason));
   }
 }

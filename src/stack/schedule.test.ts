@@ -13,7 +13,7 @@ async function plan(...lines: string[]) {
   });
   return {
     spec: (await planStack('st', loaded)).services.find(({ spec }) => spec.Name === 'st_a').spec,
-    warnings: loaded.warnings,
+    warnings: loaded.notices.map(({ text }) => text),
   };
 }
 

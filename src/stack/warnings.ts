@@ -4,24 +4,27 @@ import { socketWarnings } from '../model/api-socket.ts';
 import { allGpus } from '../model/rules/host.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { ownLabels } from '../model/service-labels.ts';
-import { hostNetwork, otherNames, publishedPorts } from './attachments.ts';
+import { hostNetwork, otherNames, publishedPorts, sharesNamespace } from './attachments.ts';
 import { databaseWarnings } from './databases.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import type { Finding } from './location.ts';
+import { ownNameWarnings } from './own-name.ts';
 import { hasConditions, scheduledDependencies } from './start-order.ts';
 
 export function stackWarnings(file: StackFile): readonly Finding[] {
   const bridges = Object.entries(file.networks).filter(([, entry]) => isBridgeNetwork(entry) && entry.driver_opts);
   return [
     ...bridges.map(([name]) => ({
+      kind: 'bridge',
       path: ['networks', name],
       text: 'a bridge network exists on one host only, so an overlay network is created, without these driver_opts',
     })),
     ...otherNames(file).findings,
     ...Object.entries(file.services).flatMap(([name, entry]) =>
-      Object.entries(serviceWarnings(name, entry, file)).flatMap(([key, texts]) =>
-        texts.map((text) => ({ path: ['services', name, ...(key in entry ? [key] : [])], text })),
-      ),
+      Object.entries(serviceWarnings(name, entry, file)).flatMap(([kind, texts]) => {
+        const key = keysOfKinds[kind] ?? kind;
+        return texts.map((text) => ({ kind, path: ['services', name, ...(key in entry ? [key] : [])], text }));
+      }),
     ),
   ];
 }
@@ -31,13 +34,14 @@ export function isBridgeNetwork({ driver, external }: NetworkEntry): boolean {
   return driver === 'bridge' && external !== true;
 }
 
-/** Docker's stacks ignore a `depends_on` without conditions. */
-export function ignoredDependsOn({ services }: StackFile): string[] {
-  const isList = Object.values(services).some(({ depends_on: before }) => Array.isArray(before));
-  return isList ? ['depends_on (without conditions)'] : [];
-}
+/** The other kinds are named after the key that they are about. */
+const keysOfKinds: Readonly<Record<string, string>> = {
+  'no-volume': 'volumes',
+  'docker-socket': 'volumes',
+  'own-name': 'healthcheck',
+};
 
-/** By the key that they are about. */
+/** By kind. */
 function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Record<string, readonly string[]> {
   const { network_mode: mode = '', networks, ports = [], security_opt: options = [] } = entry;
   const host = hostNetwork(entry, file);
@@ -45,7 +49,7 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
   const instead = networks === undefined ? "the stack's default network" : 'its networks';
   return {
     network_mode:
-      mode === '' || host !== undefined
+      mode === '' || host !== undefined || sharesNamespace(entry)
         ? []
         : [`network_mode "${mode}" has no meaning in a cluster: the service is on ${instead}`],
     ports:
@@ -61,12 +65,11 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
     labels: misplacedLabelWarnings(entry),
     restart: hasConditions(file) ? [] : restartWarnings(entry),
     command: commandWarnings(entry),
-    volumes: [
-      ...databaseWarnings(name, entry),
-      ...socketWarnings(
-        entry.volumes?.map(({ type, source = '', target }) => ({ Type: type, Source: source, Target: target })),
-      ),
-    ],
+    'no-volume': databaseWarnings(name, entry),
+    'docker-socket': socketWarnings(
+      entry.volumes?.map(({ type, source = '', target }) => ({ Type: type, Source: source, Target: target })),
+    ),
+    'own-name': ownNameWarnings(name, entry),
     'x-schedule': scheduleWarnings(entry),
     depends_on: scheduledDependencies(name, file).map(
       (job) =>
@@ -104,7 +107,7 @@ function misplacedLabelWarnings({ labels = {} }: ServiceEntry): string[] {
 function restartWarnings({ restart, deploy }: ServiceEntry): string[] {
   if (restart !== 'no' || deploy?.restart_policy !== undefined || deploy?.mode?.endsWith('-job') === true) return [];
   return [
-    'restart "no" has no effect, as in Docker\'s stacks: its tasks restart whenever they end, unless deploy.restart_policy.condition is "none" or "on-failure"',
+    'restart "no" has no effect, as in Docker\'s stacks: its tasks restart whenever they end. For a command that runs once, write restart: on-failure',
   ];
 }
 

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify';
+import { exitReasonOf } from '../../legacy/reports.ts';
 import { defined } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
@@ -25,10 +26,14 @@ const unknownJson = new WeakMap<Task, { readonly node: Node; readonly json: stri
 function taskJson(view: ClusterView, task: Task, withOutput: boolean): string {
   if (!withOutput || task.output === undefined) return withAttachments(view, task, ownJson(view, task));
   const plain = convertTask(task);
+  const isNeverHealthy = task.runningSince === undefined && exitReasonOf(task.status) === 'unhealthy container';
   return withAttachments(
     view,
     task,
-    JSON.stringify({ ...plain, Status: { ...plain.Status, ...outputField(task.output) } }),
+    JSON.stringify({
+      ...plain,
+      Status: { ...plain.Status, ...outputField(task.output), ...(isNeverHealthy && { NeverHealthy: true }) },
+    }),
   );
 }
 

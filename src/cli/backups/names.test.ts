@@ -79,7 +79,7 @@ describe('a deploy that makes a volume anew', () => {
       expect((await run(line)).stderr.split(warning)).toHaveLength(2);
     list.mockClear();
     write('command: other');
-    expect(await run(deploy)).toMatchObject({ code: 0, stdout: expect.stringContaining('app_db: changed') });
+    expect(await run(deploy)).toMatchObject({ code: 0, stdout: expect.stringContaining('1 changed') });
     expect(list).not.toHaveBeenCalled();
   });
 

@@ -10,6 +10,8 @@ import { printWarnings } from '../output/warnings.ts';
 import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 
 const certificateWaitMs = 60_000;
+/** A proxy tries a task every two seconds, and one without a health check may still start. */
+const acceptWaitMs = 10_000;
 
 interface Options {
   /** Default: standard error, because scripts read a service's id from standard output. */
@@ -35,8 +37,10 @@ export async function announceRoutes(
   const say = (line: string) => options.quiet === true || (options.output ?? ctx.stderr).write(`${line}\n`);
   let seen = await read(ctx, names);
   const isOrdering = seen.Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending);
+  let closed: readonly ApiRoute[] = [];
   if (waitForTasks !== undefined) {
     if (!(await waitForTasks())) return;
+    closed = await closedRoutes(ctx, names, endsAt);
     const limit = { timeout: 0, endsAt: Math.min(endsAt, ctx.clock.monotonic() + certificateWaitMs) };
     const look = async () => {
       seen = await read(ctx, names);
@@ -52,10 +56,29 @@ export async function announceRoutes(
   const { Routes, Acme, Warnings, Proxies = [] } = seen;
   if (isOrdering && Acme !== undefined)
     say(`Ordering from ${Acme.Directory} accepts that CA's terms${Acme.Terms === undefined ? '' : `: ${Acme.Terms}`}`);
-  for (const route of Routes) say(`${route.Service}: ${route.URL}${noteOn(route)}`);
-  printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(Routes)] });
+  for (const route of Routes.filter(({ URL }) => !closed.some((one) => one.URL === URL)))
+    say(`${route.Service}: ${route.URL}${noteOn(route)}`);
+  printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(Routes), ...closed.map(closedText)] });
   if (Proxies.length > 0 && Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending))
     say(`The proxy nodes are ${Proxies.map(({ Name, Addr }) => `${Name} (${Addr})`).join(', ')}`);
+}
+
+/** Those whose tasks run, and accept no connection of a proxy. */
+async function closedRoutes(ctx: Context, names: readonly string[], endsAt: number): Promise<readonly ApiRoute[]> {
+  const limit = { timeout: 0, endsAt: Math.min(endsAt, ctx.clock.monotonic() + acceptWaitMs) };
+  let closed: readonly ApiRoute[] = [];
+  await waitUntil(ctx, { see: 'tscluster route ls', limit, pollMs: 500 }, async () => {
+    const { Routes } = await read(ctx, names, true);
+    closed = Routes.filter(({ RunningTasks, AcceptingTasks }) => RunningTasks > 0 && AcceptingTasks === 0);
+    return closed.length === 0;
+  }).catch((error: unknown) => {
+    if (hasEndedBy(error, 'interrupt')) throw error;
+  });
+  return closed;
+}
+
+function closedText({ URL, Service, Port }: ApiRoute): string {
+  return `${URL} does not work yet, since no task accepts a proxy's connections: check that ${Service} listens on 0.0.0.0:${Port}, and see "tscluster route ls"`;
 }
 
 function noteOn({ TLS, Certificate }: ApiRoute): string {
@@ -66,9 +89,9 @@ function noteOn({ TLS, Certificate }: ApiRoute): string {
 type Seen = Partial<ApiRoutes> & Pick<ApiRoutes, 'Routes' | 'Warnings'> & { readonly isUnknown?: true };
 
 /** Never fails, because the change is stored. */
-async function read(ctx: Context, names: readonly string[]): Promise<Seen> {
+async function read(ctx: Context, names: readonly string[], answers = false): Promise<Seen> {
   try {
-    const all = await (await ctx.client()).routes.list();
+    const all = await (await ctx.client()).routes.list({ answers });
     return {
       ...all,
       Routes: all.Routes.filter(({ Service, ServiceID }) => names.includes(Service) || names.includes(ServiceID)),

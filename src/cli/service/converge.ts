@@ -53,10 +53,12 @@ export function progressOf(
   nodes: readonly ApiNode[],
   mustComplete = false,
 ): Progress {
-  const { Spec, JobStatus, UpdateStatus } = service;
+  const { Spec, UpdateStatus } = service;
   const job = isJobSpec(Spec);
-  const isOfThisRun = (task: ApiTask) => (task.JobIteration?.Index ?? 0) === (JobStatus?.JobIteration?.Index ?? 0);
-  const last = currentTasks(tasks.filter(isOfThisRun), nodes);
+  const last = currentTasks(
+    tasks.filter((task) => isOfThisRun(task, service)),
+    nodes,
+  );
   const current = last.filter(
     (task) => job || isWanted(task) || (isOneShot(Spec) && task.status.state === TaskState.complete),
   );
@@ -82,6 +84,10 @@ export function progressOf(
     isWorking,
     isGivenUp,
   };
+}
+
+export function isOfThisRun({ JobIteration }: ApiTask, { JobStatus }: ApiService): boolean {
+  return (JobIteration?.Index ?? 0) === (JobStatus?.JobIteration?.Index ?? 0);
 }
 
 /** Tasks on lost nodes do not count. */

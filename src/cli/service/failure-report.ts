@@ -33,9 +33,20 @@ export async function failureReport(client: Client, service: ApiService, verdict
     );
   if (cause === undefined || held !== undefined) return [verdict, ...lines.map(printable)];
   const task = await client.tasks.inspect(cause.ID);
-  lines.push(`Task ${shortId(cause.ID)}: ${task.Status.State}${causeText(task)}`);
   // The message of an update quotes the task's error, which belongs at the end.
-  return [verdict.replace(`: ${task.Status.Err}`, ''), ...lines.map(printable), ...outputLines(task.Status.Output)];
+  return [verdict.replace(`: ${task.Status.Err}`, ''), ...lines.map(printable), ...taskReport(task)];
+}
+
+/** `task` must have been read with its output. */
+export function taskReport(task: ApiTask): readonly string[] {
+  const { State, Output, NeverHealthy } = task.Status;
+  const slow =
+    '  It was never healthy, and was stopped for that. If it only starts slowly, give its health check more time: start_period: 5m (--health-start-period)';
+  return [
+    printable(`Task ${shortId(task.ID)}: ${State}${causeText(task)}`),
+    ...(NeverHealthy === true ? [slow] : []),
+    ...outputLines(Output),
+  ];
 }
 
 function causeText({ Spec, JobIteration, Status: { State, Err = '' } }: ApiTask): string {
@@ -43,7 +54,7 @@ function causeText({ Spec, JobIteration, Status: { State, Err = '' } }: ApiTask)
     const { condition } = effectiveRestartPolicy(Spec.RestartPolicy);
     const once = 'for a command that runs once, use the mode replicated-job';
     return condition === 'any'
-      ? `: its command ended with 0, and the restart policy "any" starts it again; ${once}, or restart: "no"`
+      ? `: its command ended with 0, and the restart policy "any" starts it again; ${once}, or restart: on-failure`
       : `: its command ended with 0, which fails an update whatever the restart policy; ${once}`;
   }
   return Err === '' ? '' : `: ${Err.replace(/^task: /, '')}`;

@@ -2,15 +2,16 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { waitsForDependency } from '../../legacy/answers.ts';
-import { plural } from '../../lib/text.ts';
+import { plural, printable } from '../../lib/text.ts';
 import { scheduleText } from '../../live/schedule.ts';
 import { safeUpdateConfig } from '../../model/data-folders.ts';
+import { replicasOf } from '../../model/defaults.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { isAwaited } from '../../stack/last-deploy.ts';
-import { type Progress, progressOf } from './converge.ts';
+import { isOfThisRun, type Progress, progressOf } from './converge.ts';
 
 export interface Target {
   readonly ref: string;
@@ -38,6 +39,8 @@ export interface Look {
   readonly date: number;
 }
 
+/** A task that stops may make room within this time. */
+const roomMs = 1_000;
 const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
 
 export class Outcome {
@@ -55,6 +58,9 @@ export class Outcome {
   #mostDone = -1;
   #progressAt = 0;
   #workedAt = 0;
+  #hasCrashed = false;
+  /** Since when the update waits for a node. Infinity: that has been said. */
+  #unplacedSince: number | undefined;
 
   constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
     this.target = target;
@@ -95,8 +101,50 @@ export class Outcome {
     const failure = this.#failure(look, progress, isOther);
     if (failure !== undefined) this.fail(failure);
     else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
+    if (this.verdict === undefined) news.push(...this.#noteUnplaced(look, progress));
     if (this.verdict === undefined) this.#checkDeadline(look, progress);
     return news;
+  }
+
+  /** Once, while the wait goes on: a task that has failed, in a slot where none runs since. */
+  firstCrash(tasks: readonly ApiTask[]): ApiTask | undefined {
+    const { service } = this;
+    if (service === undefined || this.#hasCrashed || this.verdict !== undefined || this.progress?.converged)
+      return undefined;
+    const slotOf = ({ Slot, NodeID }: ApiTask) => Slot ?? NodeID;
+    const sound = new Set(tasks.filter(({ Status }) => ['running', 'complete'].includes(Status.State)).map(slotOf));
+    const before = Date.parse(service.UpdateStatus?.StartedAt ?? '');
+    const crashed = tasks.findLast(
+      (task) =>
+        task.Status.State === 'failed' &&
+        !sound.has(slotOf(task)) &&
+        !(Date.parse(task.CreatedAt) < before) &&
+        isOfThisRun(task, service),
+    );
+    this.#hasCrashed = crashed !== undefined;
+    return crashed;
+  }
+
+  /** An update waits for a replica that fits no node. A rollback goes on without it. */
+  #noteUnplaced({ service, tasks, now }: Look, progress: Progress): string[] {
+    const waiting = tasks.filter(({ Status }) => Status.WaitsFor === 'node');
+    const [first] = waiting;
+    const { Spec, UpdateStatus: status } = service;
+    const { before } = this.target;
+    const isOwn = before !== undefined && before.UpdateStatus?.StartedAt !== status?.StartedAt;
+    const isRest = first !== undefined && progress.done > 0 && progress.done + waiting.length >= replicasOf(Spec);
+    if (status?.State === 'rollback_completed' && isOwn && isRest && Spec.Mode.Replicated !== undefined) {
+      this.verdict = 'done';
+      return [printable(`rollback: complete, but ${plural(waiting.length, 'task')} cannot start: ${first.Status.Err}`)];
+    }
+    if (first === undefined || status?.State !== 'updating') {
+      if (this.#unplacedSince !== Number.POSITIVE_INFINITY) this.#unplacedSince = undefined;
+      return [];
+    }
+    this.#unplacedSince ??= now;
+    if (now - this.#unplacedSince < roomMs) return [];
+    this.#unplacedSince = Number.POSITIVE_INFINITY;
+    return [printable(`the update waits for a task that fits no node: ${first.Status.Err}. ${wayOn(service)}`)];
   }
 
   #noteRollback({ UpdateStatus: status, PreviousSpec }: ApiService, isOther: boolean): string[] {
@@ -194,6 +242,14 @@ export class Outcome {
     const wanted = ownLabels.dependsOn.read(this.asked?.Labels);
     return wanted.flatMap(({ name }) => this.#all.find((other) => other.name === name) ?? []);
   }
+}
+
+function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {
+  const { RunningTasks: running = 0, DesiredTasks: desired = 0 } = ServiceStatus ?? {};
+  const why = `"tscluster service explain ${Name}" says what each node lacks`;
+  return Mode.Replicated !== undefined && running > 0 && running < desired
+    ? `To go on without it, run "tscluster service scale ${Name}=${running}"; ${why}`
+    : `To take the change back, run "tscluster service rollback ${Name}"; ${why}`;
 }
 
 function isUpdating({ UpdateStatus }: ApiService): boolean {

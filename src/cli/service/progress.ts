@@ -12,7 +12,7 @@ import type { Context } from '../context.ts';
 import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';
 import { hasEndedBy, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
-import { failureReport } from './failure-report.ts';
+import { failureReport, taskReport } from './failure-report.ts';
 import { Outcome, type Target } from './outcome.ts';
 
 export interface WaitOptions {
@@ -94,7 +94,12 @@ async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): P
         service.ServiceStatus && hasRestartLimit(service.Spec) ? await withStatus(client, service.ID) : service;
       if (latest.Version.Index !== service.Version.Index) continue;
       const lines = one.see({ service: latest, tasks, nodes, now: ctx.clock.monotonic(), date: ctx.clock.now() });
-      news.push(...lines.map((line) => (named ? `${one.name}: ${line}` : line)));
+      const crashed = one.firstCrash(tasks);
+      // The task may be gone by now, which says nothing about its service.
+      const report = crashed === undefined ? [] : await client.tasks.inspect(crashed.ID).then(taskReport, () => []);
+      news.push(
+        ...[...lines, ...report].map((line) => (named && !line.startsWith(' ') ? `${one.name}: ${line}` : line)),
+      );
     } catch (error) {
       if (!isKind(error, 'not_found')) throw error;
       one.fail(`service ${one.name} was removed`);

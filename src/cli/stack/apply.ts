@@ -17,17 +17,29 @@ import type { Target } from '../service/outcome.ts';
 import { hasEndedBy, retryWhile, timeLimit } from '../waiting.ts';
 import { type Deploy, readReferenced } from './plan.ts';
 import { changedRouteSecrets } from './route-secrets.ts';
+import { detailText, type Entry, entryText } from './summary.ts';
 
-/** Returns the services of the file, to wait for. */
-export async function applyOperations(ctx: Context, deploy: Deploy): Promise<readonly Target[]> {
-  const { operations, logins } = deploy;
+/**
+ * Returns the services of the file, to wait for. `entries`: what to say of each object, below
+ * Docker's line for it.
+ */
+export async function applyOperations(
+  ctx: Context,
+  deploy: Deploy,
+  entries: readonly Entry[],
+): Promise<readonly Target[]> {
+  const { operations, logins, checked } = deploy;
+  const entryOf = (one: Operation) => entries.find(({ Kind, Name }) => Kind === one.kind && Name === one.name);
+  const foreseen = new Set(checked.services?.flatMap(({ warnings }) => warnings));
   const client = await ctx.client();
   const services = operations
     .filter((one) => one.kind === 'service')
     .filter((one) => one.action !== 'removed' && !one.isStray);
   for (const one of operations) {
-    if (one.kind === 'service' ? one.action !== 'removed' : one.action === 'unchanged') continue;
-    await during(ctx, one, () => prepare(client, one));
+    const entry = entryOf(one);
+    if (one.kind === 'service' ? one.action === 'removed' : one.action !== 'unchanged')
+      await during(ctx, one, () => prepare(client, one), entry);
+    else if (entry?.Note !== undefined && (one.kind !== 'service' || one.isStray)) ctx.stdout.write(entryText(entry));
   }
   const known = await readReferenced(client);
   const steps = stepsOf(deploy, services, changedRouteSecrets(operations, known));
@@ -42,13 +54,17 @@ export async function applyOperations(ctx: Context, deploy: Deploy): Promise<rea
       (auth !== undefined || before?.UpdateStatus?.State === 'rollback_completed');
     if (step !== undefined || isRefreshed || one.isRerun) {
       const expected = targets.get(name)?.spec ?? before?.Spec;
-      const { Warnings } = await during(ctx, one, () =>
-        expected === undefined
-          ? client.services.create(spec, auth, step)
-          : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step }),
+      const { Warnings } = await during(
+        ctx,
+        one,
+        () =>
+          expected === undefined
+            ? client.services.create(spec, auth, step)
+            : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step }),
+        entryOf(one),
       );
-      for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
-    } else announce(ctx, one);
+      for (const warning of Warnings ?? []) if (!foreseen.has(warning)) ctx.stderr.write(`${warning}\n`);
+    } else announce(ctx, one, entryOf(one));
     targets.set(name, { ref: name, spec, isUnchanged: one.action === 'unchanged', ...defined({ before }) });
   }
   return [...targets.values()];
@@ -146,16 +162,16 @@ const verbs = {
 } as const;
 
 /** Docker's line. Scripts read the services of a stack from it, so an unchanged one has it too. */
-function announce(ctx: Context, one: Operation): void {
+function announce(ctx: Context, one: Operation, entry: Entry | undefined): void {
   const [doing] = verbs[one.action];
   const id = one.kind === 'service' && doing === 'Updating' ? ` (id: ${one.existing?.ID})` : '';
-  ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n`);
+  ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n${entry === undefined ? '' : detailText(entry)}`);
 }
 
 /** Announces an operation, and names it in an error. */
-export async function during<T>(ctx: Context, one: Operation, act: () => Promise<T>): Promise<T> {
+export async function during<T>(ctx: Context, one: Operation, act: () => Promise<T>, entry?: Entry): Promise<T> {
   const [, verb] = verbs[one.action];
-  if (one.kind !== 'service' || !one.isInterim) announce(ctx, one);
+  if (one.kind !== 'service' || !one.isInterim) announce(ctx, one, entry);
   try {
     // The leader frees a port a moment after its service has given it up.
     return await retryWhile(ctx, 'port_in_use', { see: 'tscluster service ls', limit: timeLimit(ctx, 10e9) }, act);

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import {
+  chmodSync,
   mkdirSync,
   mkdtempSync,
   renameSync,
@@ -151,7 +152,7 @@ describe('a relative mount', () => {
     app.nodes = [node('n1'), node('n2', 'silent')];
     expect(await app.deploy()).toMatchObject(says(1, /on n2, which cannot be asked/));
     app.write({ d: 'text' });
-    expect(await app.deploy()).toMatchObject({ code: 0, stderr: '' });
+    expect(await app.deploy()).toMatchObject(says(0, /^[^\n]*travels read-only[^\n]*\n$/));
   });
 
   test.each([[[node('n1'), node('n2', 'outdated')]], [undefined]])('is a bind beside a release: %j', async (nodes) => {
@@ -210,7 +211,211 @@ describe('what travels', () => {
     const app = await project({ ...mounting('./d:/d'), d: 'text' });
     await app.deploy();
     rmSync(app.path('d'));
-    expect(await app.deploy()).toMatchObject(says(1, /has travelled/));
+    expect(await app.deploy()).toMatchObject(says(1, /an earlier deploy has sent/));
+  });
+});
+
+describe('a deploy compares with what runs', () => {
+  const named = (key: string) => file({ a: { image: 'x', volumes: [`${key}:/d`] } }, { volumes: { one: {}, two: {} } });
+  const stop = /would take the place of volume "(\S+)".*\n.*type: volume.*keeps its files.*\n.*x-mount: (volume|files)/;
+
+  test.each<[string, Files, Files, string]>([
+    ['a moved stack file', mounting('./d:/d'), { 'sub/c.yaml': mounting('../d:/d')['compose.yaml'] }, '-c sub/c.yaml '],
+    ['a renamed folder', mounting('./d:/d'), mounting('./e:/d/'), ''],
+    ['a renamed folder with local data', mounting('./d:/d'), { ...mounting('./e:/d'), 'e/base': binary }, ''],
+    ['a path outside the project', mounting('./d:/d'), mounting('../d:/d'), ''],
+    ['a renamed service', mounting('./d:/d'), file({ b: { image: 'x:2', volumes: ['./e:/d'] } }), '--prune '],
+    ['a folder for a named volume', named('one'), mounting('./d:/d'), ''],
+    ['an empty upload', named('one'), { ...mounting('./d:/d:ro'), 'd/.gitkeep': '' }, ''],
+  ])('and stops before %s hides a volume', async (_, first, second, flags) => {
+    const app = await project(first);
+    app.track();
+    await app.deploy();
+    const before = app.view().serviceByName('app_a');
+    app.write(second);
+    const { code, stdout, stderr } = await app.deploy(`-q ${flags}app`);
+    expect([code, stdout, stop.exec(stderr)?.[1]]).toEqual([1, '', app.mount()?.Source]);
+    expect(app.view().serviceByName('app_a')).toBe(before);
+  });
+
+  test.each<[Files, Files]>([
+    [named('one'), named('two')],
+    [mounting('./d:/d'), named('two')],
+    [named('one'), mounting('/d')],
+    [named('one'), mounting(long({ 'x-mount': 'volume' }))],
+  ])('and warns, also with -q, when %j becomes %j', async (first, second) => {
+    const app = await project(first);
+    await app.deploy();
+    const old = app.mount()?.Source;
+    app.write(second);
+    expect(await app.deploy('-q app')).toMatchObject(says(0, new RegExp(`^WARNING: .* in place of volume "${old}"`)));
+    expect(app.mount()?.Source).not.toBe(old);
+  });
+
+  test('and takes a bind for data only if a node has it', async () => {
+    const app = await project(mounting('/srv/d:/d'));
+    await app.deploy();
+    app.write(mounting('./e:/d'));
+    app.nodes = [node('n1', 'answered', '/srv/d')];
+    expect(await app.deploy()).toMatchObject(says(1, /type: bind, source: \/srv\/d, target: \/d }/));
+    app.nodes = [node('n1')];
+    expect((await app.deploy()).code).toBe(0);
+  });
+
+  test('and stops an empty upload only in the place of one with files', async () => {
+    const app = await project({ ...mounting('./d:/d:ro'), 'd/.gitkeep': '' });
+    for (const _time of [1, 2]) expect(await app.deploy()).toMatchObject({ code: 0, stderr: '' });
+    app.write({ 'd/a': 'text' });
+    await app.deploy();
+    rmSync(app.path('d/a'));
+    expect(await app.deploy()).toMatchObject(says(1, /has no files here.*x-mount: files/s));
+    app.write(mounting(long({ read_only: true, 'x-mount': 'files' })));
+    expect(await app.deploy()).toMatchObject({ code: 0, stdout: expect.stringContaining('rolls app_a') });
+  });
+
+  test.each<[string, Files, string]>([
+    ['./d:/d', { d: 'text' }, 'files'],
+    ['./d:/d', { 'd/site.conf': 'text' }, 'files'],
+    ['./d:/d', { 'd/base': binary, '.gitignore': 'base' }, 'volume'],
+    ['./d:/var/lib/mysql', { 'd/base': binary }, 'volume'],
+  ])('and always tells of files that have appeared at %s: %j', async (mount, files, first) => {
+    const app = await project(mounting(mount));
+    await app.deploy();
+    app.write(files);
+    app.track();
+    const { stdout, stderr } = await app.deploy();
+    expect(stdout).toContain('0 changed');
+    expect(/^WARNING: .*not sent.*\n.*x-mount: (\w+)/.exec(stderr)?.[1]).toBe(first);
+  });
+
+  test('and finds an upload unchanged in a clone with another umask, but not with another mode', async () => {
+    const app = await project({ ...mounting('./d:/d:ro'), [`d/${'long'.repeat(30)}`]: 'text', 'd/z': 'text' });
+    const deployWith = async (mode: number) => {
+      chmodSync(app.path('d/z'), mode);
+      chmodSync(app.path('d'), mode | 0o111);
+      await app.deploy();
+      return app.view().get('secret', app.secret());
+    };
+    const first = await deployWith(0o644);
+    expect(await deployWith(0o664)).toBe(first);
+    expect(await deployWith(0o666)).toBe(first);
+    expect((await deployWith(0o755)).id).not.toBe(first.id);
+    expect(await deployWith(0o664)).toMatchObject({ id: first.id, spec: first.spec });
+  });
+});
+
+describe('a deploy says little', () => {
+  const sound = (tag: number) => ({
+    ...file({
+      db: { image: 'postgres:17', env_file: 'db.env', volumes: ['./pg:/var/lib/postgresql/data', './init.sql:/i'] },
+      files: { image: 'x', volumes: ['./up:/up'] },
+      web: { image: `x:${tag}`, user: '$WHO', depends_on: ['db'], volumes: ['./logs:/l', './app.ini:/app.ini'] },
+    }),
+    'compose.override.yaml': '',
+    '.env': 'WHO=0',
+    'db.env': 'A="quoted"',
+    'init.sql': 'text',
+    'app.ini': 'text',
+  });
+  const linesOf = (text: string) => text.split('\n').filter((line) => /^\S/.test(line));
+  const matching = (...patterns: RegExp[]) => patterns.map((one) => expect.stringMatching(one));
+
+  test('of a sound project: each object once, each kind of notice once, and only of what changes', async () => {
+    const app = await project(sound(1));
+    const first = await app.deploy();
+    expect(linesOf(first.stdout).filter((line) => line.includes('app_db'))).toEqual(['Creating service app_db']);
+    expect(first.stdout).toMatch(/app_db\n +\.\/pg at .*\nNot waiting/s);
+    expect(linesOf(first.stderr)).toEqual(
+      matching(
+        /^Ignoring compose.override/,
+        /init.sql travels read-only.*Likewise: .\/app.ini$/,
+        /app_db is tied(?!.*failover).*Likewise: app_files, app_web$/,
+      ),
+    );
+    expect((await app.deploy()).stderr).toBe('');
+    app.write(sound(2));
+    expect(linesOf((await app.deploy()).stderr)).toEqual(
+      matching(/override/, /Earlier versions/, /app.ini travels(?!.*Likewise)/),
+    );
+  });
+
+  test('and puts what will stop a service last, with a count', async () => {
+    const app = await project(
+      file({
+        a: { image: 'x', volumes: ['/var/run/docker.sock:/s', '~/cfg:/cfg:ro'] },
+        db: { image: 'postgres:17', cpuset: '0' },
+      }),
+    );
+    const lines = matching(
+      /^Ignoring/,
+      /cpuset/,
+      /^WARNING: .*no named volume/,
+      /^WILL FAIL \(1 of 2\).*node.role==manager/,
+      /^WILL FAIL \(2 of 2\).*on no node/,
+    );
+    for (const flags of ['--dry-run app', 'app']) expect(linesOf((await app.deploy(flags)).stderr)).toEqual(lines);
+    expect(linesOf((await app.deploy()).stderr)).toEqual(lines.slice(2));
+  });
+
+  test.each<[string, Files, string[]]>([
+    ['~/cfg:/cfg:ro', {}, ['volume']],
+    ['~/cfg:/cfg:ro', { '../cfg': 'text' }, ['volume', 'files']],
+    ['~/cfg:/var/lib/postgresql/data', { '../cfg/base': binary }, ['volume']],
+  ])('and offers for the missing %s with %j: %j', async (mount, files, kinds) => {
+    const { stderr } = await (await project({ ...mounting(mount), ...files })).deploy();
+    expect(stderr.match(/(?<=x-mount: )\w+/g)).toEqual(kinds);
+  });
+
+  test.each<[string, object, string | undefined]>([
+    ['wget -qO- http://db/', {}, 'hostname: db'],
+    ['pg_isready -h db', {}, 'hostname: db'],
+    ['curl -f db:80/up', {}, 'hostname: db'],
+    ['psql postgres://u:p@pg/x', { container_name: 'pg' }, 'hostname: pg'],
+    ['nc -z sql 5432', { networks: { default: { aliases: ['sql'] } } }, 'hostname: sql'],
+    ['mysqladmin ping --host=db', { hostname: 'other' }, '127.0.0.1 in place of db'],
+    ['pg_isready -h db', { hostname: 'db' }, undefined],
+    ['pg_isready -U db -d db', {}, undefined],
+    ['curl -u db:pw http://localhost/db', {}, undefined],
+    ['curl http://db.example.org http://db-2', {}, undefined],
+  ])('and knows whether "%s" with %j calls its own service', async (test, more, line) => {
+    const { stderr } = await (await project(file({ db: { image: 'x', healthcheck: { test }, ...more } }))).deploy();
+    expect(/^WILL FAIL.*health check.*: write (.*)/.exec(stderr)?.[1]).toBe(line);
+  });
+
+  test('and names a name that leads to another stack, whichever of the two is deployed', async () => {
+    const stack = (networks: string[]) =>
+      file(
+        { api: { image: 'x', networks }, app: { image: 'x', networks: ['default', 'proxy'] } },
+        { networks: { proxy: { external: true } } },
+      );
+    const app = await project(stack(['default']));
+    await app.run('network create -d overlay proxy');
+    expect((await app.deploy('shop')).stderr).toBe('');
+    app.write(stack(['proxy']));
+    const told = /^in (\w+), the name "api" leads to (\w+) of another stack, on the network proxy: write (\w+) /;
+    expect(told.exec((await app.deploy('blog')).stderr)?.slice(1)).toEqual(['shop_app', 'blog_api', 'shop_api']);
+  });
+
+  test('and gives one answer to network_mode: service', async () => {
+    const app = await project(file({ a: { image: 'x' }, b: { image: 'x', network_mode: 'service:a' } }));
+    expect(await app.deploy()).toMatchObject(says(1, /^Error: [^\n]*use the name a in place of localhost[^\n]*\n$/));
+  });
+
+  test('and gives a one-time command a restart policy that takes effect', async () => {
+    const app = await project(file({ a: { image: 'x', restart: 'no' } }));
+    const [, restart] = /write restart: (\S+)/.exec((await app.deploy()).stderr) ?? [];
+    app.write(file({ a: { image: 'x', restart } }));
+    expect((await app.deploy()).stderr).toBe('');
+    expect(app.task().RestartPolicy?.Condition).toBe('on-failure');
+  });
+
+  test.each([
+    ['deploy -f x.yaml', 125, '-c FILE'],
+    ['deploy --wait', 125, '--detach=false'],
+    ['config --env-file=a.env', 125, 'COMPOSE_ENV_FILES'],
+    ['diff --profile tools', 2, 'COMPOSE_PROFILES'],
+  ])("and answers Compose's stack %s", async (line, code, ours) => {
+    expect(await runCommand(`stack ${line}`.split(' '), {})).toMatchObject(says(code, new RegExp(ours)));
   });
 });
 
@@ -261,9 +466,12 @@ describe('names', () => {
     expect(await app.deploy()).toMatchObject(says(1, /has the same name/));
   });
 
-  test('labels win over label_file', async () => {
-    const app = await project({ ...file({ a: { image: 'x', label_file: 'l', labels: { b: '3' } } }), l: 'a.a=1\nb=2' });
-    await app.deploy();
+  test('labels win over label_file, and a line without a label is named', async () => {
+    const app = await project({
+      ...file({ a: { image: 'x', label_file: 'l', labels: { b: '3' } } }),
+      l: 'a.a=1\nb=2\nc',
+    });
+    expect(await app.deploy()).toMatchObject(says(0, /l:3: this line gives no label/));
     expect(app.task().ContainerSpec.Labels).toMatchObject({ 'a.a': '1', b: '3' });
   });
 });
@@ -285,9 +493,9 @@ describe('the report', () => {
   const warnings = [
     /^Ignoring unsupported options: x-shedule$/,
     /^compose.yaml:5: .*runs all the time: write "x-schedule:"/,
-    /^compose.yaml:2: .*empty after each restart.*db-data:\/var\/lib\/postgresql\/data/,
     /^compose.yaml:9: .*x-schedule: "0 0 \*\/2 \* \+1"/,
-    /^compose.yaml:11: .*\/srv\/dumps is on no node/,
+    /^WARNING: compose.yaml:2: .*empty after each restart.*db-data:\/var\/lib\/postgresql\/data/,
+    /^WILL FAIL \(1 of 1\): compose.yaml:11: .*\/srv\/dumps is on no node/,
   ].map((pattern) => expect.stringMatching(pattern));
 
   test('only warns of what a release deploys', async () => {

@@ -1,17 +1,15 @@
 import { type Command, Option } from 'commander';
+import { linesOf } from '../../stack/notices.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { printWarnings } from '../output/warnings.ts';
 import { announceRoutes } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { applyOperations } from './apply.ts';
-import { type BuildOptions, buildStack } from './build.ts';
+import type { BuildOptions } from './build.ts';
 import { builderNames } from './builder.ts';
-import { printPreview } from './diff.ts';
-import { addPlanOptions, planDeploy } from './plan.ts';
-import { readStack } from './read.ts';
-import { findSavedVolumes } from './saved-volumes.ts';
-import { summaryOf, summaryText } from './summary.ts';
+import { addPlanOptions } from './plan.ts';
+import { prepareDeploy, printLines, printNotices } from './prepare.ts';
+import { countsText, summaryText } from './summary.ts';
 
 interface Options extends BuildOptions, WaitOptions {
   readonly detach?: boolean;
@@ -40,25 +38,31 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   if (options.timeout !== undefined && options.detach !== false) {
     throw new CliError('Error: --timeout limits the wait, and a deploy waits only with --detach=false');
   }
-  const read = await readStack(ctx, stack, options);
-  const source = options.build === true ? await buildStack(ctx, read, options) : read;
-  const planned = await planDeploy(ctx, source, options);
-  const saved = await findSavedVolumes(ctx, planned);
-  const summary = summaryOf(planned, saved);
+  const { source, planned, entries, notices } = await prepareDeploy(ctx, stack, options);
   if (options.dryRun === true) {
-    printPreview(ctx, summary);
-    if (summary.some(({ Tasks }) => Tasks?.Created.some(({ NodeID }) => NodeID === ''))) ctx.fail(1);
+    ctx.stdout.write(summaryText(entries));
+    printNotices(ctx, notices);
+    if (entries.some(({ Tasks }) => Tasks?.Created.some(({ NodeID }) => NodeID === ''))) ctx.fail(1);
     return;
   }
-  if (options.quiet !== true) ctx.stdout.write(summaryText(summary));
-  printWarnings(ctx, { Warnings: [...saved.values()].flat() });
-  const targets = await applyOperations(ctx, planned);
+  const isQuiet = options.quiet === true;
+  const { first, last } = linesOf(notices.filter(({ kind }) => !isQuiet || kind !== 'tied'));
+  const targets = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
+    printNotices(ctx, notices);
+    throw error;
+  });
+  if (!isQuiet) ctx.stdout.write(countsText(entries));
   const specs = source.plan.services.map(({ spec }) => spec);
-  const wait = () => waitForServices(ctx, targets, { ...options, named: true });
-  await announceRoutes(ctx, specs, { ...options, output: ctx.stdout }, options.detach === false ? wait : undefined);
-  if (options.detach === undefined && options.quiet !== true && targets.some((one) => !one.isUnchanged)) {
-    ctx.stderr.write(
-      `The services are being started in the background: watch them with \`tscluster stack ps ${source.stack}\`, or wait with --detach=false.\n`,
-    );
+  const shown = { ...options, output: ctx.stdout };
+  if (options.detach === false) {
+    printLines(ctx, [...first, ...last]);
+    return announceRoutes(ctx, specs, shown, () => waitForServices(ctx, targets, { ...options, named: true }));
   }
+  await announceRoutes(ctx, specs, shown);
+  printLines(ctx, first);
+  if (!isQuiet && targets.some((one) => !one.isUnchanged))
+    ctx.stdout.write(
+      `Not waiting, so the services may still fail: see "tscluster stack ps ${source.stack}", or deploy with --detach=false\n`,
+    );
+  printLines(ctx, last);
 }

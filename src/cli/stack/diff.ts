@@ -2,10 +2,10 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { addPlanOptions, type PlanOptions, planDeploy } from './plan.ts';
-import { readStack } from './read.ts';
-import { findSavedVolumes } from './saved-volumes.ts';
-import { type Entry, summaryOf, summaryText } from './summary.ts';
+import { adviceForComposeFlag } from '../habits.ts';
+import { addPlanOptions, type PlanOptions } from './plan.ts';
+import { prepareDeploy, printNotices } from './prepare.ts';
+import { summaryText } from './summary.ts';
 
 interface Options extends PlanOptions {
   readonly format?: string;
@@ -20,7 +20,11 @@ export function define(command: Command, ctx: Context): void {
     .option('--format <format>', `Output format: 'json'`)
     .exitOverride((error) => {
       if (error.exitCode === 0) throw error;
-      throw new CliError(`${error.message}\nSee 'tscluster stack diff --help'.`, errorCode);
+      const advice = adviceForComposeFlag(/unknown option '([^'=]*)/.exec(error.message)?.[1] ?? '');
+      throw new CliError(
+        `${error.message}\n${advice === undefined ? '' : `${advice}\n`}See 'tscluster stack diff --help'.`,
+        errorCode,
+      );
     })
     .action((stack: string | undefined, options: Options) =>
       diff(ctx, stack, options).catch((error: unknown) => {
@@ -32,14 +36,8 @@ export function define(command: Command, ctx: Context): void {
 async function diff(ctx: Context, stack: string | undefined, options: Options): Promise<void> {
   const { format } = options;
   if (format !== undefined && format !== 'json') throw new CliError(`Error: unknown format "${format}": use json`);
-  const planned = await planDeploy(ctx, await readStack(ctx, stack, options), options);
-  const entries = summaryOf(planned, await findSavedVolumes(ctx, planned));
-  if (format === undefined) printPreview(ctx, entries);
-  else ctx.stdout.write(`${JSON.stringify(entries)}\n`);
+  const { entries, notices } = await prepareDeploy(ctx, stack, options);
+  ctx.stdout.write(format === undefined ? summaryText(entries) : `${JSON.stringify(entries)}\n`);
+  printNotices(ctx, notices);
   if (entries.some(({ Action }) => Action !== 'unchanged')) ctx.fail(1);
-}
-
-export function printPreview(ctx: Context, entries: readonly Entry[]): void {
-  ctx.stdout.write(summaryText(entries));
-  for (const { Name, Warnings } of entries) for (const warning of Warnings) ctx.stderr.write(`${Name}: ${warning}\n`);
 }

@@ -14,7 +14,11 @@ export function checkoutOf(folder: string): string | undefined {
   return dirname(folder) === folder ? undefined : checkoutOf(dirname(folder));
 }
 
-const selections = { tracked: ['--cached'], ignored: ['--others', '--ignored', '--exclude-standard', '--directory'] };
+const selections = {
+  tracked: ['--cached'],
+  submodules: ['--stage'],
+  ignored: ['--others', '--ignored', '--exclude-standard', '--directory'],
+};
 
 /** Absolute paths. Errors: `invalid`, because without git, ignored keys would travel. */
 export async function gitFiles(
@@ -32,5 +36,10 @@ export async function gitFiles(
       throw invalid(`is in a checkout, and git must say which of its files are ignored: ${why}`);
     },
   );
-  return stdout.split('\0').flatMap((name) => (name === '' ? [] : resolve(folder, name)));
+  // A line of `--stage` begins with the mode, which is 160000 for a submodule.
+  const nameIn = (line: string) => (which === 'submodules' ? /^160000 [^\t]*\t(.*)/s.exec(line)?.[1] : line);
+  return stdout
+    .split('\0')
+    .map(nameIn)
+    .flatMap((name) => (name ? resolve(folder, name) : []));
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { printable } from '../../lib/text.ts';
 import { type LoadedStack, loadStack } from '../../stack/index.ts';
+import type { Notice } from '../../stack/notices.ts';
 import { withObstacles } from '../../stack/obstacles.ts';
 import type { ReadRequest } from '../../stack/read.ts';
 import type { Context } from '../context.ts';
@@ -35,16 +36,16 @@ export function readRequest(ctx: Context, { composeFile }: FileOptions): ReadReq
 }
 
 /** Compose's override file is for development, so it is read only where it is named. */
-export function printWarnings(ctx: Context, request: ReadRequest, { files, warnings }: LoadedStack): void {
+export function fileNotices(ctx: Context, request: ReadRequest, { files, notices }: LoadedStack): readonly Notice[] {
   const override = defaultNames
     .map((name) => name.replace('.', '.override.'))
     .find((name) => existsSync(join(ctx.cwd, name)));
-  if (request.areDefault && files === request.files && override !== undefined)
-    ctx.stderr.write(`Ignoring ${override}: to use it, name both files with --compose-file\n`);
-  for (const warning of warnings) ctx.stderr.write(`${printable(warning)}\n`);
+  const isIgnored = request.areDefault && files === request.files && override !== undefined;
+  const own = { kind: 'override', text: `Ignoring ${override}: to use it, name both files with --compose-file` };
+  return [...(isIgnored ? [own] : []), ...notices.map((one) => ({ ...one, text: printable(one.text) }))];
 }
 
-/** Reads, merges and checks the files. Warnings go to stderr. */
+/** Reads, merges and checks the files. All notices go to stderr. */
 export function load(
   ctx: Context,
   options: FileOptions & { readonly skipInterpolation?: boolean },
@@ -52,7 +53,7 @@ export function load(
   return withObstacles(async (refuse) => {
     const request = { ...readRequest(ctx, options), refuse, skipInterpolation: options.skipInterpolation === true };
     const loaded = await loadStack(request);
-    printWarnings(ctx, request, loaded);
+    for (const { text } of fileNotices(ctx, request, loaded)) ctx.stderr.write(`${text}\n`);
     return loaded;
   });
 }

@@ -23,6 +23,7 @@ import {
   requestOf,
   withData,
 } from '../../stack/operations.ts';
+import { refusals } from '../../stack/refusals.ts';
 import { hasRestartLimit } from '../../tasks/outcome.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -92,12 +93,7 @@ export async function planDeploy(
     const running = services.find(({ Spec }) => Spec.Name === service.spec.Name)?.Spec;
     if (options.build !== true && !loaded.file.services[service.key]?.image) {
       if (running !== undefined) return { ...service, spec: withImageOf(running, service.spec) };
-      throw loaded.located(
-        new PathError(
-          ['services', service.key],
-          ' has no image yet: use "stack deploy --build", also beside --dry-run',
-        ),
-      );
+      throw loaded.located(new PathError(['services', service.key], ` ${refusals.noImage()}`));
     }
     const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
     return { ...service, spec: await resolved(ctx, service.spec, how) };
@@ -209,11 +205,7 @@ async function externalNetworks(client: Client, plan: StackPlan): Promise<Refere
       }
     } catch (error) {
       if (!isKind(error, 'not_found')) throw error;
-      throw new ClusterError(
-        'not_found',
-        `network "${name}" is declared as external, but could not be found. You need to create a swarm-scoped network before the stack is deployed`,
-        { cause: error },
-      );
+      throw new ClusterError('not_found', refusals.noNetwork(name), { cause: error });
     }
   }
   return found;

@@ -13,6 +13,7 @@ import type { LoadedStack } from '../../stack/index.ts';
 import type { LeftBehind } from '../../stack/mounts/advice.ts';
 import type { Content } from '../../stack/mounts/choose.ts';
 import { contains } from '../../stack/mounts/sources.ts';
+import { refusals } from '../../stack/refusals.ts';
 import type { World } from '../context.ts';
 import { checkoutOf, gitFiles } from './git.ts';
 
@@ -42,10 +43,7 @@ export class ProjectFiles {
     });
     if (isThere === undefined) return 'missing';
     const real = await realpath(path);
-    if (contains(this.root, path) && !contains(await realpath(this.root), real))
-      throw invalid(
-        `is a link out of the project, so it does not travel: copy ${real} into the project, or mount that path`,
-      );
+    if (contains(this.root, path) && !contains(await realpath(this.root), real)) throw invalid(refusals.linkOut(real));
     const stats = await stat(real);
     if (!stats.isDirectory()) return stats.isFile() && (await isText(real)) ? 'text' : 'other file';
     // A database that ran on this machine has closed its folder to the user.
@@ -88,15 +86,21 @@ export class ProjectFiles {
     return { archive: Buffer.concat(parts), ignored, linksOut };
   }
 
+  /** Those at or below a folder that are not checked out. */
+  async missingSubmodules(folder: string): Promise<readonly string[]> {
+    const missing: string[] = [];
+    for (const path of await gitFiles(folder, 'submodules', this.#env).catch(() => []))
+      if (!existsSync(path) || (await isEmpty(path))) missing.push(relative(this.root, path));
+    return missing;
+  }
+
   async #isTracked(folder: string): Promise<boolean> {
     return (await gitFiles(folder, 'tracked', this.#env)).some((file) => !placeholders.includes(basename(file)));
   }
 }
 
 function tooLarge(): Error {
-  return invalid(
-    `is larger than the ${packedBytesMax / 2 ** 20} MiB that may travel with a deploy: put it into the image with COPY in a Dockerfile, and remove this line`,
-  );
+  return invalid(refusals.tooLarge());
 }
 
 /** Undefined for a socket, a pipe or a device. */

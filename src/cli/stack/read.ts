@@ -8,16 +8,23 @@ import type { Mount } from '../../model/spec.ts';
 import { loadStack, planBuilds, planStack } from '../../stack/index.ts';
 import { atOnce, attempt } from '../../stack/location.ts';
 import { mountsOfSpec } from '../../stack/mounts/choose.ts';
+import type { Notice } from '../../stack/notices.ts';
 import { withObstacles } from '../../stack/obstacles.ts';
 import type { ReadRequest } from '../../stack/read.ts';
 import { checkProxyPorts } from '../../stack/routes.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { printWarnings, readRequest } from './load.ts';
+import { fileNotices, readRequest } from './load.ts';
 import { allVolumes, settleMounts, stackSpecs } from './mounts.ts';
 import type { PlanOptions, StackSource } from './plan.ts';
 
-export async function readStack(ctx: Context, given: string | undefined, options: PlanOptions): Promise<StackSource> {
+/** It adds to `notices`, also if it fails. */
+export async function readStack(
+  ctx: Context,
+  given: string | undefined,
+  options: PlanOptions,
+  notices: Notice[],
+): Promise<StackSource> {
   if (!['always', 'changed', 'never', undefined].includes(options.resolveImage)) {
     throw new CliError(`Error: Invalid option ${options.resolveImage} for flag --resolve-image`);
   }
@@ -34,10 +41,10 @@ export async function readStack(ctx: Context, given: string | undefined, options
       current.loaded.newlyRead.length === 0
         ? undefined
         : await read({ ...request, stack: current.stack, asReleased: true, refuse: atOnce }).catch(() => undefined);
-    const source = released !== undefined && (await losesData(ctx, released, current)) ? released : current;
-    printWarnings(ctx, request, source.loaded);
-    checkBuilds(ctx, source, options);
-    const plan = await settleMounts(ctx, source);
+    const losses = released === undefined ? [] : await dataLosses(ctx, released, current);
+    const source = released !== undefined && losses.length > 0 ? released : current;
+    notices.push(...losses, ...fileNotices(ctx, request, source.loaded), ...checkBuilds(source, options));
+    const plan = await settleMounts(ctx, source, notices);
     await checkPorts(ctx, source);
     return { ...source, plan };
   });
@@ -51,13 +58,17 @@ function checkedName(stack: string | undefined): string {
   return stack;
 }
 
-/** Whether the stack has a volume or a folder that only the released reading mounts. Says so. */
-async function losesData(ctx: Context, released: StackSource, { stack, plan, loaded }: StackSource): Promise<boolean> {
+/** Names a volume or a folder of the stack that only the released reading mounts. */
+async function dataLosses(
+  ctx: Context,
+  released: StackSource,
+  { stack, plan, loaded }: StackSource,
+): Promise<readonly Notice[]> {
   const mountsOf = ({ services }: StackSource['plan']) => services.flatMap(({ spec }) => mountsOfSpec(spec));
   const idOf = ({ Source, Target }: Mount) => `${Source} ${Target}`;
   const kept = new Set(mountsOf(plan).map(idOf));
   const lost = mountsOf(released.plan).filter((mount) => mount.Source && !mount.ReadOnly && !kept.has(idOf(mount)));
-  if (lost.length === 0) return false;
+  if (lost.length === 0) return [];
   const client = await ctx.client();
   const specs = await stackSpecs(client, stack);
   const held =
@@ -67,21 +78,21 @@ async function losesData(ctx: Context, released: StackSource, { stack, plan, loa
           .filter(({ Labels }) => (Labels?.[stackLabel] ?? stack) === stack)
           .map(({ Name }) => Name);
   const name = lost.find(({ Source }) => held.includes(Source))?.Source;
-  if (name === undefined) return false;
+  if (name === undefined) return [];
   const variables = listed(loaded.newlyRead);
   const warning = `Reading the stack without ${variables}, as earlier versions did: otherwise it would lose its data in "${name}". To read it as docker compose does, write that name into the file, or set ${variables} in the shell`;
-  ctx.stderr.write(`${printable(warning)}\n`);
-  return true;
+  return [{ kind: 'earlier-reading', text: printable(warning) }];
 }
 
-function checkBuilds(ctx: Context, { stack, loaded }: StackSource, { build }: PlanOptions): void {
+function checkBuilds({ stack, loaded }: StackSource, { build }: PlanOptions): readonly Notice[] {
   const keys = Object.entries(loaded.file.services).flatMap(([key, entry]) =>
     entry['build'] === undefined ? [] : key,
   );
-  if (keys.length === 0) return;
+  if (keys.length === 0) return [];
   if (build !== true)
-    return void ctx.stderr.write(`Not building ${keys.join(', ')}: only "stack deploy --build" builds\n`);
+    return [{ kind: 'not-built', text: `Not building ${keys.join(', ')}: only "stack deploy --build" builds` }];
   attempt(loaded.refuse, () => planBuilds(stack, loaded));
+  return [];
 }
 
 /** The leader checks this too, but stops at the first service. */

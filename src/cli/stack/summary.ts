@@ -64,17 +64,42 @@ function remainingProblems(one: Operation): readonly Problem[] {
 const signs = { new: '+', changed: '~', removed: '-', unchanged: ' ' } as const;
 
 export function summaryText(entries: readonly Entry[]): string {
-  const lines = entries.flatMap(({ Kind, Name, Action, Changes, Note, Tasks, Mounts = [], Problems = [] }) => [
-    `${signs[Action]} ${Kind} ${Name}: ${Action}${Note === undefined ? '' : ` (${Note})`}`,
+  return entries.map(entryText).join('') + countsText(entries);
+}
+
+export function entryText(entry: Entry): string {
+  const { Kind, Name, Action, Note } = entry;
+  const head = `${signs[Action]} ${Kind} ${Name}: ${Action}${Note === undefined ? '' : ` (${Note})`}`;
+  return textOf([head, ...detailLines(entry)]);
+}
+
+/** The rest of an entry whose head is Docker's line. That says "Updating" of an unchanged one. */
+export function detailText(entry: Entry): string {
+  const words = [
+    ...(entry.Action === 'unchanged' ? ['unchanged'] : []),
+    ...(entry.Note === undefined ? [] : [entry.Note]),
+  ];
+  return textOf([...(words.length === 0 ? [] : [`    ${words.join(': ')}`]), ...detailLines(entry)]);
+}
+
+export function countsText(entries: readonly Entry[]): string {
+  const counts = Object.keys(signs).map(
+    (action) => `${entries.filter(({ Action }) => Action === action).length} ${action}`,
+  );
+  return textOf([counts.join(', ')]);
+}
+
+function textOf(lines: readonly string[]): string {
+  return lines.map((line) => `${printable(line)}\n`).join('');
+}
+
+function detailLines({ Changes, Tasks, Mounts = [], Problems = [] }: Entry): string[] {
+  return [
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
     ...(Tasks === undefined ? [] : taskLines(Tasks)),
     ...Problems.map(({ text }) => `    problem now: ${text}`),
-  ]);
-  const counts = Object.keys(signs).map(
-    (action) => `${entries.filter(({ Action }) => Action === action).length} ${action}`,
-  );
-  return `${[...lines.map(printable), counts.join(', ')].join('\n')}\n`;
+  ];
 }
 
 function taskLines({ Created, More, Kept, Replaced, Removed }: Forecast): string[] {

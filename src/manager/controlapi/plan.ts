@@ -18,6 +18,8 @@ import { createNetwork } from './network.ts';
 import { checkRoutesHandedOver } from './routes.ts';
 import { createConfig, createSecret, restoreSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
 import { createService, removeService, updateService } from './service.ts';
+import { shortages } from './shortages.ts';
+import { volumeWarningsByKind } from './volume-warnings.ts';
 
 export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const tx = await openTransaction(options.store);
@@ -36,10 +38,12 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const before = fileIds(tx, plan);
   await checkFiles(dryRun, tx, plan);
   const after = new Set(fileIds(tx, plan));
-  const checked: { readonly service: Service; readonly warnings: CheckedService['warnings'] }[] = [];
+  const checked: { readonly service: Service; readonly said: Pick<CheckedService, 'warnings' | 'kinds'> }[] = [];
   for (const planned of plan.services ?? []) {
+    const earlier = tx.get('service', planned.id ?? '')?.spec;
     const { id, warnings } = await during(stepOf(planned), () => checkService(dryRun, tx, planned));
-    checked.push({ service: lookup(tx, 'service', id), warnings });
+    const service = lookup(tx, 'service', id);
+    checked.push({ service, said: { warnings, kinds: kindsOf(tx, warnings, service.spec, earlier) } });
   }
   for (const planned of plan.services ?? [])
     await during(stepOf(planned), async () => checkRoutesHandedOver(options.store.view, tx, planned.spec.Name));
@@ -47,12 +51,18 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
   const services: CheckedService[] = [];
   const homes: PlannedHomes = new Map();
-  for (const { service, warnings, at } of order.sort((one, other) => one.follows - other.follows)) {
+  for (const { service, said, at } of order.sort((one, other) => one.follows - other.follows)) {
     const { spec } = service;
-    services[at] = { name: spec.Name, warnings, forecast: forecast(tx, { spec, service, now: tx.now }, index, homes) };
+    services[at] = { name: spec.Name, ...said, forecast: forecast(tx, { spec, service, now: tx.now }, index, homes) };
   }
   return { outdated: before.filter((id) => !after.has(id)), services };
 };
+
+function kindsOf(tx: Transaction, warnings: readonly string[], spec: ServiceSpec, before?: ServiceSpec): string[] {
+  if (warnings.length === 0) return [];
+  const known = Object.entries({ ...volumeWarningsByKind(tx, spec, before), 'no-address': shortages(tx, spec) });
+  return warnings.map((text) => known.find(([, texts]) => texts.includes(text))?.[0] ?? '');
+}
 
 type Step = readonly [verb: string, kind: string, name: string];
 

@@ -88,7 +88,8 @@ function update(
     if (kind === 'secret' && id !== stored.id) checkRouteSecretUpdate(tx, { spec });
     if (id !== stored.id) tx.update(kind, { id: stored.id, spec: stored.spec, replacedAt: tx.now });
     if (known === undefined) tx.create(kind, { id, spec });
-    else tx.update(kind, { id, spec });
+    // The same content may have other bytes, and those of a version never change.
+    else tx.update(kind, { id, spec: { ...spec, Data: known.spec.Data } });
     const earlier = tx.versionsOf(kind, spec.Name).filter((version) => version.id !== id);
     // A migration that is no job would run again with any new spec. It waits for the next deploy.
     const behind = usersOf(tx, kind, earlier).filter(

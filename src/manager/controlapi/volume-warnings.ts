@@ -19,15 +19,23 @@ import { imaginedUser, isPinnedApart, isWritingOwner, sharersOf } from '../../ta
 import { isOneNode, lastingVolumes, mountsOf, ownVolumes, volumesOf, waitsForData } from '../../tasks/volumes.ts';
 /** `before`: its present spec, if it has one. */
 export function volumeWarnings(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): string[] {
+  return Object.values(volumeWarningsByKind(view, spec, before)).flat();
+}
+
+export function volumeWarningsByKind(
+  view: ClusterView,
+  spec: ServiceSpec,
+  before?: ServiceSpec,
+): Readonly<Record<string, readonly string[]>> {
   const user = imaginedUser(view, { id: view.serviceByName(spec.Name)?.id ?? '', spec });
-  return [
-    ...orderWarning(user),
-    ...tieNotice(view, spec, before),
-    ...lastingVolumes(view, user.task).flatMap((volume) => [
-      ...splitWarning(view, user, volume),
-      ...secondServerWarning(view, user, volume),
-    ]),
-  ];
+  const volumes = lastingVolumes(view, user.task);
+  return {
+    [dataFolderOf(spec.TaskTemplate) === undefined ? 'two-writers' : 'stops-first']: orderWarning(user),
+    [waitsForData(view, atFullScale(spec)) ? 'tied' : 'untied']: tieNotice(view, spec, before),
+    split: volumes.flatMap((volume) => (isOneNode(view, user.task, volume) ? [] : splitWarning(view, user, volume))),
+    united: volumes.flatMap((volume) => (isOneNode(view, user.task, volume) ? unionWarning(view, user, volume) : [])),
+    'second-server': volumes.flatMap((volume) => secondServerWarning(view, user, volume)),
+  };
 }
 
 function orderWarning({ spec, task }: VolumeUser): readonly string[] {
@@ -60,12 +68,11 @@ function tieNotice(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): 
     return waitsForData(view, { ...spec, Mode: { Replicated: { Replicas: 1 } } }) ? [ends] : [];
   }
   return [
-    `service ${spec.Name} is tied to a node by its volume: while that node is down, paused or full, its task waits. A drain moves the volume where it can. If the files may be lost, set --failover-delay (x-failover-delay in a stack file)`,
+    `service ${spec.Name} is tied to a node by its volume: while that node is down, paused or full, its task waits. A drain moves the volume where it can`,
   ];
 }
 
 function splitWarning(view: ClusterView, user: VolumeUser, volume: string): readonly string[] {
-  if (isOneNode(view, user.task, volume)) return unionWarning(view, user, volume);
   const sharers = sharersOf(view, user, volume);
   const users = [user, ...sharers];
   const why =

@@ -94,6 +94,8 @@ export interface ApiTask extends ApiObject {
     /** A tscluster extension: what keeps it from getting a node. */
     readonly WaitsFor?: WaitReason['code'];
     readonly Output?: ApiTaskOutput;
+    /** Beside `Output`: its health check ended it, and had never passed. */
+    readonly NeverHealthy?: true;
     readonly ContainerStatus?: {
       readonly ContainerID?: string;
       readonly PID?: number;

@@ -254,6 +254,8 @@ export interface PlanResult {
 export interface CheckedService {
   readonly name: string;
   readonly warnings: readonly string[];
+  /** Of each warning, or empty: a client groups them by this. An older leader sends none. */
+  readonly kinds?: readonly string[];
   readonly forecast: Forecast;
 }
 

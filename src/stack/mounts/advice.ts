@@ -3,49 +3,98 @@
 import { listed } from '../../lib/listed.ts';
 import { isRecord } from '../../lib/record.ts';
 import { databaseAt } from '../../model/data-folders.ts';
+import type { ServiceEntry } from '../document.ts';
+import type { Notice } from '../notices.ts';
+import { refusals } from '../refusals.ts';
 import type { Choice, ClusterFacts, Content } from './choose.ts';
-import { holdersOf, linesToChoose, mountLine, nodesThatAre } from './choose.ts';
+import { holdersOf, holdsDatabase, linesToChoose, mountLine, nodesThatAre } from './choose.ts';
 import type { MountSource } from './sources.ts';
 import { cleanTarget, contains, isWritten } from './sources.ts';
 
-export function bindWarnings(source: MountSource, { boundAt = source.path }: Choice, cluster: ClusterFacts): string[] {
+export type Advice = Pick<Notice, 'kind' | 'text'>;
+
+/** `isHere`: this machine has the path. */
+export function bindAdvice(source: MountSource, choice: Choice, cluster: ClusterFacts, isHere: boolean): Advice[] {
   const { isRelative, path, uses } = source;
-  const isInside = !source.relative.startsWith('..');
-  const choices = `write one of:${linesToChoose(source, isWritten(source) ? ['files', 'volume'] : ['files'])}`;
-  const instead = isInside && !isRelative ? `write ./${source.relative} in its place` : choices;
-  if (boundAt !== path)
-    return [`stays bound to ${boundAt} on the nodes, and nothing of this folder is sent. To change that, ${instead}`];
-  // Docker's socket has a warning of its own, and the daemon stands in for ours.
-  if (uses.every(({ use }) => use.bind?.create_host_path) || /\/(docker|tscluster)\.sock$/.test(path)) return [];
-  const isChosen = !isRelative || uses.some(({ use }) => use['x-mount'] ?? use.bind);
-  const holders = holdersOf(path, cluster);
-  const lacking = nodesThatAre('answered', cluster).filter((name) => !holders.includes(name));
-  const outdated = nodesThatAre('outdated', cluster);
-  if (holders.length > 0) {
-    const isPinned = uses.every(({ entry }) => entry.deploy?.placement?.constraints?.length);
-    if (lacking.length === 0 || isPinned) return [];
-    return [
-      `is missing on ${listed(lacking)}, where no task can start: write deploy: { placement: { constraints: [node.hostname==${holders[0]}] } }`,
-    ];
+  const { boundAt = path } = choice;
+  const choices = linesToChoose(source, isHere && !holdsDatabase(source) ? ['volume', 'files'] : ['volume']);
+  if (boundAt !== path) {
+    const bind = mountLine({ ...uses[0], origin: { ...uses[0].origin, source: boundAt } }, 'bind');
+    const text = `stays bound to ${boundAt} on the nodes, and nothing of this folder is sent. Write one of:\n    - ${bind}  # as it is${choices}`;
+    return [{ kind: 'stays-bound', text }];
   }
-  if (outdated.length > 0)
-    return isChosen
-      ? []
-      : [
-          `is bound as ${path}, which the nodes must have. For files that travel and for new volumes, first upgrade tscluster on ${listed(outdated)}`,
-        ];
-  if (lacking.length === 0) return [];
+  // Docker's socket has a warning of its own, and the daemon stands in for ours.
+  if (/\/(docker|tscluster)\.sock$/.test(path)) return [];
+  const holders = holdersOf(path, cluster);
+  const isCreated = uses.every(({ use }) => use.bind?.create_host_path);
+  if (holders.length > 0 || isCreated) return placeAdvice(source, cluster, isCreated);
+  const outdated = nodesThatAre('outdated', cluster);
+  if (outdated.length > 0) {
+    const text = `is bound as ${path}, which the nodes must have. For files that travel and for new volumes, first upgrade tscluster on ${listed(outdated)}`;
+    return !isRelative || uses.some(({ use }) => use['x-mount'] ?? use.bind) ? [] : [{ kind: 'outdated-nodes', text }];
+  }
+  if (nodesThatAre('answered', cluster).length === 0) return [];
   const silent = nodesThatAre('silent', cluster);
-  const unless = silent.length === 0 ? '' : ` that answers (${listed(silent)} cannot be asked)`;
-  return [`is on no node${unless}, so no task can start: create ${path} there, or ${instead}`];
+  // A new volume would hide the data of a node that returns.
+  const text =
+    silent.length > 0
+      ? `is on no node that answers, so no task can start. Start ${listed(silent)}, which may have it, or write one of:${choices}`
+      : `is on no node, so no task can start. Write one of these, or create the path on a node:${choices}`;
+  return [{ kind: 'missing-path', text }];
 }
 
-export function filesWarnings(source: MountSource, content: Content): string[] {
-  if (content === 'text' || content === 'other file' || source.uses.some(({ use }) => use['x-mount'])) return [];
-  const advice = developmentAdvice(source);
+/** A bind ties no task to the node that has the files. */
+function placeAdvice({ path, uses }: MountSource, cluster: ClusterFacts, isCreated: boolean): Advice[] {
+  const holders = holdersOf(path, cluster);
+  const answered = nodesThatAre('answered', cluster);
+  const constraint = (host = holders[0] ?? answered[0] ?? 'NODE') =>
+    `write deploy: { placement: { constraints: [node.hostname==${host}] } }`;
+  const loose = uses.find(({ use, entry }) => databaseAt(use.target) && !use.read_only && !isTied(entry));
+  if (loose !== undefined) {
+    const text = `holds a database, and no constraint ties ${loose.key} to the node that has its files. On another node it would start empty or not at all: ${constraint(cluster.hosts.get(loose.service))}`;
+    return [{ kind: 'loose-database', text }];
+  }
+  const lacking = answered.filter((name) => !holders.includes(name));
+  if (isCreated || lacking.length === 0 || uses.every(({ entry }) => entry.deploy?.placement?.constraints?.length))
+    return [];
+  return [
+    { kind: 'partly-missing', text: `is missing on ${listed(lacking)}, where no task can start: ${constraint()}` },
+  ];
+}
+
+/** A role or a platform is no particular node. A label may be one. */
+function isTied({ deploy }: ServiceEntry): boolean {
+  const names = (text: string) => /^\s*(node\.(id|hostname|ip)\s*==|(node|engine)\.labels\.[^=!]*==)/i.test(text);
+  return deploy?.mode === 'global' || deploy?.placement?.constraints?.some(names) === true;
+}
+
+export function filesAdvice(source: MountSource, content: Content): Advice[] {
+  if (source.uses.some(({ use }) => use['x-mount'])) return [];
+  const isFile = content === 'text' || content === 'other file';
+  const advice = isFile ? undefined : developmentAdvice(source);
   if (advice === undefined && !isWritten(source)) return [];
-  const choose = `Add :ro if the service only reads it, or else write ${mountLine(source.uses[0], 'volume')}`;
-  return [`travels read-only, so writes to it fail. ${advice === undefined ? '' : `${advice}. `}${choose}`];
+  const otherwise = isFile
+    ? 'put it into the image, or keep it in a volume'
+    : `write ${mountLine(source.uses[0], 'volume')} for a volume without these files`;
+  const text = `travels read-only, so writes to it fail. ${advice === undefined ? '' : `${advice}. `}Add :ro if the service only reads it, or else ${otherwise}`;
+  return [{ kind: advice === undefined ? 'read-only' : 'source-code', text }];
+}
+
+/** For a path that became a volume in an earlier deploy. What may be data stays a volume first. */
+export function appearedAdvice(source: MountSource, content: Content): Advice[] {
+  if (content === 'missing' || content === 'empty folder') return [];
+  const isSent = content === 'text' || content === 'tracked' || !isWritten(source);
+  const files = `\n    - ${mountLine(source.uses[0], 'files')}  # they travel, read-only, in place of the volume`;
+  const volume = `\n    - ${mountLine(source.uses[0], 'volume')}  # the volume stays as it is`;
+  const lines = holdsDatabase(source) ? volume : isSent ? files + volume : volume + files;
+  const text = `has files here that are not sent, because it has become the volume ${source.name}. Write one of:${lines}`;
+  return [{ kind: 'files-appeared', text }];
+}
+
+export function submoduleAdvice(submodules: readonly string[]): Advice[] {
+  if (submodules.length === 0) return [];
+  const text = `lacks the files of the submodule ${listed(submodules)}, which is not checked out: run "git submodule update --init"`;
+  return [{ kind: 'submodule', text }];
 }
 
 /** Paths inside a folder that has travelled. */
@@ -55,7 +104,7 @@ export interface LeftBehind {
 }
 
 /** `others`: the sources that have mounts of their own. */
-export function leftBehindWarnings(source: MountSource, left: LeftBehind, others: readonly MountSource[]): string[] {
+export function leftBehindAdvice(source: MountSource, left: LeftBehind, others: readonly MountSource[]): Advice[] {
   const [{ origin, use }] = source.uses;
   const ignored = left.ignored.filter((name) => !others.some(({ path }) => path === `${source.path}/${name}`));
   const line = `${origin.source.replace(/\/$/, '')}/${ignored[0]}:${cleanTarget(`${use.target}/${ignored[0]}`)}:ro`;
@@ -63,12 +112,18 @@ export function leftBehindWarnings(source: MountSource, left: LeftBehind, others
     ...(ignored.length === 0 || use['x-mount']
       ? []
       : [
-          `travels without ${listed(ignored)}, which git ignores. Give what the service needs a line of its own: "${line}"`,
+          {
+            kind: 'left-behind',
+            text: `travels without ${listed(ignored)}, which git ignores. Give what the service needs a line of its own: "${line}"`,
+          },
         ]),
     ...(left.linksOut.length === 0
       ? []
       : [
-          `has links out of the project, which lead to the container's own files: replace ${listed(left.linksOut)} by a copy if that is not meant`,
+          {
+            kind: 'links-out',
+            text: `has links out of the project, which lead to the container's own files: replace ${listed(left.linksOut)} by a copy if that is not meant`,
+          },
         ]),
   ];
 }
@@ -84,15 +139,18 @@ export function developmentAdvice({ path, uses }: MountSource): string | undefin
     );
   });
   return isSourceCode
-    ? 'Source code over a built image is a habit of development: the image has it already, if its Dockerfile has a COPY for it. Then remove this line, or move it to compose.override.yaml'
+    ? `Source code over a built image is a habit of development: the image has it already, if its Dockerfile copies it to ${uses[0].use.target}. Only then remove this line, or move it to compose.override.yaml`
     : undefined;
 }
 
-export function ownerWarnings({ uses }: MountSource, content: Content): string[] {
+export function ownerAdvice({ uses }: MountSource, content: Content): Advice[] {
   const user = uses.map(({ entry }) => entry.user).find((name) => name && !/^(0|root|)(:|$)/.test(name));
   if (user === undefined || content === 'missing') return [];
   return [
-    `becomes a volume with the owner that ${uses[0].use.target} has in the image, or else root. If user ${user} cannot write there, add "RUN install -d -o ${user.split(':')[0]} ${uses[0].use.target}" to a Dockerfile`,
+    {
+      kind: 'owner',
+      text: `becomes a volume with the owner that ${uses[0].use.target} has in the image, or else root. If user ${user} cannot write there, add "RUN install -d -o ${user.split(':')[0]} ${uses[0].use.target}" to a Dockerfile`,
+    },
   ];
 }
 
@@ -109,7 +167,5 @@ export function nestingProblems(inner: MountSource, outer: MountSource): string[
   );
   if (blind === undefined) return [];
   const line = `${inner.uses[0].origin.source}:${cleanTarget(blind.use.target + below)}${blind.use.read_only ? ':ro' : ''}`;
-  return [
-    `is a volume of its own, so ${blind.key} would not see its files in ${blind.origin.source}. Add "${line}" to the volumes of ${blind.key}, or keep them apart with ${mountLine(inner.uses[0], 'volume')}`,
-  ];
+  return [refusals.nested(blind.key, blind.origin.source, line, mountLine(inner.uses[0], 'volume'))];
 }

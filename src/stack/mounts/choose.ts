@@ -7,6 +7,7 @@ import type { NodePaths } from '../../model/messages/paths.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import type { MountKind } from '../document.ts';
 import { mountKinds } from '../document.ts';
+import { refusals } from '../refusals.ts';
 import type { MountSource, SourceUse } from './sources.ts';
 import { contains, isWritten } from './sources.ts';
 
@@ -17,6 +18,8 @@ export interface ClusterFacts {
   readonly strays: readonly ServiceSpec[];
   readonly volumes: ReadonlySet<string>;
   readonly nodes: readonly NodePaths[];
+  /** By the name of a service: where its task ran last. Asked only for a database on a bind. */
+  readonly hosts: ReadonlyMap<string, string>;
 }
 
 /** What is at the path on this machine. `tracked`: a folder with files that git tracks. */
@@ -32,7 +35,7 @@ export interface Choice {
 /** The rows that need no look at the files. Errors: `invalid`. */
 export function chooseByCluster(source: MountSource, cluster: ClusterFacts, project: string): Choice | undefined {
   const [asked, other] = new Set(source.uses.flatMap(({ use }) => use['x-mount'] ?? []));
-  if (other !== undefined) throw invalid(`has both "x-mount: ${asked}" and "x-mount: ${other}": keep one`);
+  if (other !== undefined) throw invalid(refusals.twoChoices(asked ?? '', other));
   if (asked !== undefined) return { kind: asked, why: 'as x-mount says' };
   if (cluster.volumes.has(source.name)) return { kind: 'volume', why: 'which exists' };
   const holders = holdersOf(source.path, cluster);
@@ -53,33 +56,22 @@ const fileName = /\.(conf|cnf|cfg|ini|env|json|toml|xml|ya?ml|sql|sqlite3?|sh|py
 
 /** The other rows. Errors: `invalid`, with the lines to choose from. */
 export function chooseByContent(source: MountSource, content: Content, cluster: ClusterFacts): Choice {
-  const refusal = (why: string, kinds: readonly MountKind[]) => invalid(`${why}${linesToChoose(source, kinds)}`);
+  const lines = (...kinds: readonly MountKind[]) => linesToChoose(source, kinds);
   if (content === 'missing' && (!isWritten(source) || fileName.test(source.path)))
-    throw refusal('does not exist, so the service would find nothing there. Create it, or write one of:', [
-      'volume',
-      'bind',
-    ]);
+    throw invalid(refusals.missing(lines('volume', 'bind')));
   if (!isWritten(source)) return { kind: 'files', why: 'since it is mounted :ro' };
   if (content === 'text') return { kind: 'files', why: 'since it is a text file' };
-  const holdsDatabase = source.uses.some(({ use }) => databaseAt(use.target) !== undefined);
-  if (content === 'tracked' && !holdsDatabase) return { kind: 'files', why: 'since git tracks its files' };
-  if (content === 'other file')
-    throw refusal(
-      'is a file without text, and the service may write to it. To keep what it writes, mount a folder instead. Or write one of:',
-      ['files', 'bind'],
-    );
+  if (content === 'tracked' && !holdsDatabase(source)) return { kind: 'files', why: 'since git tracks its files' };
+  if (content === 'other file') throw invalid(refusals.withoutText(lines('files', 'bind')));
   if (content !== 'missing' && content !== 'empty folder')
-    throw refusal('has files that may be data, and the service may write to them. Write one of:', mountKinds);
-  // The volume would hide the files for good, although only this checkout may lack them.
-  if (travels(source, cluster))
-    throw refusal('has travelled with earlier deploys, and has no files here. Restore them, or write:', ['volume']);
+    throw invalid(refusals.mayBeData(holdsDatabase(source) ? lines('volume', 'bind') : lines(...mountKinds)));
   const silent = nodesThatAre('silent', cluster);
-  if (silent.length > 0)
-    throw refusal(
-      `may have its data on ${listed(silent)}, which cannot be asked, so no new volume is made. Deploy when all nodes answer, or write one of:`,
-      ['volume', 'bind'],
-    );
+  if (silent.length > 0) throw invalid(refusals.silentNode(silent, lines('volume', 'bind')));
   return { kind: 'volume', why: 'new, on one node' };
+}
+
+export function holdsDatabase({ uses }: MountSource): boolean {
+  return uses.some(({ use }) => databaseAt(use.target) !== undefined);
 }
 
 /** Each begins with a line break. */
@@ -93,9 +85,12 @@ export function linesToChoose(source: MountSource, kinds: readonly MountKind[]):
 }
 
 export function mountLine({ origin, use }: SourceUse, kind: MountKind): string {
-  const text = (path: string) => (/^[\w./~-]+$/.test(path) ? path : JSON.stringify(path));
   const access = use.read_only === true ? ' read_only: true,' : '';
-  return `{ type: bind, source: ${text(origin.source)}, target: ${text(use.target)},${access} x-mount: ${kind} }`;
+  return `{ type: bind, source: ${yamlText(origin.source)}, target: ${yamlText(use.target)},${access} x-mount: ${kind} }`;
+}
+
+export function yamlText(text: string): string {
+  return /^[\w./~-]+$/.test(text) ? text : JSON.stringify(text);
 }
 
 export function holdersOf(path: string, { nodes }: ClusterFacts): readonly string[] {

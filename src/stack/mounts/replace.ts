@@ -6,12 +6,16 @@ import type { Mount } from '../../model/spec.ts';
 import { oneNodeLabel } from '../../model/volume.ts';
 import type { PlannedMount, ServicePlan, StackPlan } from '../convert.ts';
 import { stackLabels } from '../names.ts';
-import type { Choice } from './choose.ts';
+import type { Choice, Content } from './choose.ts';
 import type { MountSource } from './sources.ts';
 import { cleanTarget } from './sources.ts';
 
 export interface Settled extends Choice {
   readonly source: MountSource;
+  /** Absent: the choice needed no look at it. */
+  readonly content?: Content;
+  /** Those at or below the path that are not checked out. */
+  readonly submodules?: readonly string[];
   /** Of files that travel. */
   readonly archive?: Buffer;
 }

@@ -4,7 +4,7 @@ import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { currentTask } from '../../../tasks/slot.ts';
-import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
+import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 
 /** This many exits in one slot during an update are a crash loop, however long each task ran. */
 export const crashesMax = 3;
@@ -61,6 +61,8 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
     (task) => isWanted(task) && !isOutdated(task, context) && !isStateUnknown(task, context),
   );
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
+  if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
+    return { ...common, isOverlapping, ...progressOfMissing(current) };
   if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current) };
   const last = currentTask(kept);
   if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
@@ -69,9 +71,20 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   return { ...common, isOverlapping, stage: 'outdated', ...defined({ begunAt }) };
 }
 
-function progressOf(
-  current: Task,
-): Pick<Assessment, 'stage'> & Partial<Pick<Assessment, 'begunAt' | 'since' | 'taskId' | 'err'>> {
+type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err'>;
+
+/**
+ * In a rollback, of a slot in which nothing runs. One that fits no node is no fault of the earlier
+ * spec, and must not keep the other slots on the bad one. Its time counts from its last step.
+ */
+function progressOfMissing(current: Task): Progress {
+  if (waitOf(current)?.code === 'node') return { stage: 'settled' };
+  const progress = progressOf(current);
+  const isStarting = progress.begunAt !== undefined && current.runningSince === undefined && current.status.err === '';
+  return isStarting ? { ...progress, begunAt: current.meta.updatedAt } : progress;
+}
+
+function progressOf(current: Task): Progress {
   const { updateBegunAt, runningSince } = current;
   if (current.status.state === TaskState.running && current.desired === TaskState.running) {
     if (updateBegunAt === undefined || runningSince === undefined) return { stage: 'updated' };

@@ -104,3 +104,21 @@ test('an update that the deadline paused goes on when the service is updated wit
   await world.advance(minute);
   expect([stateOf(world), images(world)]).toEqual(['completed', ['slow', 'slow']]);
 });
+
+describe('a replica that fits no node', () => {
+  const limited = (image: string) => change(image, { Placement: { MaxReplicas: 1 } });
+
+  test('holds an update until the deadline, but not its rollback', async () => {
+    const world = await worldOf(3, 3, { ...limited('nginx:1'), UpdateConfig: { FailureAction: 'rollback' } });
+    await world.node('n3', { state: 'down' });
+    await world.advance(minute);
+    await world.spec('web', limited('nginx:2'));
+    await world.advance(9 * minute);
+    expect([stateOf(world), images(world)]).toEqual(['updating', ['nginx:1', 'nginx:1']]);
+    await world.advance(30 * minute);
+    expect([stateOf(world), images(world)]).toEqual(['rollback_completed', ['nginx:1', 'nginx:1']]);
+    await world.node('n3', { state: 'ready' });
+    await world.advance(minute);
+    expect(images(world)).toEqual(['nginx:1', 'nginx:1', 'nginx:1']);
+  });
+});

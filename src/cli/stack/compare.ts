@@ -1,0 +1,100 @@
+/** Keeps a deploy from hiding the files that a service has now. */
+
+import type { Client } from '../../client/index.ts';
+import { groupBy } from '../../lib/group-by.ts';
+import { printable } from '../../lib/text.ts';
+import { packedLabel } from '../../model/packed-files.ts';
+import { type ClusterFacts, mountLine } from '../../stack/mounts/choose.ts';
+import {
+  holdingText,
+  isData,
+  lineToKeep,
+  mayHaveFiles,
+  type Succession,
+  successions,
+} from '../../stack/mounts/holdings.ts';
+import type { Settled } from '../../stack/mounts/replace.ts';
+import { cleanTarget, type MountSource, type SourceUse } from '../../stack/mounts/sources.ts';
+import type { Notice } from '../../stack/notices.ts';
+import { refusals } from '../../stack/refusals.ts';
+import type { StackSource } from './plan.ts';
+
+export interface Mounts {
+  readonly cluster: ClusterFacts;
+  readonly sources: readonly MountSource[];
+  /** Without those that are refused. */
+  readonly settled: ReadonlyMap<MountSource, Settled>;
+}
+
+export interface Comparison {
+  readonly stops: ReadonlyMap<MountSource, string>;
+  readonly notices: readonly Notice[];
+}
+
+interface Stop extends Succession {
+  readonly source: MountSource;
+  readonly use: SourceUse;
+}
+
+/** What the user has chosen gets a warning, and what merely follows from a path a stop. */
+export async function compareMounts(client: Client, stack: StackSource, mounts: Mounts): Promise<Comparison> {
+  const stops: Stop[] = [];
+  const notices: Notice[] = [];
+  const keeping = (one: Succession) => lineToKeep(one, stack.stack, stack.loaded.file);
+  for (const one of successions(stack.plan.services, mounts.cluster)) {
+    const { key, now, next } = one;
+    const found = unchosenUse(one, mounts.sources);
+    if (found !== undefined && (await bringsNothing(client, one, mounts.settled.get(found.source), mounts.cluster)))
+      stops.push({ ...one, ...found });
+    else if (isData(now)) {
+      const text = `services.${key}: ${next.Target} gets ${holdingText(next)} in place of ${holdingText(now)}, whose files stay there unused. To go back, write:`;
+      notices.push({ kind: 'other-data', text: printable(text) + keeping(one), services: [key] });
+    }
+  }
+  const texts = [...groupBy(stops, ({ source }) => source)].flatMap(([source, all]) =>
+    all.slice(0, 1).map(({ now, use }) => {
+      const settled = mounts.settled.get(source);
+      const onward = `\n    - ${mountLine(use, settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
+      const kept = all.filter((one) => one.now.Type !== 'files').map(keeping);
+      const remedy = settled?.submodules?.length ? 'Run "git submodule update --init"' : 'Restore them';
+      const text =
+        now.Type === 'files'
+          ? refusals.replacesUpload(remedy, onward)
+          : refusals.replacesData(holdingText(now), kept.join('') + onward);
+      return [source, text] as const;
+    }),
+  );
+  return { stops: new Map(texts), notices };
+}
+
+/** The relative mount of that target, unless `x-mount` says what it is. */
+function unchosenUse(
+  { key, next }: Succession,
+  sources: readonly MountSource[],
+): Pick<Stop, 'source' | 'use'> | undefined {
+  for (const source of sources) {
+    const use = source.uses.find((one) => one.key === key && cleanTarget(one.use.target) === next.Target);
+    if (use !== undefined && source.isRelative && !source.uses.some((one) => one.use['x-mount']))
+      return { source, use };
+  }
+  return undefined;
+}
+
+async function bringsNothing(
+  client: Client,
+  { now, next }: Succession,
+  settled: Settled | undefined,
+  cluster: ClusterFacts,
+): Promise<boolean> {
+  // It is refused anyway, but the lines of that refusal would all leave the data behind.
+  if (settled === undefined) return now.Type !== 'files';
+  if (settled.kind === 'volume') return !cluster.volumes.has(settled.source.name);
+  if (settled.kind === 'bind') return isData(now) && !mayHaveFiles(next, cluster);
+  if (settled.content !== 'empty folder' || settled.archive === undefined) return false;
+  if (now.Type !== 'files') return true;
+  // Only the leader knows whether the stored upload is just as empty.
+  const Data = settled.archive.toString('base64');
+  const secret = { Name: now.Source ?? '', Labels: { [packedLabel]: settled.source.relative }, Data };
+  const { outdated = [] } = await client.checkPlan({ secrets: [secret] });
+  return outdated.length > 0;
+}

@@ -1,0 +1,71 @@
+/** All that comes before the first write of a deploy: its plan, and what to say beside it. */
+
+import { printable, printableLines } from '../../lib/text.ts';
+import { foreignNames } from '../../stack/foreign-names.ts';
+import { isDue, linesOf, type Notice } from '../../stack/notices.ts';
+import { networkNames } from '../../stack/operations.ts';
+import type { Context } from '../context.ts';
+import { type BuildOptions, buildStack } from './build.ts';
+import { changesOf, leaderNotices } from './notices.ts';
+import { type Deploy, planDeploy, type StackSource } from './plan.ts';
+import { readStack } from './read.ts';
+import { findSavedVolumes } from './saved-volumes.ts';
+import { type Entry, summaryOf } from './summary.ts';
+
+export interface Prepared {
+  readonly source: StackSource;
+  readonly planned: Deploy;
+  readonly entries: readonly Entry[];
+  /** Those that are due. */
+  readonly notices: readonly Notice[];
+}
+
+/** If it fails, it first prints all notices so far: one of them may be the cause. */
+export async function prepareDeploy(ctx: Context, stack: string | undefined, options: BuildOptions): Promise<Prepared> {
+  const notices: Notice[] = [];
+  try {
+    const read = await readStack(ctx, stack, options, notices);
+    const source = options.build === true ? await buildStack(ctx, read, options) : read;
+    const planned = await planDeploy(ctx, source, options);
+    const [saved, foreign] = await Promise.all([findSavedVolumes(ctx, planned), foreignNotices(ctx, source, planned)]);
+    const backups = [...saved.values()].flat().map((text) => ({ kind: 'has-backup', text }));
+    const changes = changesOf(source.plan, planned);
+    const all = [...notices, ...foreign, ...leaderNotices(source.plan, planned), ...backups];
+    return { source, planned, entries: summaryOf(planned, saved), notices: all.filter((one) => isDue(one, changes)) };
+  } catch (error) {
+    printNotices(ctx, notices);
+    throw error;
+  }
+}
+
+export function printNotices(ctx: Context, notices: readonly Notice[]): void {
+  const { first, last } = linesOf(notices);
+  printLines(ctx, [...first, ...last]);
+}
+
+export function printLines(ctx: Context, lines: readonly string[]): void {
+  for (const line of lines) ctx.stderr.write(`${printableLines(line)}\n`);
+}
+
+/** Stacks meet only on external networks. */
+async function foreignNotices(ctx: Context, { stack, plan }: StackSource, deploy: Deploy): Promise<readonly Notice[]> {
+  if (plan.externalNetworks.length === 0) return [];
+  const client = await ctx.client();
+  const [services, networks] = await Promise.all([client.services.list(), client.networks.list()]);
+  const specs = new Map(services.map(({ Spec }) => [Spec.Name, Spec]));
+  for (const one of deploy.operations.filter((one) => one.kind === 'service')) {
+    if (one.action === 'removed') specs.delete(one.name);
+    else specs.set(one.name, one.spec);
+  }
+  const names = networkNames(networks);
+  return foreignNames(stack, [...specs.values()]).map(({ asker, name, meant, reached, network }) => ({
+    kind: 'foreign-name',
+    text: printable(
+      `in ${asker.Name}, the name "${name}" leads to ${reached.Name} of another stack, on the network ${names.get(network) ?? network}: write ${meant.Name} in its place`,
+    ),
+    services: plan.services
+      .filter(({ spec }) => [asker, meant, reached].some(({ Name }) => Name === spec.Name))
+      .map(({ key }) => key),
+    subject: printable(`"${name}" in ${asker.Name}`),
+  }));
+}

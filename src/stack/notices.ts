@@ -1,0 +1,78 @@
+/** What a deploy says beside its plan, and how little of it. Pure. */
+
+import { groupBy } from '../lib/group-by.ts';
+
+export interface Notice {
+  /** Programs go by this, and never by the text. */
+  readonly kind: string;
+  readonly text: string;
+  /** The keys of the services that it is about. Absent: the whole stack. */
+  readonly services?: readonly string[];
+  /** What stands for it in the line of another notice of its kind. Default: its services. */
+  readonly subject?: string;
+}
+
+/**
+ * The kinds that always appear, each with its own line to write. `data`: a service may miss its
+ * files. `stop`: a service will not work. All other kinds are notes.
+ */
+export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
+  'no-volume': 'data',
+  'other-data': 'data',
+  'files-appeared': 'data',
+  'loose-database': 'data',
+  'stays-bound': 'data',
+  submodule: 'data',
+  'has-backup': 'data',
+  'earlier-reading': 'data',
+  'missing-path': 'stop',
+  'own-name': 'stop',
+  'docker-socket': 'stop',
+  'no-node': 'stop',
+  'no-address': 'stop',
+};
+
+/** What a plan does. */
+export interface Changes {
+  /** The keys of the services that it creates or changes. */
+  readonly services: ReadonlySet<string>;
+  /** It changes a service that exists. */
+  readonly isUpdate: boolean;
+  /** It changes a service that another client has deployed. */
+  readonly isTakeover: boolean;
+}
+
+export function isDue({ kind, services }: Notice, changes: Changes): boolean {
+  // A build that was expected is missed most when nothing changes.
+  if (kind in warningKinds || kind === 'not-built') return true;
+  // These compare with the way in which other clients read a stack.
+  if (kind === 'dotenv') return changes.isTakeover;
+  if (kind === 'env-syntax') return changes.isUpdate;
+  return services === undefined ? changes.services.size > 0 : services.some((key) => changes.services.has(key));
+}
+
+export interface NoticeLines {
+  readonly first: readonly string[];
+  /** What will stop a service. */
+  readonly last: readonly string[];
+}
+
+export function linesOf(all: readonly Notice[]): NoticeLines {
+  const notices = [...new Map(all.map((one) => [one.text, one])).values()];
+  const weighing = (weight: string | undefined) => notices.filter(({ kind }) => warningKinds[kind] === weight);
+  const notes = [...groupBy(weighing(undefined), ({ kind }) => kind).values()].flatMap(folded);
+  return {
+    first: [...notes, ...weighing('data').map(({ text }) => `WARNING: ${text}`)],
+    last: weighing('stop').map(({ text }, at, { length }) => `WILL FAIL (${at + 1} of ${length}): ${text}`),
+  };
+}
+
+const subjectsMax = 40;
+
+function folded([first, ...rest]: readonly Notice[]): readonly string[] {
+  if (first === undefined) return [];
+  const subjects = [...new Set(rest.flatMap(({ subject, services = [] }) => subject ?? services))];
+  if (subjects.length === 0) return [first.text];
+  const more = subjects.length > subjectsMax ? ` and ${subjects.length - subjectsMax} more` : '';
+  return [`${first.text}. Likewise: ${subjects.slice(0, subjectsMax).join(', ')}${more}`];
+}
