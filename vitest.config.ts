@@ -44,6 +44,7 @@ const more = {
   sim: [
     'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
     'test/sim/{seeds*,moves,mutants,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
+    'test/sim/obstacles.test.ts',
   ],
   contract: [
     'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,restic,volume-archives,volume-move,volume-passes,volume-saves,volume-snapshots,volume-plugins}.test.ts',

@@ -49,5 +49,11 @@ export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] 
       .flat()
       .map((text) => ({ kind: name, path, text: `${key} has no effect, and ${text}` }));
   const result = meant === 'x-schedule' ? ', so the job runs all the time' : '';
-  return [{ kind: meant, path, text: `${key} has no effect here${result}: write "${meant}:" ${ownKeys[meant]}` }];
+  return [
+    {
+      kind: `misplaced ${meant}`,
+      path,
+      text: `${key} has no effect here${result}: write "${meant}:" ${ownKeys[meant]}`,
+    },
+  ];
 }

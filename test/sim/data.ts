@@ -34,6 +34,8 @@ export function isSingle({ TaskTemplate }: ServiceSpec): boolean {
 
 /** The volumes of one host. They outlive its daemons. */
 export class HostVolumes {
+  /** Those that tasks can bind. */
+  readonly paths = new Set<string>();
   readonly disk: MemoryVolumes;
   /** Set it before the host starts. */
   hasRsync = false;
@@ -66,6 +68,7 @@ export class HostVolumes {
         list: (withSizes) => process.outside(() => disk.list(withSizes).then((all) => archives.withArriving(all))),
         remove: (...which) => process.outside(() => disk.remove(...which)),
         has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
+        hasBindSource: async (path) => this.paths.has(path),
         stamp: (name, stamp) => process.outside(() => disk.stamp(name, stamp)),
         onChange: (handle) => (disk.onChange(handle), archives.onChange(handle)),
         archives,

@@ -11,6 +11,7 @@ import { Transport } from '../../client/transport.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { neededVersions } from '../../model/file-versions.ts';
 import { clusterRoutes, secretText } from '../../model/routing.ts';
+import { TaskState } from '../../model/task-state.ts';
 import { createInternalRoot, issueSite } from '../../pki/site.ts';
 import type { World } from '../context.ts';
 import { describeError } from '../describe-error.ts';
@@ -187,6 +188,52 @@ test.each([
   };
   const result = await run(`stack deploy --detach=false --timeout ${timeout} -c - app`, both('x:1'), world);
   expect(result).toMatchObject({ code, stderr: expect.stringMatching(/does not answer|continuing in background/) });
+});
+
+describe('a deploy that waits', () => {
+  const line = 'stack deploy --detach=false --resolve-image never --timeout 30s -c - app';
+
+  test.each([
+    ['task: non-zero exit (3)', {}, false],
+    ['task: non-zero exit (137): unhealthy container', { runningSince: 1 }, false],
+    ['task: non-zero exit (137): unhealthy container', {}, true],
+  ])('shows the output after "%s" at once, and once, with %j', async (err, more, namesStartPeriod) => {
+    const { api, deploy, run, stored } = await cluster();
+    const file = { services: { a: { image: 'x:1' } } };
+    await deploy(file);
+    const status = { state: TaskState.failed, timestamp: 1, message: 'started', err };
+    await api.node.addTask('t'.repeat(25), stored('a').id, { status, output: { log: 'FATAL' }, ...more });
+    const [meanwhile = ''] = (await run(line.replace('30s', '1s'), file)).stderr.split('Error:');
+    expect(meanwhile.match(/FATAL/g)).toHaveLength(1);
+    expect(meanwhile.includes('start_period')).toBe(namesStartPeriod);
+  });
+
+  test.each([
+    [0, false],
+    [1, true],
+    [undefined, true],
+  ])('prints a URL to which %s tasks answer as working: %s', async (AcceptingTasks, works) => {
+    const { api, deploy, run, stored } = await cluster();
+    const deployKeys = { update_config: { monitor: '1ms' } };
+    const file = { services: { a: { image: 'x:1', deploy: deployKeys, 'x-routes': ['a.test:8080,tls=off'] } } };
+    await deploy(file);
+    await api.node.addTask('t'.repeat(25), stored('a').id);
+    const world: Partial<World> = {
+      async createClient(endpoint) {
+        const client = createClient(endpoint);
+        const all = await client.routes.list();
+        client.routes.list = async ({ answers } = {}) =>
+          answers ? { ...all, Routes: all.Routes.map((route) => ({ ...route, AcceptingTasks })) } : all;
+        return client;
+      },
+    };
+    const { code, stdout, stderr } = await run(line, file, world);
+    expect([code, stdout.includes('http://a.test'), stderr.includes('listens on 0.0.0.0:8080')]).toEqual([
+      0,
+      works,
+      !works,
+    ]);
+  });
 });
 
 describe('rollback', () => {

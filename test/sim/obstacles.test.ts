@@ -1,0 +1,357 @@
+/**
+ * Each row provokes an obstacle of a deploy, writes the first line that it prints, and sees the
+ * stack run with the database's data still there.
+ */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+import { parse } from 'yaml';
+import { Client } from '../../src/client/client.ts';
+import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { createAuthority } from '../../src/pki/root.ts';
+import { warningKinds } from '../../src/stack/notices.ts';
+import { refusals } from '../../src/stack/refusals.ts';
+import { BackupRun } from './backup-run.ts';
+import { databaseFolder } from './files.ts';
+import { Shell } from './shell.ts';
+
+const root = createAuthority(new VirtualClock().now());
+const deploy = 'stack deploy --resolve-image never app';
+
+// These simulated managers run no agent, and would count as nodes that cannot be asked.
+const { findPaths } = Client.prototype;
+vi.spyOn(Client.prototype, 'findPaths').mockImplementation(async function (this: Client, paths) {
+  return (await findPaths.call(this, paths)).filter(({ Hostname }) => !['m2', 'm3'].includes(Hostname));
+});
+
+/** A deployed stack whose database has written to the volume of `./pg`. */
+class Project extends BackupRun {
+  readonly shell = new Shell(this.world);
+  readonly file = {
+    services: { db: { image: 'db', volumes: [`./pg:${databaseFolder}`] }, a: { image: 'x' } },
+    volumes: {},
+  };
+  /** The volume with the data. */
+  data = '';
+
+  static async make(): Promise<Project> {
+    const project = await new Project(2, 5, { hasAgentOnManager: true, root }).setUp();
+    project.git('init -qb main');
+    await project.deployed();
+    project.data = project.spec('db').TaskTemplate.ContainerSpec.Mounts[0].Source;
+    return project;
+  }
+
+  spec(key: string) {
+    return this.view.serviceByName(`app_${key}`).spec;
+  }
+
+  path(name: string): string {
+    return join(this.shell.dir, name);
+  }
+
+  write(name: string, content: string | Buffer): void {
+    mkdirSync(dirname(this.path(name)), { recursive: true });
+    writeFileSync(this.path(name), content);
+  }
+
+  git(line: string): void {
+    const settings = '-c protocol.file.allow=always -c user.name=test -c user.email=test@example.org';
+    const env = { PATH: process.env['PATH'], HOME: this.shell.dir };
+    execFileSync('git', `${settings} ${line}`.split(' '), { cwd: this.shell.dir, env, stdio: 'pipe' });
+  }
+
+  set(key: string, keys: object): void {
+    this.file.services[key] = { image: 'x', ...this.file.services[key], ...keys };
+  }
+
+  mounts(...volumes: unknown[]): void {
+    this.set('a', { volumes });
+  }
+
+  attempt(flags = '') {
+    this.write('compose.yaml', JSON.stringify(this.file));
+    return this.shell.run(`${deploy} ${flags}`);
+  }
+
+  /** Returns its notices. */
+  async deployed(): Promise<string> {
+    const { code, stderr } = await this.attempt();
+    expect(code, stderr).toBe(0);
+    await this.world.pass(500);
+    await this.world.until(() => this.world.wrongService(), 90_000);
+    return stderr;
+  }
+
+  /** Where the service's task runs. */
+  nodeOf(key: string): string | undefined {
+    const { id } = this.view.serviceByName(`app_${key}`);
+    return [...this.view.tasksOfService(id)].find((task) => this.host(task.nodeId).executor.isRunning(task.id))?.nodeId;
+  }
+}
+
+type Remedy = (project: Project, text: string) => unknown;
+
+/** The first mount that is offered, with the volume that it declares. */
+const writeMount: Remedy = (project, text) => {
+  const [, line, declared] = /^ +- (\{.*?\}) {2}#(?:.*top-level volumes: (.*))?/m.exec(text) ?? expect.fail(text);
+  const mount = parse(line);
+  const service = mount.target === databaseFolder ? project.file.services.db : project.file.services.a;
+  service.volumes = [mount];
+  Object.assign(project.file.volumes, parse(declared ?? '{}'));
+};
+
+const writeKey =
+  (service: string, pattern: RegExp): Remedy =>
+  (project, text) =>
+    project.set(service, parse(pattern.exec(text)?.[1] ?? expect.fail(text)));
+
+const runCommand: Remedy = (project, text) =>
+  project.shell.ok(/tscluster [^"\n]*/.exec(text)?.[0] ?? expect.fail(text));
+
+const checkOut: Remedy = (project, text) => project.git(/"git ([^"]*)"/.exec(text)?.[1] ?? expect.fail(text));
+
+function addSubmodule(project: Project): void {
+  project.write('upstream/style.css', 'text');
+  for (const line of ['init -qb main', 'add .', 'commit -qm first']) project.git(`-C upstream ${line}`);
+  project.git('submodule add ./upstream theme');
+  project.mounts('./theme:/theme:ro');
+}
+
+interface Row {
+  readonly provoke: (project: Project) => unknown;
+  readonly says: RegExp;
+  /** By default `writeMount`. */
+  readonly remedy?: Remedy;
+  /** Why the remedy lies outside the cluster and the stack file. The row then only does its effect. */
+  readonly outside?: string;
+}
+
+const binary = Buffer.from([1, 0, 2]);
+const inImage = { outside: 'the files go into an image', remedy: (project: Project) => project.mounts() };
+
+const rows: Readonly<Record<string, Row>> = {
+  twoChoices: {
+    provoke: (p) =>
+      p.mounts(
+        ...['volume', 'files'].map((kind) => ({ type: 'bind', source: './d', target: `/${kind}`, 'x-mount': kind })),
+      ),
+    says: /has both/,
+    remedy: (p) => p.file.services.a.volumes.pop(),
+  },
+  missing: { provoke: (p) => p.mounts('./d:/d:ro'), says: /does not exist/ },
+  withoutText: { provoke: (p) => (p.write('d', binary), p.mounts('./d:/d')), says: /without text/ },
+  mayBeData: { provoke: (p) => (p.write('d/base', binary), p.mounts('./d:/d')), says: /may be data/ },
+  silentNode: {
+    async provoke(p) {
+      await p.powerOff(['a1', 'a2', 'a3'].find((name) => ![p.nodeOf('db'), p.nodeOf('a')].includes(name)));
+      p.mounts('./d:/d');
+    },
+    says: /cannot be asked/,
+  },
+  replacesData: {
+    provoke: (p) => p.set('db', { volumes: [`./moved:${databaseFolder}`] }),
+    says: /take the place of volume/,
+  },
+  replacesUpload: {
+    async provoke(p) {
+      addSubmodule(p);
+      await p.deployed();
+      p.git('submodule deinit --force theme');
+    },
+    says: /an earlier deploy has sent/,
+    remedy: checkOut,
+  },
+  nested: {
+    provoke: (p) => (p.mounts('./d:/d'), p.set('b', { volumes: ['./d/e:/e'] })),
+    says: /would not see its files/,
+    remedy: (p, text) => p.file.services.a.volumes.push(/Add "(.*?)"/.exec(text)[1]),
+  },
+  linkOut: {
+    provoke: (p) => (symlinkSync(dirname(p.shell.dir), p.path('d')), p.mounts('./d:/d:ro')),
+    says: /link out of the project/,
+    outside: 'the user copies files',
+    remedy: (p) => (rmSync(p.path('d')), p.write('d', 'text')),
+  },
+  tooLarge: {
+    provoke: (p) => (p.write('d', Buffer.alloc(2 ** 20)), p.mounts('./d:/d:ro')),
+    says: /is larger than/,
+    ...inImage,
+  },
+  stackTooLarge: {
+    provoke(p) {
+      const names = Array.from({ length: 9 }, (_, at) => `d${at}`);
+      for (const name of names) p.write(name, Buffer.alloc(1e6));
+      p.mounts(...names.map((name) => `./${name}:/${name}:ro`));
+    },
+    says: /travel with this stack/,
+    ...inImage,
+  },
+  sharedNamespace: {
+    provoke: (p) => p.set('a', { network_mode: 'service:db' }),
+    says: /share no network namespace. Remove this line/,
+    remedy: (p) => p.set('a', { network_mode: undefined }),
+  },
+  proxyPort: {
+    provoke: (p) => (p.set('a', { ports: ['80:3000'] }), p.set('b', { 'x-routes': ['b.test:80,tls=off'] })),
+    says: /cannot be published/,
+    remedy: (p, text) =>
+      p.set('a', { ports: undefined, ...parse(/write (x-routes: \S+)/.exec(text)[1].replace('HOST', 'a.localhost')) }),
+  },
+  twin: {
+    provoke: (p) => void (p.file.services = { pg: p.file.services.db }),
+    says: /would start beside/,
+    remedy: runCommand,
+  },
+  noImage: {
+    provoke: (p) => p.set('b', { image: undefined, build: '.' }),
+    says: /has no image yet/,
+    outside: "--build needs a builder on the user's machine: test/integration/own-images.test.ts runs it",
+    remedy: (p) => p.set('b', { image: 'x' }),
+  },
+  noNetwork: {
+    provoke: (p) => (p.set('a', { networks: ['proxy'] }), (p.file.networks = { proxy: { external: true } })),
+    says: /could not be found/,
+    remedy: runCommand,
+  },
+  'no-volume': {
+    provoke: (p) => p.set('a', { image: 'mariadb' }),
+    says: /no named volume/,
+    remedy(p, text) {
+      writeKey('a', /write (volumes: \S+\])/)(p, text);
+      Object.assign(p.file.volumes, parse(/and "(.*?)" under/.exec(text)[1]));
+    },
+  },
+  'other-data': {
+    provoke: (p) => (p.set('db', { volumes: [`new:${databaseFolder}`] }), (p.file.volumes.new = {})),
+    says: /in place of volume "app\.pg/,
+  },
+  'files-appeared': {
+    provoke: async (p) => (p.mounts('./Caddyfile:/c'), await p.deployed(), p.write('Caddyfile', 'text')),
+    says: /are not sent/,
+  },
+  'loose-database': {
+    async provoke(p) {
+      for (const { volumes } of p.world.agents) volumes.paths.add('/srv/mysql');
+      p.set('a', {
+        volumes: ['/srv/mysql:/var/lib/mysql'],
+        deploy: { placement: { constraints: ['node.hostname==a3'] } },
+      });
+      await p.deployed();
+      p.set('a', { deploy: undefined });
+    },
+    says: /no constraint ties a .*node.hostname==a3/,
+    remedy: writeKey('a', /write (deploy: .*)/),
+  },
+  'stays-bound': {
+    async provoke(p) {
+      for (const { volumes } of p.world.agents) volumes.paths.add('/srv/app/d');
+      p.mounts('/srv/app/d:/d');
+      await p.deployed();
+      p.mounts('./d:/d');
+    },
+    says: /stays bound/,
+    remedy: (p, text) => (writeMount(p, text), expect(p.file.services.a.volumes[0].source).toBe('/srv/app/d')),
+  },
+  submodule: {
+    provoke: (p) => (addSubmodule(p), p.git('submodule deinit --force theme')),
+    says: /submodule theme, which is not checked out/,
+    remedy: checkOut,
+  },
+  'has-backup': {
+    async provoke(p) {
+      await p.save();
+      await p.shell.ok('service rm app_db');
+      await p.until('it has ended', () => p.at(p.data) === undefined);
+      await p.world.pass(3_000);
+      for (const host of p.world.agents) p.world.files.destroyed(p.data, host);
+      await p.shell.ok(`volume rm ${p.data}`);
+    },
+    says: /the repository has a backup/,
+    remedy: (p, text) => (p.world.files.giveUp(p.data, { text: undefined }), runCommand(p, text)),
+  },
+  'earlier-reading': {
+    provoke(p) {
+      p.set('db', { volumes: [`pg:${databaseFolder}`] });
+      p.file.volumes.pg = { name: `\${COMPOSE_PROJECT_NAME:-${p.data}}`, 'x-one-node': true };
+    },
+    says: /as earlier versions did/,
+    remedy: (p, text) => (p.file.volumes.pg.name = /its data in "(.*?)"/.exec(text)[1]),
+  },
+  'missing-path': { provoke: (p) => p.mounts('/srv/d:/d'), says: /is on no node/ },
+  'own-name': {
+    provoke: (p) => p.set('a', { healthcheck: { test: 'wget http://a/' } }),
+    says: /health check calls "a"/,
+    remedy: writeKey('a', /write (hostname: .*)/),
+  },
+  'docker-socket': {
+    provoke: (p) => p.mounts('/var/run/docker.sock:/s'),
+    says: /Docker's socket/,
+    remedy(p, text) {
+      const [, source, target, constraint] = /mount (\S+) at (\S+) instead, with the constraint (\S+)/.exec(text);
+      p.set('a', { volumes: [`${source}:${target}`], deploy: { placement: { constraints: [constraint] } } });
+    },
+  },
+  'no-node': {
+    provoke: (p) => p.set('a', { deploy: { replicas: 7, placement: { max_replicas_per_node: 1 } } }),
+    says: /will wait for a node/,
+    remedy: (p, text) => Object.assign(p.file.services.a.deploy, parse(/write deploy: (\{.*?\})/.exec(text)[1])),
+  },
+  'no-address': {
+    provoke(p) {
+      p.set('a', { networks: ['n'], deploy: { replicas: 5 } });
+      p.file.networks = { n: { ipam: { config: [{ subnet: '10.9.0.0/29' }] } } };
+    },
+    says: /has 5 addresses.*run fewer tasks/,
+    remedy: (p) => p.set('a', { deploy: { replicas: 2 } }),
+  },
+  'foreign-name': {
+    async provoke(p) {
+      await p.shell.ok('network create -d overlay a-proxy');
+      p.file.networks = { 'a-proxy': { external: true } };
+      const other = { services: { db: { image: 'x', networks: ['a-proxy'] } }, networks: p.file.networks };
+      await p.shell.ok('stack deploy --resolve-image never -c - blog', JSON.stringify(other));
+      p.set('a', { networks: ['default', 'a-proxy'], environment: { DB: 'db' } });
+    },
+    says: /"db" leads to blog_db/,
+    remedy: (p, text) => p.set('a', { environment: { DB: /write (\S+) in its place/.exec(text)[1] } }),
+  },
+};
+
+test('every refusal and every warning has a row', () => {
+  expect(Object.keys(rows)).toEqual(expect.arrayContaining([...Object.keys(refusals), ...Object.keys(warningKinds)]));
+});
+
+test.each(Object.entries(rows))('the remedy for %s works', async (kind, { provoke, says, remedy = writeMount }) => {
+  const project = await Project.make();
+  await provoke(project);
+  const { stderr } = await project.attempt('--dry-run');
+  const message = stderr.split(/^(?=\S)/m).find((one) => says.test(one)) ?? expect.fail(stderr);
+  const marks = { data: /^WARNING/, stop: /^WILL FAIL/ };
+  expect(message).toMatch(kind in refusals ? /^Error/ : (marks[warningKinds[kind]] ?? /^in /));
+  await remedy(project, message);
+  const notices = await project.deployed();
+  expect(notices).not.toMatch(says);
+  expect(notices).not.toMatch(/WILL FAIL/);
+  // The simulator fails if that container sees anything but the last write.
+  await project.until('the database has its data', () => project.at(project.data));
+  expect(project.world.files.hostsWith(project.data).map(({ name }) => name)).toContain(project.at(project.data));
+});
+
+test('an update says at once that a replica fits nowhere, its way on works, and a rollback needs none', async () => {
+  const project = await Project.make();
+  const { shell } = project;
+  const Constraints = ['node.hostname!=a4', 'node.role==worker'];
+  const policy = { monitor: '100ms' };
+  const placement = { max_replicas_per_node: 1, constraints: Constraints };
+  project.set('a', { deploy: { replicas: 3, placement, update_config: policy, rollback_config: policy } });
+  await project.deployed();
+  await shell.ok('service update --env-add A=1 app_a');
+  await project.powerOff(['a1', 'a2'].find((name) => name !== project.nodeOf('db')));
+  expect(await shell.ok('service rollback app_a')).toContain('rollback: complete, but 1 task cannot start');
+  const { stderr } = await shell.run('service update --timeout 5s --env-add A=2 app_a');
+  await runCommand(project, /the update waits for a task that fits no node.*/.exec(stderr)?.[0] ?? expect.fail(stderr));
+  await project.until('it ends', () => project.view.serviceByName('app_a').updateStatus?.state === 'completed');
+  expect(project.spec('a').Mode).toEqual({ Replicated: { Replicas: 2 } });
+});

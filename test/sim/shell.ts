@@ -1,0 +1,82 @@
+/** A user's shell on a manager: the real command line and the real API, before a simulated cluster. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { expect, onTestFinished } from 'vitest';
+import { createApi } from '../../src/api/index.ts';
+import { FakeNode } from '../../src/api/testing/fake-node.ts';
+import { type CommandResult, runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import type { Clock } from '../../src/lib/clock.ts';
+import { silentLog } from '../../src/lib/log.ts';
+import type { ManagerHost } from './manager-host.ts';
+import type { World } from './world.ts';
+
+/** Longer timers are the limits of answers, and no wait of the command. */
+const pauseMaxMs = 10_000;
+
+export class Shell {
+  /** The working directory, for stack files. */
+  readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+    onTestFinished(() => rmSync(this.dir, { recursive: true, force: true }));
+  }
+
+  /** The leader, or else any manager that runs. */
+  get host(): ManagerHost {
+    return this.#world.leader() ?? this.#world.managers.find(({ process }) => process) ?? expect.fail('none runs');
+  }
+
+  /** Returns the output of a command that succeeds. */
+  async ok(line: string, stdin?: string): Promise<string> {
+    const { code, stdout, stderr } = await this.run(line, stdin);
+    expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
+    return stdout + stderr;
+  }
+
+  /** `line` may begin with `tscluster`. Single quotes keep words together. */
+  async run(line: string, stdin?: string): Promise<CommandResult> {
+    const words = (line.replace(/^tscluster /, '').match(/'[^']*'|\S+/g) ?? []).map((one) => one.replaceAll("'", ''));
+    const { name, process } = this.host;
+    const [fake, path, waits] = [new FakeNode(), join(this.dir, 'api.sock'), new Set<unknown>()];
+    const node = {
+      manager: () => process.manager.backend,
+      info: () => ({ ...fake.info(), nodeId: name, hostname: name }),
+      resolveImage: (reference: string) => fake.resolveImage(reference),
+    };
+    const app = createApi({ node, clock: process.clock, log: silentLog, version: '0.0.0' });
+    app.server.on('request', (_, response) => {
+      waits.add(response);
+      response.on('close', () => waits.delete(response));
+    });
+    await app.listen({ path });
+    let result: CommandResult | undefined;
+    const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock: this.#clock(waits), stdin };
+    void runCommand(words, options).then((ended) => (result = ended));
+    try {
+      // The cluster's time passes only while the command waits for it, so a slow machine adds none.
+      while (result === undefined) await (waits.size > 0 ? this.#world.pass(20) : setImmediate());
+    } finally {
+      await app.close();
+    }
+    return result;
+  }
+
+  #clock(waits: Set<unknown>): Clock {
+    const { clock } = this.#world;
+    return {
+      now: () => clock.now() + this.#world.skewOf(this.host.name),
+      monotonic: () => clock.monotonic(),
+      defer: (act) => void setImmediate().then(act),
+      timer(delayMs, act) {
+        const wait = {};
+        if (delayMs < pauseMaxMs) waits.add(wait);
+        const cancel = clock.timer(delayMs, () => (waits.delete(wait), act()));
+        return () => (waits.delete(wait), cancel());
+      },
+    };
+  }
+}
