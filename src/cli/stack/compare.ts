@@ -51,8 +51,8 @@ export async function compareMounts(client: Client, stack: StackSource, mounts: 
       notices.push({ kind: 'other-data', text: printable(text) + keeping(one), services: [key] });
     }
   }
-  const texts = [...groupBy(stops, ({ source }) => source)].flatMap(([source, all]) =>
-    all.slice(0, 1).map(({ now, use }) => {
+  const texts = [...groupBy(stops, ({ source }) => source.path).values()].flatMap((all) =>
+    all.slice(0, 1).map(({ now, source, use }) => {
       const settled = mounts.settled.get(source);
       const onward = `\n    - ${mountLine(use, settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
       const kept = all.filter((one) => one.now.Type !== 'files').map(keeping);
