@@ -222,8 +222,8 @@ describe('a deploy that waits', () => {
       async createClient(endpoint) {
         const client = createClient(endpoint);
         const all = await client.routes.list();
-        client.routes.list = async ({ answers } = {}) =>
-          answers ? { ...all, Routes: all.Routes.map((route) => ({ ...route, AcceptingTasks })) } : all;
+        client.routes.list = async (options) =>
+          options?.answers ? { ...all, Routes: all.Routes.map((route) => ({ ...route, AcceptingTasks })) } : all;
         return client;
       },
     };
