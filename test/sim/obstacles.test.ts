@@ -124,7 +124,7 @@ interface Row {
   readonly says: RegExp;
   /** By default `writeMount`. */
   readonly remedy?: Remedy;
-  /** Why the remedy lies outside the cluster and the stack file. The row then only does its effect. */
+  /** Why the remedy lies outside the cluster and the stack file. The row only has its effect. */
   readonly outside?: string;
 }
 

@@ -75,7 +75,7 @@ export function holdingText({ Type, Source }: Holding): string {
   return Type === 'bind' ? `the node's ${Source}` : `volume "${Source}"`;
 }
 
-/** The mount that gives `now` again, with the declaration that it needs. Begins with a line break. */
+/** The mount that gives `now` again, and the declaration that it needs, after a line break. */
 export function lineToKeep({ key, now }: Succession, stack: string, { volumes }: StackFile): string {
   const { Type, Source = '', Target, ReadOnly, VolumeOptions } = now;
   const declared = Object.keys(volumes).find((one) => scopedName(stack, one, volumes[one]) === Source);
