@@ -2,7 +2,7 @@ import { detailsOf } from '../lib/errors.ts';
 import type { BackupJob, BackupRun } from '../model/messages/backups.ts';
 import { DaemonError } from './errors.ts';
 import { enc } from './request.ts';
-import type { Method, Query, Transport } from './transport.ts';
+import type { Call, Method, Transport } from './transport.ts';
 
 export type RestoreOptions = ({ readonly volume: string } | { readonly all: true } | { readonly images: true }) & {
   /** The id of a backup. By default the newest that has the volume. */
@@ -24,7 +24,7 @@ export class BackupsClient {
 
   /** Oldest first. */
   list(): Promise<readonly BackupRun[]> {
-    return this.#call('GET', '');
+    return this.#call('GET', '', { isSlow: true });
   }
 
   run(): Promise<BackupJob> {
@@ -37,12 +37,12 @@ export class BackupsClient {
   }
 
   restore(options: RestoreOptions): Promise<BackupJob> {
-    return this.#call('POST', '/restore', { ...options });
+    return this.#call('POST', '/restore', { query: { ...options } });
   }
 
   /** `from`: how many of its lines to leave out. */
   job(id: string, from = 0): Promise<BackupJob> {
-    return this.#call('GET', `/jobs/${enc(id)}`, { from });
+    return this.#call('GET', `/jobs/${enc(id)}`, { query: { from } });
   }
 
   /** Lets a restored cluster save and prune again. */
@@ -50,8 +50,8 @@ export class BackupsClient {
     return this.#call('POST', '/resume');
   }
 
-  #call<T>(method: Method, path: string, query: Query = {}): Promise<T> {
-    return this.#http.json<T>(method, `/tscluster/backups${path}`, { query }).catch((error: unknown) => {
+  #call<T>(method: Method, path: string, call: Call = {}): Promise<T> {
+    return this.#http.json<T>(method, `/tscluster/backups${path}`, call).catch((error: unknown) => {
       if (detailsOf(error).code !== 'unknown_endpoint') throw error;
       throw new DaemonError(501, 'this manager is too old for scheduled backups: upgrade it');
     });

@@ -13,6 +13,8 @@ export interface SwarmUpdateOptions {
   readonly rotateWorkerToken?: boolean;
   readonly rotateManagerToken?: boolean;
   readonly rotateUnlockKey?: boolean;
+  /** Gets the warnings about a repository that the settings name anew. */
+  readonly onWarnings?: (warnings: readonly string[]) => void;
 }
 
 /** The cluster as a whole: membership of this node, settings, backup and recovery. */
@@ -53,7 +55,9 @@ export class SwarmClient {
   async update(spec: ClusterSpec, options: SwarmUpdateOptions): Promise<void> {
     if (hasReceiver(spec.Labels)) await requireKind(this.#http, notifyKind);
     if (hasBackupSetting(spec.Labels)) await requireKind(this.#http, backupsKind);
-    await this.#http.json('POST', '/swarm/update', { query: rotationQuery(options), body: spec });
+    const call = { query: rotationQuery(options), body: spec };
+    const { Warnings } = await this.#http.json<{ Warnings?: readonly string[] }>('POST', '/swarm/update', call);
+    if (Warnings !== undefined) options.onWarnings?.(Warnings);
   }
 
   /** Whether the daemon's version has an encrypted data path. */
@@ -110,7 +114,7 @@ export class SwarmClient {
 
   #startFrom(path: string, env: Buffer, { at, ...addresses }: RepositoryOptions): Promise<Restored> {
     const call = { query: { at, ...addressQuery(addresses) }, headers: { 'Content-Type': 'application/octet-stream' } };
-    return this.#http.json('POST', path, { ...call, upload: Readable.from([env]) });
+    return this.#http.json('POST', path, { ...call, upload: Readable.from([env]), isSlow: true });
   }
 
   /** Says which receivers are set. It fails unless they all accept the test. */

@@ -22,6 +22,8 @@ export const apiVersion = '1.50';
 const bodyBytesMax = 256 * 1024 * 1024;
 /** How long a request may wait for data. Streams have no limit. */
 const idleLimitMs = 120_000;
+/** Longer than restic may take to list a large repository. */
+const slowLimitMs = 2 * 3_600_000;
 /** The daemon closes an unused connection after 72 s, and a request at that moment would fail. */
 const unusedLimitMs = 30_000;
 
@@ -36,6 +38,8 @@ export interface Call {
   readonly upload?: Readable;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
+  /** The daemon bounds the work, and may be silent for longer than other requests wait. */
+  readonly isSlow?: boolean;
   /** Called when the daemon has accepted a stream. */
   readonly onOpen?: () => void;
 }
@@ -70,7 +74,7 @@ export class Transport {
 
   /** The whole answer as text; throws DaemonError for any status of 400 and above. */
   async send(method: Method, path: string, call: Call = {}): Promise<Answer> {
-    const response = await this.#open(method, path, call, idleLimitMs);
+    const response = await this.#open(method, path, call, call.isSlow ? slowLimitMs : idleLimitMs);
     const text = await readAll(response, this.address);
     const status = response.statusCode ?? 500;
     if (status >= 400) throw daemonError(response, text, path);

@@ -27,6 +27,14 @@ export interface EndedRun extends RunMark {
   readonly cuts: number;
   /** Why old backups were not removed. */
   readonly pruneError?: string;
+  /** The longest first. Absent: it has paused nothing, or 10407aa5 has led. */
+  readonly pauses?: readonly Pause[];
+}
+
+/** Of the tasks that use a group of volumes. */
+export interface Pause {
+  readonly volumes: readonly string[];
+  readonly ms: number;
 }
 
 /** A claim as it was saved. One name has several lineages if its writers are pinned apart. */

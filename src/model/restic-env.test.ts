@@ -54,6 +54,6 @@ test('a path is a local folder, with or without its kind', () => {
 test("restic's words lose passwords and keys, and keep a word that a short password is part of", () => {
   const env = { RESTIC_REPOSITORY: '', RESTIC_PASSWORD: 'pass', AWS_SECRET_ACCESS_KEY: 'long-and-secret' };
   expect(withoutCredentials('wrong password "pass", long-and-secret at https://me:p@ss@host/x', env)).toBe(
-    'wrong password "***", *** at https://me:***@host/x',
+    'wrong password "***", *** at https://***@host/x',
   );
 });

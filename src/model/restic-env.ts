@@ -1,7 +1,7 @@
 /**
- * `restic.env`: the address of a repository and its credentials. Only what a shell reads the same
- * way is accepted, so that `set -a; . ./restic.env` opens the repository without tscluster. No
- * message quotes a line, since each may hold a password.
+ * `restic.env`: the address of a repository and its credentials. A shell should read the same
+ * values, so that the file opens the repository without tscluster. What a release has accepted
+ * keeps its meaning. No message quotes a line, since each may hold a password.
  */
 import { invalid } from '../lib/errors.ts';
 import { backupSettings } from './backup-settings.ts';
@@ -43,6 +43,14 @@ export function parseResticEnv(text: string, what: string): ResticEnv {
   return { ...env, RESTIC_REPOSITORY: address };
 }
 
+/** Their numbers. A shell keeps unusual spaces, and bash expands braces after `export`. */
+export function linesThatShellsMisread(text: string): readonly number[] {
+  return text.split(/\r\n?|\n/).flatMap((line, at) => {
+    const bare = line.replace(/'[^']*'|"[^"]*"|(^|[ \t])#.*/g, '');
+    return /[^\S \t]|^\s*export\s.*\{.*(,|\.\.).*\}/.test(bare) ? at + 1 : [];
+  });
+}
+
 /** The name of the secret with the repository. Empty: no backups are set up. */
 export function backupSecretOf(view: ClusterView): string {
   return backupSettings.backupTo.read(view.cluster()?.spec.Labels);
@@ -61,6 +69,23 @@ export function localFolderOf({ RESTIC_REPOSITORY: address }: ResticEnv): string
   return /^(?:local:)?(\/.*)$/.exec(address)?.[1];
 }
 
+/** Such as `s3`, or `local`. */
+export function storageKindOf({ RESTIC_REPOSITORY: address }: ResticEnv): string {
+  return /^(\w+):/.exec(address)?.[1] ?? 'local';
+}
+
+/** The same settings in a form that restic 0.14 reads too. */
+export function forEveryRestic(env: ResticEnv): ResticEnv {
+  const { RESTIC_CACERT: files, RESTIC_REST_USERNAME: user = '', RESTIC_REST_PASSWORD: password = '' } = env;
+  const login = user + password === '' ? '' : `${encodeURIComponent(user)}:${encodeURIComponent(password)}@`;
+  return {
+    ...env,
+    RESTIC_REPOSITORY: env.RESTIC_REPOSITORY.replace(/^rest:\w+:\/\/(?![^/]*@)/, (start) => start + login),
+    // `--cacert` would drop the system's authorities, on which a repository may work today.
+    ...(files && { SSL_CERT_FILE: files.replace(/,.*/, '') }),
+  };
+}
+
 /**
  * A short password is also a part of ordinary words, so it is hidden only where it stands alone.
  */
@@ -68,5 +93,17 @@ export function withoutCredentials(text: string, env: ResticEnv): string {
   const secrets = Object.entries(env).flatMap(([name, one]) => (/PASS|SECRET|KEY|TOKEN|SAS/.test(name) && one) || []);
   const hide = (rest: string, secret: string) =>
     secret.length >= 10 ? rest.replaceAll(secret, '***') : rest.replaceAll(`"${secret}"`, '"***"');
-  return secrets.reduce(hide, text).replace(/(\/\/[^/\s:@]*):\S*@/g, '$1:***@');
+  const logins = Object.values(env).flatMap((one) => /:\/\/(.+)@/.exec(one)?.[1] ?? []);
+  return (
+    secrets
+      .reduce(
+        hide,
+        logins.reduce((rest, login) => rest.replaceAll(`${login}@`, '***@'), text),
+      )
+      .replace(/\/\/[^/\s:@]*(:\S*)?@/g, '//***@')
+      // Go quotes pieces of an address that it cannot parse, as after a `#` in the password.
+      .replace(/\b(parse|invalid port|invalid URL escape) "(?:[^"\\]|\\.)*"/g, '$1 "***"')
+      // rclone takes its options in the address.
+      .replace(/(,\w*(?:pass|secret|key|token|sas|user)\w*=)('[^']*'|"[^"]*"|[^,:\s]*)/gi, '$1***')
+  );
 }

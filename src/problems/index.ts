@@ -9,6 +9,7 @@
 import type { Service } from '../model/objects.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster, withMeasured, worstFirst } from '../model/problem.ts';
+import { pauseProblems } from './backup-pauses.ts';
 import { backupProblems } from './backups.ts';
 import { certificateProblems } from './certificates.ts';
 import { dataPathProblems } from './data-path.ts';
@@ -38,6 +39,7 @@ export function problemsOf(
     ...about(wholeCluster, dataPathProblems(view)),
     ...about(wholeCluster, proxyProblems(view)),
     ...about(wholeCluster, backupProblems(facts)),
+    ...about(wholeCluster, pauseProblems(facts.view)),
     ...[...services].flatMap(serviceProblems(view, now)),
   ];
   return withMeasured(stored, measuredProblems(facts));

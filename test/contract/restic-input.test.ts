@@ -21,7 +21,7 @@ test('every short input ends', { timeout: 600_000 }, async () => {
   const repeat = async () => {
     for (let count = 0; count < (isAll ? 750 : 25); count++) {
       const call = { args: [], input: Readable.from([Buffer.from('short')]), quietMaxMs: 60_000, signal };
-      expect(await text(runRestic({}, call, realClock))).toBe('short');
+      expect(await text(runRestic({ RESTIC_REPOSITORY: '/none' }, call, realClock))).toBe('short');
     }
   };
   await Promise.all(Array.from({ length: 4 }, repeat));

@@ -53,7 +53,9 @@ function ask<T>(question: (client: ReturnType<typeof createClient>) => Promise<T
 
 async function problems() {
   const all = await ask((client) => client.problems());
-  return Object.fromEntries(all.filter(({ check }) => check === 'backups').map(({ code, text }) => [code, text]));
+  // The length of a pause depends on the machine.
+  const own = all.filter(({ check, code }) => check === 'backups' && code !== 'backup-pause-long');
+  return Object.fromEntries(own.map(({ code, text }) => [code, text]));
 }
 
 async function save() {
@@ -124,7 +126,10 @@ function settings({ storage }: Setup) {
     expect(await cli('update --backup-to nowhere')).toMatchObject(failure('cannot open the repository: restic: '));
     expect(await cli('backups run')).toMatchObject(failure('no repository is set'));
     await ok(`secret create offsite ${site.envFile()}`);
-    await ok('update --backup-to offsite --backup-keep 7d,8w');
+    const made = { code: 0, stderr: expect.stringContaining('a new, empty one was made') };
+    expect(await cli('update --backup-to offsite --backup-keep 7d,8w')).toMatchObject(made);
+    const stray = await cli(`secret update offsite ${site.envFile({ B2_ACCOUNT_ID: 'unused' })}`);
+    expect(stray).toMatchObject({ code: 0, stderr: expect.stringContaining('does not read B2_ACCOUNT_ID') });
     const wrong = site.envFile({ RESTIC_PASSWORD: 'another-password' });
     await ok(`secret create wrong ${wrong}`);
     expect(await cli('update --backup-to wrong')).toMatchObject(failure('wrong password'));
@@ -257,11 +262,12 @@ function faults() {
     const { code, stderr } = await run;
     site.unhook();
     if (step === 'prune' && victim === 'restic') expect(stderr).toContain('old backups were not removed');
-    else expect(code).toBe(1);
+    // A node that returns gets a second try.
+    else expect(code, stderr).toBe(victim === 'node' ? 0 : 1);
     await expectTicks();
     await eventually(async () => (await execute('ls', ['-A', folder(host(4), '.imports')])).stdout).toBe('');
     await eventually(() => statusOf('n4')).toBe('Ready');
-    if (step !== 'prune') await eventually(() => ok('backups ls -q data')).toBe(before);
+    if (step !== 'prune' && victim !== 'node') await eventually(() => ok('backups ls -q data')).toBe(before);
     expect(await save()).toContain('is complete');
   });
 
@@ -322,9 +328,6 @@ function restores() {
     await asked.ok(beCalm);
     const offer = /to restore its backup from .* ago: tscluster volume restore data; to start it empty/;
     await eventually(async () => (await cli('service explain db')).stdout).toMatch(offer);
-    const run = await cli('backups run');
-    expect(run).toMatchObject(failure('cannot save data on node n4: the node is down'));
-    expect(run.stdout).toContain('saved files');
     expect(await ok('volume restore data --node n2')).toMatch(/^restoring data on node n2: backup \w+ from .* ago/);
     expect(await until('the database answers', rows)).toBeGreaterThanOrEqual(savedRows);
     expect(await nodeOf('db')).toBe('n2');

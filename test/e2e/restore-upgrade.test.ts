@@ -10,12 +10,18 @@ import { hasPreviousCommit, previousProgram, releases } from './previous-version
 
 let site: BackupSite;
 let asked: Host;
+let savedFiles: string;
 
 const host = (index: number) => site.hosts.host(index);
 const ok = (line: string) => asked.ok(line.split(' '));
 const eventually = <T>(read: () => T) => expect.poll(read, { interval: 300 });
 const rows = () => readFileSync(join(asked.dir, 'data/worker/volumes/data/_data/rows'), 'utf8');
 const write = (row: string) => asked.ok(['exec', 'db.1', 'sh', '-c', `echo ${row} >> /d/rows`]);
+
+const variedFiles = `cd /d; mkdir -m 700 sub; head -c 3000000 /dev/urandom > sub/big; chown 70:71 sub/big
+ln sub/big hard; ln -s sub/big soft; truncate -s 5000000 holes; touch -t 200102030405 holes; chmod 4750 holes`;
+const listing = 'cd /d; stat -c "%N %a %u %g %h %s %Y" rows sub/big hard soft holes; md5sum rows sub/big holes';
+const describeFiles = () => asked.ok(['exec', 'db.1', 'sh', '-ec', listing]);
 
 describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 10407aa5', () => {
   beforeAll(async () => {
@@ -33,6 +39,8 @@ describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 10407aa5', () => 
     const mount = '--mount source=data,target=/d,volume-label=team=shop';
     await ok(`service create --name db --stop-grace-period 0s --update-monitor 1s ${mount} busybox sleep 1d`);
     await write('saved');
+    await asked.ok(['exec', 'db.1', 'sh', '-ec', variedFiles]);
+    savedFiles = await describeFiles();
     await ok('backups run');
     await asked.ok(beCalm);
     await write('later');
@@ -66,5 +74,22 @@ describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 10407aa5', () => 
     expect([rows(), await running(asked, 'db')]).toMatchObject(['saved\n', [{ node: 'n4' }]]);
     const labels = await until('its labels', () => ok('volume inspect --format {{.Labels.team}} data'));
     expect(labels.trim()).toBe('shop');
+    expect(await describeFiles()).toBe(savedFiles);
+  });
+
+  test('goes on in the same repository, whose old backup still restores after a prune', async () => {
+    const old = (await ok('backups ls -q')).trim();
+    expect(await ok('backups check')).toContain(`backup ${old} is whole`);
+    await ok('backups resume');
+    await write('new');
+    const cluster = (await ok('info --format {{.Swarm.Cluster.ID}}')).trim();
+    await site.byHand(`echo cut | restic backup --stdin --host tscluster-${cluster} --tag tscluster=1,run=cut`);
+    expect(await ok('backups run')).toMatch(/removed 1 old snapshot\n.* is complete/);
+    expect(await ok('backups ls -q')).toMatch(new RegExp(`^\\w+\\n${old}\\n$`));
+    await ok(`volume restore --force --at ${old} data`);
+    expect(await describeFiles()).toBe(savedFiles);
+    await ok('volume restore --force data');
+    expect(rows()).toBe('saved\nnew\n');
+    expect(await site.byHand('restic check --read-data')).toMatchObject({ code: 0 });
   });
 });

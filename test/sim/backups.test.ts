@@ -93,6 +93,27 @@ describe('a run', () => {
     expect(run.repository.archives()).toMatchObject([{ volume: 'data', wasPaused }]);
   });
 
+  test('saves the others first, and then the volumes of a node that has returned', async () => {
+    const run = await withBackup();
+    await run.deploy('other', ['files'], 'a2');
+    await run.powerOff('a1');
+    const job = await run.begin({ kind: 'run' });
+    await run.step(job, 'waiting to try data on node a1 again: the node is down');
+    run.host('a1').start();
+    expect([(await run.end(job)).Failures, volumesOf(run)]).toEqual([[], ['files', 'data']]);
+  });
+
+  test('asks no further node for a pause once another program has locked the repository', async () => {
+    const run = await withBackup();
+    await run.deploy('other', ['files'], 'a2');
+    const paused = vi.spyOn(run.host('a2').volumes.paused, 'add');
+    const job = await run.begin({ kind: 'run' });
+    await run.step(job, 'saving data');
+    run.repository.isLocked = true;
+    expect((await run.end(job)).Failures).toEqual([expect.stringContaining('locked exclusively')]);
+    expect(paused).not.toHaveBeenCalled();
+  });
+
   test('saves a volume that joins another which has had its turn', async () => {
     const run = await withBackup();
     await run.deploy('other', ['files'], 'a2');
@@ -351,6 +372,10 @@ describe('a restored cluster', () => {
     const run = await withBackup();
     await run.move('a2');
     await run.reaches('done');
+    await run.until(
+      'its disk has the new generation',
+      () => run.view.get('node', 'a2').volumes[0].stamp.generation > 1,
+    );
     run.burn('a1');
     await run.restoreCluster();
     expect((await run.restore('all')).Lines).toEqual(['skipped data: node a2 has it']);

@@ -24,6 +24,8 @@ const dayMs = 86_400_000;
 export class SimRepository {
   /** `full`: it takes no snapshot. `damaged`: each read fails after its last byte. */
   fault: 'stalls' | 'fails' | 'full' | 'damaged' | undefined;
+  /** Another program prunes it. */
+  isLocked = false;
   /** The ids that a listing leaves out, as restic does with a snapshot that it cannot load. */
   readonly unreadable = new Set<string>();
   /** Each call that would change it. */
@@ -76,6 +78,12 @@ export class SimRepository {
     };
     const [self, bytesOf] = [this, (id: string) => this.snapshots.some((one) => one.id === id) && this.#bytes.get(id)];
     return {
+      withoutCache: () => this.open(process),
+      checkWritable: async (signal) => {
+        await reach(signal);
+        await reach(signal); // it writes a lock, and removes it
+        if (this.isLocked) throw failed('repository is already locked exclusively');
+      },
       open: (signal) => reach(signal).then(() => 'the-repository'),
       create: (signal) => reach(signal).then(() => Promise.reject(failed('config file already exists'))),
       unlock: (signal) => reach(signal).then(() => void this.changes.push('unlock')),

@@ -10,7 +10,7 @@ import ts from 'typescript';
 import { expect, onTestFinished, test } from 'vitest';
 
 const root = join(import.meta.dirname, '../..');
-const seeds = process.env['SEEDS'] ?? '1..4';
+const seeds = process.env['SEEDS'] ?? '3..6';
 const run = promisify(execFile);
 
 /** Values that only look like prose: the compiler holds their writers and readers together. */

@@ -53,9 +53,9 @@ function restoreRequest(request: FastifyRequest): BackupRequest {
   return { kind: 'restore', of, force: flag(request, 'force'), ...given };
 }
 
-/** Before the cluster gets these labels: a repository that they name anew has to work. */
-export async function prepareBackups(context: ApiContext, labels: Labels): Promise<void> {
-  if (!hasBackupSetting(labels)) return;
+/** A repository that the cluster's next labels name anew has to work. Returns warnings. */
+export async function prepareBackups(context: ApiContext, labels: Labels): Promise<readonly string[]> {
+  if (!hasBackupSetting(labels)) return [];
   const view = freshView(context);
   // Checked here, because an older leader would accept the labels and ignore them.
   assertWritable(view, backupsKind);
@@ -64,17 +64,17 @@ export async function prepareBackups(context: ApiContext, labels: Labels): Promi
     throw invalid('--backup-to takes the name of a secret: put restic.env into one with "tscluster secret create"');
   checkBackupSettings(labels);
   const secret = view.secretByName(name);
-  if (secret !== undefined && name !== backupSecretOf(view)) await prepare(context, secret);
+  return secret !== undefined && name !== backupSecretOf(view) ? prepare(context, secret) : [];
 }
 
 /** The same before the secret with the repository gets other content. */
-export async function prepareBackupSecret(context: ApiContext, next: Pick<Secret, 'spec'>): Promise<void> {
+export async function prepareBackupSecret(context: ApiContext, next: Pick<Secret, 'spec'>): Promise<readonly string[]> {
   const view = freshView(context);
   const { Name, Data } = next.spec;
-  if (Name === backupSecretOf(view) && Data && Data !== view.secretByName(Name)?.spec.Data)
-    await prepare(context, next);
+  const isChanged = Name === backupSecretOf(view) && Data && Data !== view.secretByName(Name)?.spec.Data;
+  return isChanged ? prepare(context, next) : [];
 }
 
-function prepare(context: ApiContext, secret: Pick<Secret, 'spec'>): Promise<void> {
+function prepare(context: ApiContext, secret: Pick<Secret, 'spec'>): Promise<readonly string[]> {
   return manager(context).backups.prepare(secretText(secret), `secret ${secret.spec.Name}`);
 }

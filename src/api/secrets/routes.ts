@@ -43,10 +43,10 @@ export function secretRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const version = versionParam(request, 'secret');
     const spec = decodeBody(request.body, secretSpec);
-    await prepareBackupSecret(context, { spec });
+    const Warnings = await prepareBackupSecret(context, { spec });
     const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
     const { id = update.id, services = [] } = await control.call('secret.update', update);
-    return respond.json(reply, { ID: id, Services: services });
+    return respond.json(reply, { ID: id, Services: services, ...(Warnings.length > 0 && { Warnings }) });
   });
 
   app.post('/tscluster/secrets/:id/restore', async (request, reply) => {

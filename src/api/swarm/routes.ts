@@ -72,7 +72,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const spec = mergeClusterSpec(requireCluster(context).spec, { ...given, CAConfig: caConfig });
     // Checked here, because an older leader would accept the labels and ignore them.
     if (hasReceiver(spec.Labels)) assertWritable(manager(context).view, notifyKind);
-    await prepareBackups(context, spec.Labels);
+    const Warnings = await prepareBackups(context, spec.Labels);
     await control.call('cluster.update', {
       version,
       spec,
@@ -81,7 +81,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
       rotateUnlockKey: flag(request, 'rotateManagerUnlockKey'),
       ...(certPem === '' && keyPem === '' ? {} : { root: { certPem, keyPem } }),
     });
-    return respond.empty(reply);
+    return Warnings.length === 0 ? respond.empty(reply) : respond.json(reply, { Warnings });
   });
 
   app.get('/swarm/unlockkey', async (_request, reply) => {

@@ -72,7 +72,7 @@ export class FakeNode implements NodeBackend {
     list: async () => [],
     prune: async () => ({ names: [], freedBytes: 0 }),
   };
-  backups: ManagerBackend['backups'] = { list: async () => [], prepare: async () => {} };
+  backups: ManagerBackend['backups'] = { list: async () => [], prepare: async () => [] };
   openStream: ManagerBackend['openStream'] = () =>
     Promise.reject(new ClusterError('deadline', 'node host-1 does not answer'));
   readonly events: EventLog;

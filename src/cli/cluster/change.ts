@@ -2,7 +2,7 @@ import type { Client } from '../../client/index.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 import { retryOnConflict } from '../conflict.ts';
 
-type Rotations = Omit<Parameters<Client['swarm']['update']>[1], 'version'>;
+type Options = Omit<Parameters<Client['swarm']['update']>[1], 'version'>;
 
 /**
  * Reads, changes and writes the cluster's settings, and tries again after a conflict. Returns the
@@ -11,11 +11,11 @@ type Rotations = Omit<Parameters<Client['swarm']['update']>[1], 'version'>;
 export async function changeCluster(
   client: Client,
   change: (spec: ClusterSpec) => ClusterSpec,
-  rotations: Rotations = {},
+  options: Options = {},
 ): Promise<ClusterSpec> {
   return retryOnConflict(async () => {
     const { Spec, Version } = await client.swarm.inspect();
-    await client.swarm.update(change(Spec), { version: Version.Index, ...rotations });
+    await client.swarm.update(change(Spec), { version: Version.Index, ...options });
     return Spec;
   });
 }

@@ -14,6 +14,7 @@ import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { logDriver } from '../service/policies.ts';
 import { changeCluster } from './change.ts';
 import { changeDataPath, dataPathOption } from './data-path.ts';
@@ -91,7 +92,8 @@ async function update(ctx: Context, options: Options): Promise<void> {
   const client = await ctx.client();
   if (options.dataPath !== undefined) await changeDataPath(ctx, client, options.dataPath);
   if (Object.keys(options).join() === 'dataPath') return;
-  const before = await changeCluster(client, (spec) => changed(spec, options));
+  const onWarnings = (Warnings: readonly string[]) => printWarnings(ctx, { Warnings });
+  const before = await changeCluster(client, (spec) => changed(spec, options), { onWarnings });
   ctx.stdout.write('Cluster updated.\n');
   const isNewlyLocked = options.autolock === true && !before.EncryptionConfig.AutoLockManagers;
   if (isNewlyLocked) ctx.stdout.write(`\n${unlockAdvice(await client.swarm.unlockKey())}`);

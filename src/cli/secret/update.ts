@@ -5,6 +5,7 @@ import { invalid } from '../../lib/errors.ts';
 import type { FileKind } from '../../model/file-versions.ts';
 import { isJobSpec } from '../../model/job.ts';
 import type { Context } from '../context.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { readData } from '../read-data.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 
@@ -30,6 +31,7 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
       const kept = { Name: Spec.Name, Labels: Spec.Labels ?? {}, ...defined({ Templating }) };
       const earlier = await client.services.list();
       const updated = await files.roll(ID, Version.Index, { ...kept, Data: data.toString('base64') });
+      printWarnings(ctx, updated);
       ctx.stdout.write(`${updated.ID}\n`);
       for (const service of updated.Services) ctx.stderr.write(`Updating service ${service}\n`);
       if (options.detach === true) return;

@@ -2,6 +2,7 @@
 
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { BackupRun, ClusterBackups } from '../../model/messages/backups.ts';
+import { adviceOn } from '../../model/restic-advice.ts';
 import { localFolderOf, parseResticEnv, type ResticEnv, resticEnvOf } from '../../model/restic-env.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Dialer } from '../../rpc/port.ts';
@@ -21,6 +22,8 @@ export interface AccessOptions {
 export class RepositoryAccess implements ClusterBackups {
   readonly #options: AccessOptions;
   readonly #stopped = new AbortController();
+  /** The id of the repository that it has made last. The update that follows may be repeated. */
+  #madeId: string | undefined;
 
   constructor(options: AccessOptions) {
     this.#options = options;
@@ -53,10 +56,16 @@ export class RepositoryAccess implements ClusterBackups {
     return this.#options.repositoryOf(parseResticEnv(text, 'the secret')).open(this.#stopped.signal);
   }
 
-  async prepare(text: string, what: string): Promise<void> {
-    const { nodeId, view, consensus, dialer } = this.#options;
+  async prepare(text: string, what: string): Promise<readonly string[]> {
     const env = parseResticEnv(text, what);
-    const id = await this.#openOrCreate(env);
+    const { id, isNew } = await this.#openOrCreate(env);
+    await this.#openOnOthers(text, env, id);
+    const made = `there was no repository at the address in ${what}, so a new, empty one was made. If you expected earlier backups there, correct RESTIC_REPOSITORY`;
+    return [...(isNew ? [made] : []), ...adviceOn(text, env)];
+  }
+
+  async #openOnOthers(text: string, env: ResticEnv, id: string): Promise<void> {
+    const { nodeId, view, consensus, dialer } = this.#options;
     const isLocal = localFolderOf(env) !== undefined;
     const ask = async (addr: string): Promise<string | undefined> => {
       const peer = dialer.dial(addr);
@@ -85,15 +94,17 @@ export class RepositoryAccess implements ClusterBackups {
    * there is none: restic 0.14 says so only in words, and 0.18 asks for a missing bucket for
    * minutes.
    */
-  async #openOrCreate(env: ResticEnv): Promise<string> {
+  async #openOrCreate(env: ResticEnv): Promise<{ readonly id: string; readonly isNew: boolean }> {
     const repository = this.#options.repositoryOf(env);
     const { signal } = this.#stopped;
     const failure: unknown = await repository.create(signal).catch((error: unknown) => error);
     if (isKind(failure, 'deadline')) throw refused(`cannot open the repository: ${failure.message}`);
-    return repository.open(signal).catch((error: unknown) => {
+    const id = await repository.open(signal).catch((error: unknown) => {
       const creating = failure === undefined ? '' : `; nor create one: ${messageOf(failure)}`;
       throw refused(`cannot open the repository: ${messageOf(error)}${creating}`);
     });
+    if (failure === undefined) this.#madeId = id;
+    return { id, isNew: failure === undefined || (id === this.#madeId && (await repository.ids(signal)).length === 0) };
   }
 }
 

@@ -1,7 +1,9 @@
 /** What keeps backups and restores from harming data. The node and the repository are fakes. */
 
 import { buffer } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
@@ -9,6 +11,7 @@ import { claimsKind } from '../../model/claim.ts';
 import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { MovePhase } from '../../model/move.ts';
 import { newJoinToken } from '../../pki/join-token.ts';
+import { pauseProblems } from '../../problems/backup-pauses.ts';
 import { worldOf } from '../orchestrator/testing/world.ts';
 import { applyReport } from '../store/claims.ts';
 import { endHold } from '../store/holds.ts';
@@ -21,11 +24,19 @@ function memoryRepository() {
   const files = new Map<string, Buffer>();
   const repository = {
     stored: [] as readonly Snapshot[],
-    open: async () => 'repository',
-    unlock: async () => {},
+    /** The calls that fail. */
+    refused: [] as readonly string[],
+    allow(call: string) {
+      if (repository.refused.includes(call)) throw new ClusterError('failed_precondition', `restic: no ${call}`);
+    },
+    open: async () => (repository.allow('open'), 'repository'),
+    withoutCache: () => repository,
+    checkWritable: async () => repository.allow('lock'),
+    unlock: async () => repository.allow('unlock'),
     ids: async () => repository.stored.map(({ id }) => id),
     snapshots: async () => repository.stored,
     async save(header: Omit<Snapshot, 'id'>, bytes: AsyncIterable<Uint8Array>) {
+      repository.allow(`save ${header.path}`);
       const id = `snapshot-${files.size}`;
       files.set(id, await buffer(bytes));
       repository.stored = [...repository.stored, { ...header, id }];
@@ -34,19 +45,22 @@ function memoryRepository() {
       yield files.get(id);
     },
     async forget(ids: readonly string[]) {
+      repository.allow('forget');
       repository.stored = repository.stored.filter(({ id }) => !ids.includes(id));
     },
   };
   return repository;
 }
 
-/** It saves or imports whatever it is asked to. */
-function willingStream(asked: string[], requests: object[]) {
+/** It saves or imports whatever it is asked to. `node.copy` returns the length of the pause. */
+function willingStream(asked: string[], requests: object[], node: { copy(): Promise<number> }) {
   return {
     ended: new AbortController().signal,
     send: (request: { kind: string }) => (asked.push(request.kind), requests.push(request)),
     async *messages() {
-      yield asked.at(-1) === 'saveVolumes' ? { kind: 'copied', pausedMs: 0 } : { kind: 'exit', exitCode: 0 };
+      yield asked.at(-1) === 'saveVolumes'
+        ? { kind: 'copied', pausedMs: await node.copy() }
+        : { kind: 'exit', exitCode: 0 };
     },
     async *chunks() {
       yield* [{ bytes: Buffer.from('files') }, { bytes: Buffer.of() }];
@@ -89,7 +103,8 @@ async function withBackup() {
   const leader = { isDeposed: false };
   const asked: string[] = [];
   const requests: object[] = [];
-  const loop = new BackupLoop({
+  const node = { isAway: false, copy: async () => 0 };
+  const options = {
     store,
     clock,
     random,
@@ -98,9 +113,10 @@ async function withBackup() {
     confirmLead: async () => {
       if (leader.isDeposed) throw new ClusterError('unavailable', 'another manager leads');
     },
-    openStream: async () => willingStream(asked, requests),
-    ask: async () => ({ volumes: [{ labels: {}, ...folder, createdAt: 1, options: {} }] }),
-  });
+    openStream: async () => willingStream(asked, requests, node),
+    ask: async () => (node.isAway ? undefined : { volumes: [{ labels: {}, createdAt: 1, ...folder, options: {} }] }),
+  };
+  const loop = new BackupLoop(options);
   const work = async (request: BackupRequest) => {
     const { ID } = loop.begin(request);
     while (!loop.job(ID, 0).IsOver) await world.advance(1_000);
@@ -113,7 +129,7 @@ async function withBackup() {
   expect((await work({ kind: 'run' })).Failures).toEqual([]);
   expect(asked.splice(0)).toEqual(['saveVolumes']);
   const savedVolumes = () => runsIn(repository.stored).map(({ volumes }) => volumes.map(({ volume }) => volume));
-  return { world, store, repository, leader, asked, requests, folder, work, beginMove, savedVolumes };
+  return { world, store, options, node, repository, leader, asked, requests, folder, work, beginMove, savedVolumes };
 }
 
 const forcedRestore = { kind: 'restore', of: { volume: 'data' }, force: true } as const;
@@ -207,4 +223,182 @@ describe('a volume that moves', () => {
     expect(asked).toEqual([]);
     expect(world.running('db').map(({ id }) => id)).toEqual([task.id]);
   });
+});
+
+const [minuteMs, dayMs] = [60_000, 86_400_000];
+
+describe('the repository', () => {
+  test.each(['open', 'lock'])('that refuses to %s has no task paused', async (call) => {
+    const { repository, asked, work } = await withBackup();
+    repository.refused = [call];
+    expect([(await work({ kind: 'run' })).Failures, asked]).toEqual([[`restic: no ${call}`], []]);
+  });
+
+  test('that is locked during the first copy ends the run before the pause', async () => {
+    const { world, node, repository, work } = await withBackup();
+    let isPaused = false;
+    node.copy = async () => {
+      repository.refused = ['lock'];
+      await sleep(world.clock, 5 * minuteMs);
+      isPaused = true;
+      return 0;
+    };
+    expect([(await work({ kind: 'run' })).Failures, isPaused]).toEqual([['restic: no lock'], false]);
+  });
+
+  test('that keeps old locks takes backups, and is not pruned', async () => {
+    const { repository, work, savedVolumes } = await withBackup();
+    repository.stored = [...repository.stored, ...new Shelf('cluster').run('cut', 0, { isCut: true }).snapshots];
+    repository.refused = ['unlock'];
+    const { Failures, Warnings } = await work({ kind: 'run' });
+    expect([Failures, Warnings]).toEqual([[], [expect.stringMatching(/allow deletion.*no unlock/)]]);
+    expect([savedVolumes(), repository.stored.length]).toEqual([[['data'], ['data']], 5]);
+  });
+
+  test('is checked without the cache', async () => {
+    const { repository, work } = await withBackup();
+    repository.withoutCache = () => ({ ...repository, snapshots: async () => [] });
+    expect((await work({ kind: 'check' })).Failures.join()).toContain('cannot read the snapshot');
+  });
+});
+
+describe('a second try', () => {
+  test.each([
+    ['is busy for five minutes', 'conflict', 5 * minuteMs, [], 7],
+    ['stays busy', 'conflict', dayMs, ['no'], 8],
+    ['loses its connection once', 'unavailable', 1, [], 2],
+    ['always loses its connection', 'unavailable', dayMs, ['no'], 2],
+    ['reaches the limit of the pause', 'failed_precondition', 1, ['no'], 1],
+  ] as const)('of a node that %s', async (_, kind, forMs, failures, requests) => {
+    const { world, node, asked, work } = await withBackup();
+    const since = world.clock.now();
+    node.copy = async () => (world.clock.now() < since + forMs ? Promise.reject(new ClusterError(kind, 'no')) : 0);
+    const { Failures } = await work({ kind: 'run' });
+    expect(Failures).toEqual(failures.map((text) => `cannot save data on node n1: ${text}`));
+    expect(asked).toHaveLength(requests);
+    expect(world.clock.now() - since).toBeLessThan(10.1 * minuteMs);
+  });
+
+  test.each([
+    [50_000, []],
+    [70_000, ['cannot save data on node n1: the node does not answer']],
+  ])('waits a minute for a user: a node that is away for %i ms', async (awayMs, failures) => {
+    const { world, node, work } = await withBackup();
+    node.isAway = true;
+    world.clock.timer(awayMs, () => (node.isAway = false));
+    expect((await work({ kind: 'run' })).Failures).toEqual(failures);
+  });
+});
+
+test('a pause over ten seconds or half its limit is advice, which names the callers with health checks', async () => {
+  const { world, store, node, work } = await withBackup();
+  const Networks = [{ Target: 'inner' }];
+  const checked = { Image: 'web', Healthcheck: { Test: ['CMD', 'true'] } };
+  await world.spec('db', { TaskTemplate: { ...world.get('db').spec.TaskTemplate, Networks } });
+  await world.spec('web', { TaskTemplate: { ContainerSpec: checked, Networks } });
+  await world.spec('apart', { TaskTemplate: { ContainerSpec: checked } });
+  await world.spec('unchecked', { TaskTemplate: { ContainerSpec: { Image: 'web' }, Networks } });
+  const after = async (pausedMs: number) => {
+    node.copy = async () => pausedMs;
+    await work({ kind: 'run' });
+    return [...pauseProblems(store.view)].map(({ level, text }) => `${level}: ${text}`);
+  };
+  expect(await after(10_100)).toEqual([expect.stringMatching(/^advice: .*data for 10.1 s.*those of web\. .*x-backup/)]);
+  expect(await after(10_000)).toEqual([]);
+  await configure(store, { 'tscluster.backup-pause': '8s' });
+  expect([await after(4_100), await after(4_000)]).toEqual([[expect.stringContaining('fails at 8s')], []]);
+});
+
+function configure(store, labels: object) {
+  return store.transact((tx) => {
+    const { spec, ...cluster } = tx.cluster();
+    tx.update('cluster', { ...cluster, spec: { ...spec, Labels: { ...spec.Labels, ...labels } } });
+  });
+}
+
+describe('a year of nights', () => {
+  interface Made {
+    readonly id: string;
+    readonly at: number;
+    readonly periods: Readonly<Record<string, string>>;
+    /** Of its volume. Undefined: it lacks the volume. */
+    readonly folder: number | undefined;
+  }
+  const dayOf = (at: number) => new Date(at).toISOString().slice(0, 10);
+  const periodsOf = (at: number) => ({
+    d: dayOf(at),
+    w: dayOf(at - ((new Date(at).getUTCDay() + 6) % 7) * dayMs),
+    m: dayOf(at).slice(0, 7),
+  });
+
+  /** The manual's words, applied to all backups that were ever made. */
+  function promised(made: readonly Made[], keep: string, now: number) {
+    const byRule = (all: readonly Made[]) => [
+      ...all.filter(({ at }) => now - at < dayMs),
+      ...keep.split(',').flatMap((rule) => {
+        const periods = all.map((one) => one.periods[rule.slice(-1)]);
+        return all.filter((_, index) => periods[index] !== periods[index + 1]).slice(-Number.parseInt(rule, 10));
+      }),
+    ];
+    const runs = byRule(made);
+    const good = made.filter(({ folder }) => folder !== undefined);
+    const kept = new Set([
+      ...runs,
+      ...byRule(good).filter(({ at }) => runs.some((run) => run.at <= at)),
+      ...good.filter(({ folder }, index) => folder !== good[index + 1]?.folder),
+    ]);
+    return made.filter((one) => kept.has(one)).map(({ id, folder }) => [id, folder === undefined ? 0 : 1]);
+  }
+
+  test('with failures among them keeps exactly what --backup-keep promises', async () => {
+    const { world, store, options, node, repository, folder } = await withBackup();
+    const keep = '7d,8w,6m';
+    await configure(store, { 'tscluster.backup-keep': keep });
+    await world.stop();
+    repository.stored = [];
+    const { clock } = world;
+    const random = seededRandom(64);
+    const made: Made[] = [];
+    const faults = ['late', 'node', 'open', 'lock', 'save /cluster.tar', 'forget', 'leader'];
+    const met = new Set<string>();
+    let createdAt = 1;
+    let loop = new BackupLoop(options);
+    loop.start();
+    for (let night = 1; night <= 365; night++) {
+      const long = night > 100 && night < 120 ? 'node' : night > 200 && night < 240 ? 'forget' : undefined;
+      const fault = long ?? faults[random.uint32() % (4 * faults.length)] ?? 'none';
+      met.add(fault);
+      if (night === 50 || night === 300) Object.assign(folder, { createdAt: ++createdAt });
+      clock.time = night * dayMs + 210 * minuteMs;
+      node.isAway = fault === 'late' || fault === 'node';
+      if (fault === 'late') clock.timer(9 * minuteMs, () => (node.isAway = false));
+      repository.refused = [fault];
+      node.copy = async () => {
+        if (fault !== 'leader') return 0;
+        node.copy = async () => 0;
+        void loop.stop();
+        loop = new BackupLoop(options);
+        clock.timer(1_000, () => loop.start());
+        return 0;
+      };
+      // Only a repository that is away stays so for the retry of a run without a manifest.
+      const isOver = () => {
+        const { last, running } = store.view.cluster().backups;
+        if (last.at < night * dayMs || running !== undefined) return false;
+        if (fault !== 'open') repository.refused = [];
+        return last.cuts === 0 || fault === 'open';
+      };
+      while (!isOver()) await nextTurn(clock.runDeferred() || clock.runTimer(Number.POSITIVE_INFINITY));
+      if (fault === 'open') continue;
+      const { id, at } = store.view.cluster().backups.last;
+      made.push({ id, at, periods: periodsOf(at), folder: fault === 'node' ? undefined : createdAt });
+      const present = runsIn(repository.stored).map((run) => [run.id, run.volumes.length]);
+      const due = promised(made, keep, clock.now());
+      expect(present, `night ${night}: ${fault}`).toEqual(fault === 'forget' ? expect.arrayContaining(due) : due);
+      if (fault !== 'forget')
+        expect(repository.stored).toHaveLength(due.reduce((sum, [, count]) => sum + 1 + count, 0));
+    }
+    await loop.stop();
+    expect(met).toEqual(new Set([...faults, 'none']));
+  }, 900_000);
 });

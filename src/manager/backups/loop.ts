@@ -6,7 +6,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { listed } from '../../lib/listed.ts';
 import { plural } from '../../lib/text.ts';
-import { type RunMark } from '../../model/backup.ts';
+import type { Pause, RunMark } from '../../model/backup.ts';
 import { nextBackupAt } from '../../model/backup-schedule.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
@@ -23,6 +23,7 @@ import type { Repository, Snapshot } from './repository.ts';
 import { restore } from './restore.ts';
 import { expiredSnapshots } from './retention.ts';
 import { Saving } from './save.ts';
+import { patienceMs, Turns } from './turns.ts';
 
 export interface BackupLoopOptions extends LeaderPorts {
   readonly repositoryOf: (env: ResticEnv) => Repository;
@@ -33,13 +34,21 @@ interface Active {
   readonly ended: Promise<void>;
 }
 
-type Outcome = { readonly failures: readonly string[]; readonly isCut: boolean; readonly pruneError?: string };
+interface Outcome {
+  readonly failures: readonly string[];
+  readonly isCut: boolean;
+  readonly pruneError?: string;
+  /** Absent: those of the run before still count. */
+  readonly pauses?: readonly Pause[];
+}
 
 const lookMs = 5_000;
 const idChars = 12;
 /** For the commands that wait. */
 const jobsKeptMax = 16;
-const stored = { failuresMax: 10, charsMax: 600 };
+const stored = { failuresMax: 10, charsMax: 600, pausesMax: 5 };
+/** Whoever has typed the command waits for it, often beside a dead host, and can repeat it. */
+const commandPatienceMs = 60_000;
 const nouns = { run: 'backup', restore: 'restore', check: 'check' };
 
 export class BackupLoop implements LeaderLoop {
@@ -66,9 +75,15 @@ export class BackupLoop implements LeaderLoop {
 
   /** Begins the work, and returns. Errors: `invalid`, `failed_precondition`, `conflict`. */
   begin(request: BackupRequest): BackupJob {
+    return this.#begin(request, commandPatienceMs);
+  }
+
+  /** `awayPatienceMs`: how long a run waits for nodes that are away. */
+  #begin(request: BackupRequest, awayPatienceMs: number): BackupJob {
     const { store, random, repositoryOf, log } = this.#options;
     const { kind } = request;
-    const repository = repositoryOf(resticEnvOf(store.view));
+    const cached = repositoryOf(resticEnvOf(store.view));
+    const repository = kind === 'check' ? cached.withoutCache() : cached;
     const { id: clusterId = '', backups } = store.view.cluster() ?? {};
     const busy = [kind, ...(kind === 'run' ? ['restore' as const] : [])].find((one) => this.#active.has(one));
     if (busy !== undefined) throw new ClusterError('conflict', `a ${nouns[busy]} is under way: try again after it`);
@@ -80,7 +95,8 @@ export class BackupLoop implements LeaderLoop {
     const job = new Job(newId(random).slice(-idChars));
     const abort = new AbortController();
     const signal = AbortSignal.any([this.#stopped.signal, abort.signal]);
-    const ended = this.#carryOut({ ...this.#options, clusterId, repository, job, signal }, request)
+    const work = { ...this.#options, clusterId, repository, job, signal };
+    const ended = (kind === 'run' ? this.#run(work, new Turns(awayPatienceMs)) : this.#read(work, request))
       .catch((error: unknown) => void job.failures.push(messageOf(error)))
       .finally(() => {
         job.isOver = true;
@@ -120,11 +136,10 @@ export class BackupLoop implements LeaderLoop {
       await store.transact((tx) => endRun(tx, running, { failures: ['its leader stopped leading'], isCut: true }));
     const cluster = store.view.cluster();
     const isDue = cluster !== undefined && nextBackupAt(cluster, clock.now()) <= clock.now();
-    if (isDue && !this.#stopped.signal.aborted) this.begin({ kind: 'run' });
+    if (isDue && !this.#stopped.signal.aborted) this.#begin({ kind: 'run' }, patienceMs);
   }
 
-  async #carryOut(work: Work, request: BackupRequest): Promise<void> {
-    if (request.kind === 'run') return this.#run(work);
+  async #read(work: Work, request: BackupRequest): Promise<void> {
     const { runs, doubt } = await readCatalogue(work);
     // A restore has to make do with the rest.
     if (doubt !== undefined) work.job[request.kind === 'restore' ? 'warnings' : 'failures'].push(doubt);
@@ -138,42 +153,50 @@ export class BackupLoop implements LeaderLoop {
     await run?.ended;
   }
 
-  async #run(work: Work): Promise<void> {
+  async #run(work: Work, turns: Turns): Promise<void> {
     const { store, clock, repository, clusterId, job, signal } = work;
     const run = { id: job.id, at: clock.now() };
     await store.transact((tx) => changeBackupStatus(tx, (status) => ({ ...status, running: run })));
     let [isOpen, isCut] = [false, true];
+    let lockError: string | undefined;
+    let pauses: readonly Pause[] | undefined;
     try {
       // Before any task is paused.
       job.begin('opening the repository');
       await repository.open(signal);
-      await repository.unlock(signal);
+      // The lock of an earlier backup blocks no other, and some storage deletes nothing.
+      lockError = await repository.unlock(signal).then(() => undefined, messageOf);
       const writer = new RunWriter(clusterId, run, await repository.snapshots(signal));
       isOpen = true;
-      await new Saving(work, writer).run();
+      pauses = await new Saving(work, writer, turns).run();
       isCut = false;
     } catch (error) {
       job.failures.unshift(messageOf(signal.aborted ? signal.reason : error));
     }
     // Also after a failure, which may be that the repository is full.
-    const pruneError = isOpen && !signal.aborted ? await prune(work).then(() => undefined, messageOf) : undefined;
+    const pruneError =
+      isOpen && !signal.aborted ? await prune(work, lockError).then(() => undefined, messageOf) : undefined;
     if (pruneError !== undefined) job.warnings.push(`old backups were not removed: ${pruneError}`);
     if (!isCut) job.lines.push(`backup ${run.id} is ${job.failures.length === 0 ? 'complete' : 'incomplete'}`);
-    await store.transact((tx) => endRun(tx, run, { failures: job.failures, isCut, ...defined({ pruneError }) }));
+    await store.transact((tx) =>
+      endRun(tx, run, { failures: job.failures, isCut, ...defined({ pruneError, pauses }) }),
+    );
   }
 }
 
-function endRun(tx: Transaction, run: RunMark, { failures, isCut, pruneError }: Outcome): void {
+function endRun(tx: Transaction, run: RunMark, { failures, isCut, pruneError, pauses }: Outcome): void {
   const short = (text: string) => text.slice(0, stored.charsMax);
   changeBackupStatus(tx, (status) => {
     const { running, ...rest } = status;
     if (running?.id !== run.id) return status;
+    const longest = (pauses ?? status.last?.pauses ?? []).toSorted((one, other) => other.ms - one.ms);
     const last = {
       ...run,
       endedAt: tx.now,
       failures: failures.slice(0, stored.failuresMax).map(short),
       cuts: isCut ? (status.last?.cuts ?? 0) + 1 : 0,
       ...defined({ pruneError: pruneError && short(pruneError) }),
+      ...(longest.length > 0 && { pauses: longest.slice(0, stored.pausesMax) }),
     };
     return { ...rest, last };
   });
@@ -203,11 +226,16 @@ async function readCatalogue(work: Work): Promise<Catalogue> {
   return { snapshots, runs, doubt: unread.size === 0 ? undefined : doubt };
 }
 
-async function prune(work: Work): Promise<void> {
+async function prune(work: Work, lockError: string | undefined): Promise<void> {
   const { store, clock, repository, clusterId, job, signal, confirmLead } = work;
   const { snapshots, doubt } = await readCatalogue(work);
   // Without its manifest, a complete run looks like one that was cut.
   if (doubt !== undefined) throw new ClusterError('failed_precondition', doubt);
+  if (lockError !== undefined)
+    throw new ClusterError(
+      'failed_precondition',
+      `old locks cannot be removed, and each slows every backup: if the storage refuses that, allow deletion in the folder "locks"; ${lockError}`,
+    );
   const keep = backupSettings.backupKeep.read(store.view.cluster()?.spec.Labels);
   const ids = expiredSnapshots(snapshots, { clusterId, keep, now: clock.now() }).map(({ id }) => id);
   if (ids.length === 0) return;

@@ -21,6 +21,8 @@ export function repositoryFor(view: ClusterView, repository: Repository): Reposi
     ids: (signal) => repository.ids(signal),
     snapshots: async (signal) => (await repository.snapshots(signal)).map(adopt),
     read: (snapshot, signal) => repository.read(snapshot, signal),
+    withoutCache: () => repositoryFor(view, repository.withoutCache()),
+    checkWritable: refuse,
     create: refuse,
     save: refuse,
     unlock: refuse,

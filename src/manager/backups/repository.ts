@@ -3,6 +3,10 @@
 export interface Repository {
   /** Returns its id. */
   open(signal: AbortSignal): Promise<string>;
+  /** Fails if a `save` could not begin: it is away or read-only, or has an exclusive lock. */
+  checkWritable(signal: AbortSignal): Promise<void>;
+  /** The same repository, with every byte from its storage. */
+  withoutCache(): Repository;
   /** Fails if there is one already. */
   create(signal: AbortSignal): Promise<void>;
   /** Of all snapshots. */
@@ -15,7 +19,7 @@ export interface Repository {
   read(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Removes the locks of programs that have died. */
   unlock(signal: AbortSignal): Promise<void>;
-  /** Removes the snapshots, and frees their space. */
+  /** Removes the snapshots. It frees their space only if all of them are gone. */
   forget(ids: readonly string[], signal: AbortSignal): Promise<void>;
 }
 

@@ -46,6 +46,14 @@ test('all runs of the last 24 hours stay, and days without a run do not count', 
   expect(having(prune(shelf, '2d', 91 * dayMs + hourMs / 2))).toEqual(['b', 'd', 'e']);
 });
 
+test('the newest run stays although a clock was far behind in the one before', () => {
+  const shelf = new Shelf()
+    .run('a', 42 * dayMs)
+    .run('b', 0)
+    .run('c', 42 * dayMs);
+  expect(having(prune(shelf, '1d', 44 * dayMs))).toEqual(['c']);
+});
+
 test('a volume that has failed in the run of a week is kept from the run before', () => {
   const shelf = nightly(20, '3w', (day) => ({ volumes: day === 18 ? [{ volume: 'log' }] : [{}, { volume: 'log' }] }));
   expect([having(shelf), having(shelf, 'log')]).toEqual([

@@ -1,5 +1,6 @@
 /** Which snapshots of this cluster a run removes. Pure. */
 
+import { groupBy } from '../../lib/group-by.ts';
 import { type Keep, keepUnits } from '../../model/backup-settings.ts';
 import { ownSnapshots, runsIn, type SavedVolume, seriesIn } from './catalogue.ts';
 import type { Snapshot } from './repository.ts';
@@ -54,8 +55,9 @@ export function expiredSnapshots(all: readonly Snapshot[], retention: Retention)
  */
 function chosen<T>(oldestFirst: readonly T[], timeOf: (one: T) => number, { keep, now }: Retention): readonly T[] {
   const newestOfPeriods = keepUnits.flatMap((unit) => {
-    const newest = new Map(oldestFirst.map((one) => [periods[unit](timeOf(one)), one]));
-    return [...newest.values()].reverse().slice(0, keep[unit] ?? 0);
+    // From the newest on, because a period may come twice if a clock has gone back.
+    const byPeriod = groupBy(oldestFirst.toReversed(), (one) => String(periods[unit](timeOf(one))));
+    return [...byPeriod.values()].slice(0, keep[unit] ?? 0).flatMap((all) => all.slice(0, 1));
   });
   return [...newestOfPeriods, ...oldestFirst.filter((one) => now - timeOf(one) < dayMs)];
 }

@@ -5,56 +5,68 @@ import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { unlessStalled } from '../../lib/stall.ts';
 import { humanSize, plural } from '../../lib/text.ts';
+import type { Pause } from '../../model/backup.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
-import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { asSaved, backupModeOf, groupsToSave, presentFolderOf } from '../../tasks/backups.ts';
+import { asSaved, backupModeOf, presentFolderOf } from '../../tasks/backups.ts';
 import { defectOf, folderOn } from '../../tasks/claims.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { refuseDuring, type VolumeWork, workOn } from '../../tasks/volume-work.ts';
+import { type VolumeWork, workOn } from '../../tasks/volume-work.ts';
 import { noteUnlessDeleted } from '../store/backups.ts';
 import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
-import { type Work, waitUntil } from './job.ts';
+import type { Work } from './job.ts';
 import { brokenStream, withNodeStream } from './node-stream.ts';
 import type { Snapshot } from './repository.ts';
 import { packState } from './state-archive.ts';
+import type { Obstacle, Turn, Turns } from './turns.ts';
 
-/** A task that has to stop ends the pause, as in any deploy. */
-const retry = { times: 3, afterMs: 5_000 };
-const otherWorkLimitMs = 10 * 60_000;
+/** While a node makes its first copy, which may take minutes, and is followed by the pause. */
+const recheckMs = 20_000;
+/** A volume that the run waits for may have moved, or been deleted. */
+const regroupMs = 5_000;
 
 /** It ends the run: more pauses would be for nothing. Any other error fails only its volumes. */
 class RepositoryFailure extends Error {}
 
+/** A later try of the same run may succeed. */
+class NotNow extends Error {
+  readonly obstacle: Obstacle;
+
+  constructor(message: string, kind: Obstacle['kind'], wasAsked = false) {
+    super(message);
+    this.obstacle = { kind, wasAsked };
+  }
+}
+
+interface Description {
+  readonly notes: readonly VolumeNote[];
+  readonly isLive: boolean;
+  readonly gone: readonly string[];
+}
+
+type SavedPart = PartNote & { readonly note: VolumeNote };
+
 export class Saving {
   readonly #work: Work;
   readonly #writer: RunWriter;
+  readonly #turns: Turns;
   readonly #parts: PartNote[] = [];
   readonly #volumes: VolumeNote[] = [];
-  /** Each folder that has had its turn, by node and name. */
-  readonly #tried = new Set<string>();
+  readonly #pauses: Pause[] = [];
   #begunParts = 0;
   #failed = 0;
 
-  constructor(work: Work, writer: RunWriter) {
+  constructor(work: Work, writer: RunWriter, turns: Turns) {
     this.#work = work;
     this.#writer = writer;
+    this.#turns = turns;
   }
 
   /** Resolves when the manifest is written. The job has the failures of what it lacks. */
-  async run(): Promise<void> {
+  async run(): Promise<readonly Pause[]> {
     const { store, clock, job, images, confirmLead } = this.#work;
-    // Until none is left, because a volume may move to a node that has had its turn.
-    for (let next = this.#nextNode(); next !== undefined; next = this.#nextNode()) {
-      const { node, groups } = next;
-      for (const names of groups) {
-        for (const name of names) this.#tried.add(`${node.id} ${name}`);
-        await this.#attempt(`${listed(names)} on node ${hostnameOf(node)}`, names.length, () =>
-          this.#saveGroup(node.id, names),
-        );
-      }
-    }
+    await this.#saveVolumes();
     for (const saved of [...store.view.list('backup')].flatMap(({ folders }) => folders))
       if (presentFolderOf(store.view, saved) === undefined)
         job.lines.push(`skipped ${saved.volume}: no node has it, and its last backup stays`);
@@ -63,58 +75,83 @@ export class Saving {
     const imageIds = [...store.view.list('image')].map(({ id }) => id);
     const state = await packState(store, clock.now());
     if (images !== undefined && imageIds.length > 0)
-      await this.#attempt('the pushed images', 1, () => this.#saveImages(images, imageIds));
+      await this.#saveImages(images, imageIds).catch((error: unknown) => this.#fail('the pushed images', 1, error));
     await confirmLead();
     job.begin('saving the state of the cluster');
     await this.#upload(this.#writer.manifest(this.#parts, this.#failed), state);
     job.lines.push(`saved the state of the cluster: ${humanSize(job.bytes)}`);
+    return this.#pauses;
   }
 
-  /** A group that has gained a volume gets a second turn. */
-  #nextNode(): { node: Node; groups: readonly (readonly string[])[] } | undefined {
-    const { view } = this.#work.store;
-    for (const node of view.list('node')) {
-      const isDue = (name: string) => !this.#tried.has(`${node.id} ${name}`);
-      const groups = groupsToSave(view, node).filter((names) => names.some(isDue));
-      if (groups.length > 0) return { node, groups };
-    }
-    return undefined;
-  }
-
-  async #attempt(what: string, count: number, save: () => Promise<void>): Promise<void> {
-    const { clock, job, signal } = this.#work;
-    for (let tries = 1; ; tries++) {
+  async #saveVolumes(): Promise<void> {
+    const { store, clock, job, signal } = this.#work;
+    const reasons = new Map<string, string>();
+    for (;;) {
+      const turn = this.#turns.next(store.view, clock.monotonic());
+      if (turn === undefined) return;
+      const what = `${listed(turn.names)} on node ${hostnameOf(turn.node)}`;
+      const waitMs = turn.dueAt - clock.monotonic();
+      if (waitMs > 0) {
+        job.begin(`waiting to try ${what} again: ${reasons.get(what) ?? 'its node was away or busy'}`);
+        await sleep(clock, Math.min(Math.ceil(waitMs), regroupMs), signal);
+        continue;
+      }
       try {
-        return await save();
+        this.#turns.end(turn, await this.#saveGroup(turn));
       } catch (error) {
         signal.throwIfAborted();
-        if (error instanceof RepositoryFailure) throw error;
-        if (!isKind(error, 'conflict') || tries === retry.times) {
-          this.#failed += count;
-          return void job.failures.push(`cannot save ${what}: ${messageOf(error)}`);
-        }
+        reasons.set(what, messageOf(error));
+        if (error instanceof NotNow && this.#turns.postpone(turn, error.obstacle, clock.monotonic())) continue;
+        this.#turns.end(turn);
+        this.#fail(what, turn.names.length, error);
       }
-      await sleep(clock, retry.afterMs, signal);
     }
+  }
+
+  #fail(what: string, count: number, error: unknown): void {
+    const { job, signal } = this.#work;
+    signal.throwIfAborted();
+    if (error instanceof RepositoryFailure) throw error;
+    this.#failed += count;
+    job.failures.push(`cannot save ${what}: ${messageOf(error)}`);
   }
 
   /**
    * The manifest names all of the group or none, so the newest backups of a task are of one moment.
+   * Returns the names that were deleted or have moved since the turn began.
    */
-  async #saveGroup(nodeId: string, names: readonly string[]): Promise<void> {
-    const { store, job } = this.#work;
-    await this.#waitForOtherWork(nodeId, names);
-    const { notes, isLive } = await this.#describe(nodeId, names);
-    if (notes.length === 0) return;
+  async #saveGroup(turn: Turn): Promise<readonly string[]> {
+    const { job } = this.#work;
+    // restic takes seconds, so a node that is away costs no call, and the description is renewed.
+    const first = await this.#describe(turn);
+    const mustCheck = first.notes.length > 0 && !first.isLive;
+    if (mustCheck) await this.#checkRepository();
+    const { notes, isLive, gone } = mustCheck ? await this.#describe(turn) : first;
+    if (notes.length === 0) return gone;
+    const volumes = notes.map(({ volume }) => volume);
+    job.begin(`copying ${listed(volumes)} on node ${hostnameOf(turn.node)}`);
+    const saved = await this.#fetch(turn.node.id, notes, isLive);
+    if (!isLive) this.#pauses.push({ volumes, ms: saved[0]?.pausedMs ?? 0 });
+    for (const { note, ...part } of saved) {
+      this.#parts.push(part);
+      this.#volumes.push(note);
+      const pause = isLive ? 'not paused' : `paused for ${(part.pausedMs / 1000).toFixed(1)} s`;
+      job.lines.push(`saved ${note.volume} from node ${note.hostname}: ${humanSize(part.bytes)}, ${pause}`);
+    }
+    return gone;
+  }
+
+  async #fetch(nodeId: string, notes: readonly VolumeNote[], isLive: boolean): Promise<readonly SavedPart[]> {
+    const { store, clock, job } = this.#work;
     const pauseLimitMs = backupSettings.backupPause.read(store.view.cluster()?.spec.Labels);
-    const wanted = notes.map(({ volume }) => volume);
-    job.begin(`copying ${listed(wanted)} on node ${notes[0]?.hostname}`);
-    const saved = await withNodeStream(this.#work, nodeId, async (stream) => {
-      stream.widen(this.#work.clock);
-      stream.send({ kind: 'saveVolumes', names: wanted, isLive, pauseLimitMs });
-      const pausedMs = await this.#untilCopied(stream);
+    let wasAsked = false;
+    return withNodeStream(this.#work, nodeId, async (stream) => {
+      stream.widen(clock);
+      stream.send({ kind: 'saveVolumes', names: notes.map(({ volume }) => volume), isLive, pauseLimitMs });
+      wasAsked = true;
+      const pausedMs = await this.#whileWritable(this.#untilCopied(stream));
       const chunks = stream.chunks();
-      const parts: (PartNote & { readonly note: VolumeNote })[] = [];
+      const parts: SavedPart[] = [];
       for (const note of notes) {
         const part = ++this.#begunParts;
         job.begin(`saving ${note.volume}`);
@@ -122,46 +159,55 @@ export class Saving {
         parts.push({ part, bytes: job.bytes, pausedMs, note });
       }
       return parts;
+    }).catch((error: unknown) => {
+      // Also if a task has to stop, which ends the pause.
+      if (isKind(error, 'conflict')) throw new NotNow(error.message, 'busy', wasAsked);
+      const isAway = isKind(error, 'unavailable') || (!wasAsked && isKind(error, 'deadline'));
+      throw isAway ? new NotNow(messageOf(error), 'away', wasAsked) : error;
     });
-    for (const { note, ...part } of saved) {
-      this.#parts.push(part);
-      this.#volumes.push(note);
-      const pause = isLive ? 'not paused' : `paused for ${(part.pausedMs / 1000).toFixed(1)} s`;
-      job.lines.push(`saved ${note.volume} from node ${note.hostname}: ${humanSize(part.bytes)}, ${pause}`);
+  }
+
+  /** A pause is for nothing if the repository then takes no snapshot. */
+  async #checkRepository(): Promise<void> {
+    const { repository, signal } = this.#work;
+    await repository.checkWritable(signal).catch((cause: unknown) => {
+      throw new RepositoryFailure(messageOf(cause), { cause });
+    });
+  }
+
+  async #whileWritable(copy: Promise<number>): Promise<number> {
+    const { clock, signal } = this.#work;
+    const copied = new AbortController();
+    const stop = () => copied.abort();
+    copy.then(stop, stop);
+    for (;;) {
+      await sleep(clock, recheckMs, AbortSignal.any([signal, copied.signal])).catch(() => signal.throwIfAborted());
+      if (copied.signal.aborted) return copy;
+      await this.#checkRepository();
     }
   }
 
-  /** The end of a move takes seconds or minutes, and the next run is a day away. */
-  async #waitForOtherWork(nodeId: string, names: readonly string[]): Promise<void> {
-    const { store, job } = this.#work;
-    const find = () => names.flatMap((name) => workInTheWay(store.view, name, nodeId)).find((one) => !one.deadNode);
-    const first = find();
-    if (first === undefined) return;
-    job.begin(`waiting while the cluster is ${first.text}`);
-    if (!(await waitUntil(this.#work, otherWorkLimitMs, () => find() === undefined)))
-      throw refused(`the cluster is still ${(find() ?? first).text}`);
-  }
-
-  /** Leaves out what was deleted or has moved since the run began. */
-  async #describe(nodeId: string, names: readonly string[]): Promise<{ notes: VolumeNote[]; isLive: boolean }> {
+  async #describe({ node: { id: nodeId }, names }: Turn): Promise<Description> {
     const { store, ask } = this.#work;
     const { view } = store;
-    if (view.get('node', nodeId)?.status.state === 'down') throw refused('the node is down');
-    const known = (await ask(nodeId, { kind: 'listVolumes', withSizes: false }))?.volumes;
+    const isDown = view.get('node', nodeId)?.status.state === 'down';
+    const known = isDown ? undefined : (await ask(nodeId, { kind: 'listVolumes', withSizes: false }))?.volumes;
     const node = view.get('node', nodeId);
-    if (node === undefined || known === undefined) throw refused('the node does not answer');
+    if (node === undefined || known === undefined)
+      throw new NotNow(isDown ? 'the node is down' : 'the node does not answer', 'away');
+    const gone = names.filter((name) => asSaved(folderOn(view, node, name)) === undefined);
     const found = names.flatMap((name) => {
       const folder = folderOn(view, node, name);
       const [saved, facts] = [asSaved(folder), known.find((one) => one.name === name)];
       const mode = backupModeOf(view, folder, facts?.labels);
-      if (saved === undefined) this.#tried.delete(`${nodeId} ${name}`); // it may come back
       if (saved === undefined || mode === 'false') return [];
-      refuseDuring(workInTheWay(view, name, nodeId));
+      const [work] = workInTheWay(view, name, nodeId);
+      if (work !== undefined) throw new NotNow(`the cluster is still ${work.text}`, work.deadNode ? 'away' : 'busy');
       if (facts === undefined || defectOf(view, folder) !== undefined)
         throw refused(`the node does not have the current files of ${name}`);
       return { mode, note: { ...saved, createdAt: facts.createdAt, hostname: hostnameOf(node), labels: facts.labels } };
     });
-    return { notes: found.map(({ note }) => note), isLive: found.every(({ mode }) => mode === 'live') };
+    return { notes: found.map(({ note }) => note), isLive: found.every(({ mode }) => mode === 'live'), gone };
   }
 
   /** Returns the length of the pause. */

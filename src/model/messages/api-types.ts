@@ -416,6 +416,8 @@ export interface ApiFileUpdate {
   readonly ID: string;
   /** The names of the services that used another version. */
   readonly Services: readonly string[];
+  /** About the repository, if it is the secret of `--backup-to`. */
+  readonly Warnings?: readonly string[];
 }
 
 /** Access to the API from other machines. */

@@ -56,9 +56,9 @@ export interface ClusterBackups {
   list(): Promise<readonly BackupRun[]>;
   /**
    * Creates the repository of this `restic.env` if there is none, and has every manager open it.
-   * Errors: `invalid`; `failed_precondition`, with restic's reason.
+   * Returns warnings. Errors: `invalid`; `failed_precondition`, with restic's reason.
    */
-  prepare(text: string, what: string): Promise<void>;
+  prepare(text: string, what: string): Promise<readonly string[]>;
 }
 
 /** How long restic may take to open a repository. It would retry a dead server for 15 minutes. */

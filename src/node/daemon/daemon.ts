@@ -32,6 +32,7 @@ import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
 import { explainDisk } from '../recovery/disk-errors.ts';
 import { Restic } from '../recovery/restic.ts';
+import { ResticCache } from '../recovery/restic-cache.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
 import { handleBugs } from './bugs.ts';
@@ -107,6 +108,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   const facts = { version: await runtime.probe(), snapshotter: await runtime.snapshotter(), ...isolation };
   await network.start();
   if (halts) return haltAlone(runtime, options.dataDir, log).then(() => end(undefined));
+  const cache = new ResticCache(options.dataDir);
   const node = new ClusterNode({
     dataDir: options.dataDir,
     listenAddr: options.listenAddr,
@@ -127,7 +129,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
     },
     internet: {
       ...internetThrough(new Outbound({ clock: realClock })),
-      repositoryOf: (env) => new Restic(env, { clock: realClock, dataDir: options.dataDir }),
+      repositoryOf: (env) => new Restic(env, { clock: realClock, dataDir: options.dataDir, cache }),
     },
     machine: machineFacts(options, facts),
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),

@@ -212,6 +212,8 @@ describe('on real nodes', () => {
     const changes: string[] = [];
     const repository = {
       open: async () => 'repository',
+      withoutCache: () => repository,
+      checkWritable: async () => void changes.push('lock'),
       ids: async () => [...stored.keys()].map(({ id }) => id),
       snapshots: async () => [...stored.keys()],
       async *read({ id }) {

@@ -9,19 +9,26 @@ import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
-import type { Clock } from '../../lib/clock.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, type ErrorKind, messageOf } from '../../lib/errors.ts';
-import { type ResticEnv, withoutCredentials } from '../../model/restic-env.ts';
+import { forEveryRestic, type ResticEnv } from '../../model/restic-env.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { findProgram, notInstalled } from '../../worker/system/programs.ts';
 import { type Running, start } from '../../worker/system/run.ts';
+import { Complaints } from './restic-words.ts';
 
 export interface ResticCall {
   readonly args: readonly string[];
   readonly input?: AsyncIterable<Uint8Array>;
   /** It fails when no byte has passed for this long. */
   readonly quietMaxMs: number;
+  /** Its reading counts too: it fetches all snapshots, indexes or locks without a word. */
+  readonly readsSilently?: true;
   readonly isNice?: true;
+  /** Absent: it uses no cache. */
+  readonly cacheDir?: string | undefined;
+  /** Gets what a restic that has succeeded has complained of, if anything. */
+  readonly onComplaint?: (text: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -70,7 +77,8 @@ die $status & 127 ? "it was killed\n" : "it ended with code " . ($status >> 8) .
 const inherited = /^(PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY)$/i;
 /** After the wrapper's own time for an interrupted restic. */
 const killAfterMs = 7_000;
-const complaintsMax = 3;
+/** Less is what an idle restic reads, or one that retries. The time bounds one that never ends. */
+const reading = { bytesMin: 16_384, looksPerLimit: 4, maxMs: 3_600_000 };
 
 /**
  * Yields its standard output. Errors: `deadline`, `failed_precondition`; those of `input` and
@@ -78,20 +86,17 @@ const complaintsMax = 3;
  */
 export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock): AsyncGenerator<Buffer> {
   if (findProgram('restic') === undefined) throw new ClusterError('failed_precondition', notInstalled('restic'));
-  const complaints: string[] = [];
+  const complaints = new Complaints(env);
   const failed = (kind: ErrorKind, why: string) =>
-    new ClusterError(kind, withoutCredentials(`restic: ${[...complaints, why].filter(Boolean).join('; ')}`, env));
+    new ClusterError(kind, `restic: ${[complaints.text, why].filter(Boolean).join('; ')}`);
   const ended = new AbortController();
   const signal = AbortSignal.any([call.signal, ended.signal]);
   const quiet = watchQuiet(clock, call.quietMaxMs, () =>
     ended.abort(failed('deadline', `no progress for ${formatDuration(call.quietMaxMs * 1e6)}`)),
   );
-  const onLine = (line: string) => {
-    const text = plainText(line);
-    if (text !== '' && !complaints.includes(text) && complaints.push(text) > complaintsMax) complaints.shift();
-  };
   try {
-    const { socket, running } = await connect(call, onLine, { clock, signal });
+    const { socket, running } = await connect(call, (line) => complaints.add(line), { clock, signal });
+    if (call.readsSilently) watchReading(running, call.quietMaxMs, quiet.reset, { clock, signal }).catch(() => {});
     feed(socket, env, call.input, quiet.reset).catch((error: unknown) => ended.abort(error));
     try {
       for await (const bytes of socket) {
@@ -103,9 +108,10 @@ export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock)
     }
     await abortable(running.ended, signal).catch((cause: unknown) => {
       signal.throwIfAborted();
-      throw failed('failed_precondition', complaints.length > 0 ? '' : messageOf(cause));
+      throw failed('failed_precondition', complaints.text === '' ? messageOf(cause) : '');
     });
     signal.throwIfAborted();
+    if (complaints.text !== '') call.onComplaint?.(complaints.text);
   } finally {
     quiet.cancel();
     ended.abort();
@@ -114,7 +120,7 @@ export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock)
 
 /** restic stops when `signal` aborts. */
 async function connect(
-  { args, isNice }: ResticCall,
+  { args, isNice, cacheDir }: ResticCall,
   onLine: (line: string) => void,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<{ readonly socket: Socket; readonly running: Running }> {
@@ -125,8 +131,8 @@ async function connect(
     const path = join(folder, 'socket');
     await once(server.listen(path), 'listening');
     signal.throwIfAborted();
-    // Without a cache, nothing stays on a manager's disk.
-    const running = start('perl', ['-e', wrapper, path, isNice ? '19' : '0', '--no-cache', ...args], onLine);
+    const cache = cacheDir === undefined ? '--no-cache' : `--cache-dir=${cacheDir}`;
+    const running = start('perl', ['-e', wrapper, path, isNice ? '19' : '0', cache, ...args], onLine);
     signal.addEventListener('abort', () => {
       const cancel = clock.timer(killAfterMs, running.kill);
       running.ended.then(cancel, cancel);
@@ -155,7 +161,7 @@ async function feed(socket: Socket, env: ResticEnv, input: ResticCall['input'], 
     return sent;
   };
   const own = Object.entries(process.env).filter(([name]) => inherited.test(name));
-  await send(Buffer.from([...own, ...Object.entries(env)].flat().join('\0')));
+  await send(Buffer.from([...own, ...Object.entries(forEveryRestic(env))].flat().join('\0')));
   for await (const bytes of input ?? []) {
     if (bytes.length > 0) await send(bytes);
     if (socket.destroyed) return;
@@ -174,11 +180,19 @@ function watchQuiet(clock: Clock, limitMs: number, ring: () => void): { reset():
   return { reset: () => void (dueAt = clock.monotonic() + limitMs), cancel: () => cancel() };
 }
 
-/** With `--json`, later versions also complain in JSON. */
-function plainText(line: string): string {
-  const [, quoted] = /^\{.*"message":("(?:[^"\\]|\\.)*")/.exec(line) ?? [];
-  return (quoted === undefined ? line : String(JSON.parse(quoted)))
-    .replace(/^(Fatal|.* retrying after \S+): /, '')
-    .trim()
-    .slice(0, 400);
+async function watchReading(
+  running: Running,
+  quietMaxMs: number,
+  onProgress: () => void,
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<void> {
+  let before = 0;
+  for (const end = clock.monotonic() + reading.maxMs; clock.monotonic() < end; ) {
+    await sleep(clock, quietMaxMs / reading.looksPerLimit, signal);
+    // See proc_pid_io(5). The other counters also move while restic only waits.
+    const counts = [...(await running.activity()).matchAll(/rchar: (\d+)/g)];
+    const bytes = counts.reduce((sum, [, count]) => sum + Number(count), 0);
+    if (bytes - before >= reading.bytesMin) onProgress();
+    before = bytes;
+  }
 }

@@ -3,26 +3,36 @@
 import { dirname } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import { type Clock, sleep } from '../../lib/clock.ts';
-import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { asList, isRecord } from '../../lib/record.ts';
 import { stallLimitMs } from '../../lib/stall.ts';
+import { plural } from '../../lib/text.ts';
 import type { Repository, Snapshot } from '../../manager/backups/repository.ts';
 import { openLimitMs } from '../../model/messages/backups.ts';
-import { localFolderOf, type ResticEnv } from '../../model/restic-env.ts';
+import { needsOf } from '../../model/restic-advice.ts';
+import { localFolderOf, type ResticEnv, storageKindOf } from '../../model/restic-env.ts';
 import { checkRoom } from '../../worker/storage/confined.ts';
 import { runUnqueued } from '../../worker/system/run.ts';
+import type { ResticCache } from './restic-cache.ts';
 import { type ResticCall, runRestic } from './restic-process.ts';
 
-/** Below the patience of clients. */
 const listLimitMs = 100_000;
 /** It prints nothing while it repacks. */
 const pruneLimitMs = 6 * 3_600_000;
 const roomCheckMs = 250;
+/** Each snapshot is a request of its own, and restic's default is five at a time. */
+const readConnections = 32;
+/** They travel on the command line. */
+const forgetIdsMax = 1_000;
+
+const listing = { quietMaxMs: listLimitMs, readsSilently: true } as const;
+const transfer = { quietMaxMs: stallLimitMs, readsSilently: true } as const;
 
 export interface ResticOptions {
   readonly clock: Clock;
   /** The daemon's. A repository on the same disk must not fill it. */
   readonly dataDir: string;
+  readonly cache?: ResticCache | undefined;
 }
 
 export class Restic implements Repository {
@@ -34,9 +44,24 @@ export class Restic implements Repository {
     this.#options = options;
   }
 
+  withoutCache(): Repository {
+    return new Restic(this.#env, { ...this.#options, cache: undefined });
+  }
+
   async open(signal: AbortSignal): Promise<string> {
-    const config = await this.#json({ args: ['cat', 'config', '--no-lock'], quietMaxMs: openLimitMs, signal });
+    const call = { args: ['cat', 'config', '--no-lock'], quietMaxMs: openLimitMs, signal };
+    const text = await textOf(this.#run(call)).catch((cause: unknown) => {
+      // restic's words for a missing key or storage kind do not lead to the remedy.
+      if (signal.aborted || !(cause instanceof ClusterError)) throw cause;
+      throw new ClusterError(cause.kind, [cause.message, ...needsOf(this.#env)].join('; note that '), { cause });
+    });
+    const config = parsed(text);
     return String(isRecord(config) ? config['id'] : '');
+  }
+
+  async checkWritable(signal: AbortSignal): Promise<void> {
+    // It takes the same lock as a backup, which is a file that it writes.
+    await textOf(this.#run({ args: ['cat', 'config'], ...listing, signal }));
   }
 
   async create(signal: AbortSignal): Promise<void> {
@@ -51,19 +76,20 @@ export class Restic implements Repository {
 
   async ids(signal: AbortSignal): Promise<readonly string[]> {
     const args = ['list', 'snapshots', '--quiet', '--no-lock'];
-    return (await textOf(this.#run({ args, quietMaxMs: listLimitMs, signal }))).match(/^[\da-f]{64}$/gm) ?? [];
+    return (await textOf(this.#run({ args, ...listing, signal }))).match(/^[\da-f]{64}$/gm) ?? [];
   }
 
   async snapshots(signal: AbortSignal): Promise<readonly Snapshot[]> {
-    const list = await this.#json({ args: ['snapshots', '--json', '--no-lock'], quietMaxMs: listLimitMs, signal });
-    return asList(list)
-      .filter(isRecord)
-      .map(({ id, hostname, paths, tags }) => ({
-        id: String(id),
-        host: String(hostname),
-        path: String(asList(paths)[0]),
-        tags: asList(tags).map(String),
-      }));
+    const call = { args: ['snapshots', '--json', ...this.#readFlags()], ...listing, signal };
+    let hasComplained = false;
+    const list = snapshotsIn(await textOf(this.#runCached({ ...call, onComplaint: () => (hasComplained = true) })));
+    const { cache } = this.#options;
+    if (!hasComplained || cache === undefined) return list;
+    const read = new Set(list.map(({ id }) => id));
+    if ((await this.ids(signal)).every((id) => read.has(id))) return list;
+    // What it has left out may be damaged only in the cache.
+    await cache.discard();
+    return snapshotsIn(await textOf(this.#run(call)));
   }
 
   async save({ host, path, tags }: Omit<Snapshot, 'id'>, input: AsyncIterable<Uint8Array>, given: AbortSignal) {
@@ -72,34 +98,61 @@ export class Restic implements Repository {
     const ended = new AbortController();
     const signal = AbortSignal.any([given, ended.signal]);
     this.#watchRoom(signal).catch((error: unknown) => ended.abort(error));
-    const call = { args: [...args, ...tags.map((tag) => `--tag=${tag}`)], input, quietMaxMs: stallLimitMs, signal };
-    await textOf(this.#run(call)).finally(() => ended.abort());
+    const call = { args: [...args, ...tags.map((tag) => `--tag=${tag}`)], input, ...transfer, signal };
+    await textOf(this.#runCached(call)).finally(() => ended.abort());
   }
 
   read({ id, path }: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {
-    return this.#run({ args: ['dump', '--quiet', '--no-lock', id, path], quietMaxMs: stallLimitMs, signal });
+    return this.#runCached({ args: ['dump', '--quiet', ...this.#readFlags(), id, path], ...transfer, signal });
   }
 
   async unlock(signal: AbortSignal): Promise<void> {
-    await textOf(this.#run({ args: ['unlock'], quietMaxMs: listLimitMs, signal }));
+    await textOf(this.#run({ args: ['unlock'], ...transfer, signal }));
   }
 
   async forget(ids: readonly string[], signal: AbortSignal): Promise<void> {
-    // The limit bounds its time, and the room that it needs in a repository that may be full.
-    const args = ['forget', '--quiet', '--prune', '--max-repack-size=2g', ...ids];
+    // Storage that deletes nothing keeps this shared lock, which then prevents the exclusive one.
+    // That would stay too, and block every backup.
+    await this.checkWritable(signal);
+    for (let at = 0; at < ids.length; at += forgetIdsMax)
+      await this.#removeSnapshots(ids.slice(at, at + forgetIdsMax), signal);
+    // The limit bounds its time, and the room that it needs in a repository that may be full. It
+    // has no cache, which it would fill with the trees of other programs' snapshots.
+    const args = ['prune', '--quiet', '--max-repack-size=2g'];
     await textOf(this.#run({ args, isNice: true, quietMaxMs: pruneLimitMs, signal }));
+  }
+
+  /** restic 0.17 and 0.18 succeed even if a snapshot stays (restic issue 5233). */
+  async #removeSnapshots(ids: readonly string[], signal: AbortSignal): Promise<void> {
+    let why = 'the storage has kept them';
+    const call = { args: ['forget', '--quiet', ...ids], ...transfer, signal };
+    // The listing has just read the cache, and a refusal to delete is no reason to empty it.
+    await textOf(this.#runCached({ ...call, onComplaint: (text) => (why = text) }, { keepsCache: true }));
+    const left = new Set(await this.ids(signal));
+    const kept = ids.filter((id) => left.has(id)).length;
+    if (kept > 0)
+      throw new ClusterError('failed_precondition', `restic has not removed ${plural(kept, 'snapshot')}: ${why}`);
+  }
+
+  #readFlags(): readonly string[] {
+    return ['--no-lock', `--option=${storageKindOf(this.#env)}.connections=${readConnections}`];
   }
 
   #run(call: ResticCall): AsyncGenerator<Buffer> {
     return runRestic(this.#env, call, this.#options.clock);
   }
 
-  async #json(call: ResticCall): Promise<unknown> {
-    const text = await textOf(this.#run(call));
+  async *#runCached(call: ResticCall, { keepsCache = false } = {}): AsyncGenerator<Buffer> {
+    const { cache } = this.#options;
+    const cacheDir = await cache?.take();
     try {
-      return JSON.parse(text);
-    } catch (cause) {
-      throw new ClusterError('failed_precondition', `restic ${call.args[0]} has printed no JSON`, { cause });
+      yield* this.#run({ ...call, cacheDir });
+    } catch (error) {
+      // The cache may be the cause.
+      if (!keepsCache && isKind(error, 'failed_precondition')) await cache?.discard();
+      throw error;
+    } finally {
+      if (cacheDir !== undefined) await cache?.release();
     }
   }
 
@@ -119,4 +172,23 @@ export class Restic implements Repository {
         );
       });
   }
+}
+
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new ClusterError('failed_precondition', 'restic has printed no JSON', { cause });
+  }
+}
+
+function snapshotsIn(text: string): readonly Snapshot[] {
+  return asList(parsed(text))
+    .filter(isRecord)
+    .map(({ id, hostname, paths, tags }) => ({
+      id: String(id),
+      host: String(hostname),
+      path: String(asList(paths)[0]),
+      tags: asList(tags).map(String),
+    }));
 }
