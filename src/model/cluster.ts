@@ -125,12 +125,16 @@ export interface ClusterNetwork {
 /** What a new leader has to know, so that it repeats no message. */
 export interface NotifyStatus {
   readonly notices: Notices;
+  readonly missed?: Missed;
   /** Why the last request to a receiver failed, without any part of its URL. Empty: it did not. */
   readonly failures: { readonly notify?: string; readonly notifyPing?: string };
 }
 
 /** By code and subject. */
 export type Notices = Readonly<Record<string, Notice>>;
+
+/** The titles of the problems whose message was not delivered, by code and subject. */
+export type Missed = Readonly<Record<string, string>>;
 
 /** The last message about one kind of problem of one subject. */
 export interface Notice {
@@ -139,6 +143,11 @@ export interface Notice {
   /** Ms since the epoch. */
   readonly at: number;
   readonly isOver: boolean;
-  /** It has come back soon after its end. */
+  /** It has come back soon after its end, or has got worse again. */
   readonly isFlapping: boolean;
+  /** How bad the receiver takes it to be. 10407aa5 stores neither, so its problems are told again. */
+  readonly isCritical?: boolean;
+  readonly parts?: readonly string[];
+  /** It has got better since that message. */
+  readonly hasEased?: boolean;
 }

@@ -12,6 +12,11 @@ export interface Problem {
   readonly text: string;
   /** Commands, in order. Empty: the text says what to do. */
   readonly remedy: readonly RemedyStep[];
+  /**
+   * Some of the slots or volumes that it has reached, at most `partsMax`. With a further one it has
+   * got worse.
+   */
+  readonly parts?: readonly string[];
   /** Only `doctor` finds it, by measuring on the nodes. */
   readonly isMeasured?: true;
 }
@@ -45,6 +50,8 @@ export type Check =
   | 'overlay'
   | 'encrypted'
   | 'ports';
+
+export const partsMax = 10;
 
 export const wholeCluster: Subject = { kind: 'cluster', id: '', name: 'cluster' };
 

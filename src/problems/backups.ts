@@ -2,18 +2,25 @@
 
 import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
+import type { EndedRun } from '../model/backup.ts';
 import { nextBackupAt } from '../model/backup-schedule.ts';
+import type { Node } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
+import { partsMax } from '../model/problem.ts';
 import { backupSecretOf } from '../model/restic-env.ts';
 import type { Mount } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { ageText, groupsToSave, modeIn } from '../tasks/backups.ts';
+import { usesOf } from '../model/volume.ts';
+import { ageText, backupOf, groupsToSave, modeIn } from '../tasks/backups.ts';
+import { folderOn } from '../tasks/claims.ts';
 import { imaginedUser, sharersOf, type VolumeUser } from '../tasks/volume-users.ts';
 import { definitionOf, isDefined, isRemote, volumesOf } from '../tasks/volumes.ts';
 import type { ClusterFacts, Found, ServiceFacts } from './facts.ts';
 
 /** A run may take this long after its time. */
 const overdueMs = 3 * 3_600_000;
+/** Data without a backup for this long is critical. Nightly runs have then failed twice. */
+const unsavedMs = 36 * 3_600_000;
 const runAgain = [{ run: 'tscluster backups run' }];
 
 export function* backupProblems({ view, now }: ClusterFacts): Iterable<Found> {
@@ -27,22 +34,50 @@ export function* backupProblems({ view, now }: ClusterFacts): Iterable<Found> {
       'this cluster was restored, so it neither saves nor prunes backups: resume them once the cluster that made them is gone for good';
     return yield { code: 'backups-held', check: 'backups', text, remedy: [{ run: 'tscluster backups resume' }] };
   }
-  if (last !== undefined && last.failures.length > 0) {
-    const [first, ...others] = last.failures;
-    const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
-    const text = `the backup from ${ageText(last.at, now)} has failed: ${first}${more}`;
-    yield { code: 'backup-failed', check: 'backups', text, remedy: runAgain };
-  }
+  if (last !== undefined && last.failures.length > 0) yield failedRun(view, last, now);
   const due = nextBackupAt(cluster, now);
   if (now - due > overdueMs) {
     const text = `the backup that was due ${ageText(due, now)} has not ${running ? 'ended' : 'begun'}`;
-    yield { code: 'backup-overdue', check: 'backups', text, remedy: running ? [] : runAgain };
+    const level = now - due > unsavedMs ? 'critical' : 'warning';
+    yield { code: 'backup-overdue', level, check: 'backups', text, remedy: running ? [] : runAgain };
   }
   // A repository that allows no deletion is a good one, so this calls nobody.
   if (last?.pruneError !== undefined) {
     const text = `old backups were not removed: ${last.pruneError}`;
     yield { code: 'backups-not-pruned', level: 'advice', check: 'backups', text };
   }
+}
+
+/** It is as bad as the last good backups of its volumes are old. */
+function failedRun(view: ClusterView, run: EndedRun, now: number): Found {
+  const unsaved = [...view.list('node')]
+    .flatMap((node) => savedOn(view, node).map((volume) => folderOn(view, node, volume)))
+    .flatMap((folder) => {
+      const good = backupOf(view, folder)?.last;
+      // A volume that is newer than the run has not missed it.
+      const wasThere = folder.copy === undefined || usesOf(folder.copy).some(({ usedAt }) => usedAt <= run.at);
+      return (good === undefined ? wasThere : good.id !== run.id) ? { volume: folder.volume, good } : [];
+    })
+    .sort((one, other) => (one.good?.at ?? 0) - (other.good?.at ?? 0));
+  const names = unsaved.map(
+    ({ volume, good }) => `${volume} (${good ? `last saved ${ageText(good.at, now)}` : 'never saved'})`,
+  );
+  const [first, ...others] = run.failures;
+  const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+  const isOld = unsaved.some(({ good }) => good === undefined || run.at - good.at > unsavedMs);
+  return {
+    code: 'backup-failed',
+    level: isOld ? 'critical' : 'warning',
+    check: 'backups',
+    text: `the backup from ${ageText(run.at, now)} has failed${names.length === 0 ? '' : ` for ${listed(names)}`}: ${first}${more}`,
+    remedy: runAgain,
+    // A run that is cut has not saved the cluster's state either.
+    parts: [...(run.cuts > 0 ? ['/state'] : []), ...unsaved.map(({ volume }) => volume)].slice(0, partsMax),
+  };
+}
+
+function savedOn(view: ClusterView, node: Node): readonly string[] {
+  return node.claims ? groupsToSave(view, node).flat() : [];
 }
 
 export function* rehearsalProblems(view: ClusterView): Iterable<Found> {
@@ -53,9 +88,9 @@ export function* rehearsalProblems(view: ClusterView): Iterable<Found> {
 }
 
 function* noBackups(view: ClusterView): Iterable<Found> {
-  const names = [...view.list('node')].flatMap((node) => (node.claims ? groupsToSave(view, node).flat() : []));
+  const names = [...view.list('node')].flatMap((node) => savedOn(view, node));
   if (names.length === 0) return;
-  const text = `no backups are set up, so ${plural(names.length, 'volume')} would be lost with a host: ${listed(names.sort())}`;
+  const text = `no backups are set up, so ${plural(names.length, 'volume')} would be lost with a host: ${listed(names.sort())}; "tscluster update --backup-to" takes a secret with the lines RESTIC_REPOSITORY=… and RESTIC_PASSWORD=…`;
   const remedy = [{ run: 'tscluster update --backup-to SECRET' }];
   yield { code: 'no-backups', level: 'advice', check: 'backups', text, remedy };
 }

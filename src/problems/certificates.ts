@@ -2,7 +2,9 @@
 
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
+import type { ClusterView } from '../model/view.ts';
 import { validityOf } from '../pki/renewal.ts';
+import { nodeReference } from '../tasks/name.ts';
 import { about, type ClusterFacts, type Examined, type Found, nodeSubject, on, restart } from './facts.ts';
 import { middleClock } from './measured.ts';
 
@@ -20,7 +22,7 @@ export function certificateProblems(facts: ClusterFacts): readonly Problem[] {
   const now = facts.now + (middleClock(facts.nodes)?.aheadMs ?? 0);
   return [
     ...about(wholeCluster, ofRoot(facts, now)),
-    ...facts.nodes.flatMap((one) => about(nodeSubject(one), ofNode(one, now))),
+    ...facts.nodes.flatMap((one) => about(nodeSubject(one), ofNode(one, facts.view, now))),
   ];
 }
 
@@ -33,7 +35,7 @@ function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> 
   yield { code: 'root-expiring', check: 'certificates', text, remedy: on(manager, 'tscluster ca --rotate') };
 }
 
-function* ofNode({ node, name }: Examined, now: number): Iterable<Found> {
+function* ofNode({ node, name }: Examined, view: ClusterView, now: number): Iterable<Found> {
   if (node.description?.certificate === undefined) return;
   const { validFrom, expiresAt } = node.description.certificate;
   if (expiresAt - now > (expiresAt - validFrom) * overduePart) return;
@@ -42,7 +44,7 @@ function* ofNode({ node, name }: Examined, now: number): Iterable<Found> {
     // That a node is down is its fault already. This only says how long it may stay so.
     level: node.status.state === 'down' ? 'advice' : 'warning',
     check: 'certificates',
-    text: `the certificate of node ${name} expires on ${day(expiresAt)} and was not renewed: start the node, and check that it can reach a manager; long after that day it needs "tscluster node readmit ${node.id}"`,
+    text: `the certificate of node ${name} expires on ${day(expiresAt)} and was not renewed: start the node, and check that it can reach a manager; long after that day it needs "tscluster node readmit ${nodeReference(view, node)}"`,
     remedy: on(name, restart),
   };
 }

@@ -10,6 +10,7 @@ import type { Problem, Subject } from '../model/problem.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
+import type { ProblemCode } from './codes.ts';
 
 export interface ClusterFacts {
   readonly view: ClusterView;
@@ -39,7 +40,9 @@ export function factsOf(backend: Pick<ManagerBackend, 'view' | 'members'>, own: 
 }
 
 /** A problem whose subject the caller knows. By default it is a warning. */
-export type Found = Pick<Problem, 'code' | 'check' | 'text'> & Partial<Pick<Problem, 'level' | 'remedy'>>;
+export interface Found extends Pick<Problem, 'check' | 'text'>, Partial<Pick<Problem, 'level' | 'remedy' | 'parts'>> {
+  readonly code: ProblemCode;
+}
 
 export function about(subject: Subject, found: Iterable<Found>): readonly Problem[] {
   return Array.from(found, (one) => ({ level: 'warning', remedy: [], ...one, subject }));
@@ -66,6 +69,7 @@ export function on(name: string, ...commands: readonly string[]): Finding['remed
 /** The daemon then reads its host again and repairs it. No container stops. */
 export const restart = 'systemctl restart tscluster';
 
+export const start = 'systemctl start tscluster';
 export const prune = 'tscluster image prune --force';
 /** No command fixes a disk that fails. This one shows why it does. */
 export const kernelLog = 'dmesg --level=err,crit,warn';

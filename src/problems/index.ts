@@ -2,8 +2,9 @@
  * The one list of what is wrong. `ls`, `ps`, `info`, `explain`, plans, `doctor`, `top`, the
  * dashboard and the metrics show parts of it, and judge nothing themselves.
  *
- * To add a kind, yield it in the file of its subject. No view needs to know its code. Work that is
- * merely under way is no problem, and what follows from another problem is left out. Pure.
+ * To add a kind, list it in `codes.ts` and yield it in the file of its subject. No view needs to
+ * know its code. Work that is merely under way is no problem, and what follows from another problem
+ * is left out. Pure.
  */
 
 import type { Service } from '../model/objects.ts';

@@ -4,6 +4,7 @@ import type { Finding } from '../model/messages/doctor.ts';
 import { receiverUrl } from '../model/notify.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
+import { nodeReference } from '../tasks/name.ts';
 import {
   about,
   type ClusterFacts,
@@ -13,6 +14,7 @@ import {
   isSilent,
   nodeSubject,
   on,
+  start,
   syncLimitMs,
 } from './facts.ts';
 
@@ -33,7 +35,7 @@ export function noLeader({ nodes, members, manager }: ClusterFacts): Found {
     level: 'critical',
     check: 'quorum',
     text: `${manager} knows no leader, so nothing can be changed: ${Math.floor(members.length / 2) + 1} of the ${members.length} managers have to run and reach each other. Start the others. If they are lost for good, "tscluster recover" shows the way on`,
-    remedy: [...others.flatMap((name) => on(name, 'systemctl start tscluster')), ...on(manager, 'tscluster recover')],
+    remedy: [...others.flatMap((name) => on(name, start)), ...on(manager, 'tscluster recover')],
   };
 }
 
@@ -44,15 +46,16 @@ function unreachableManager(one: Examined, facts: ClusterFacts): Found {
 }
 
 function* twoManagers(facts: ClusterFacts): Iterable<Found> {
-  const { members, manager } = facts;
+  const { view, members, manager } = facts;
   const {
     unfit,
     spares: [third],
   } = candidatesOf(facts);
   // The remedy for an unfit manager would contradict this one.
   if (members.length !== 2 || unfit.length > 0) return;
-  const follower = members.find(({ leader }) => !leader);
-  const command = third === undefined ? `demote ${follower?.nodeId}` : `promote ${third.node.id}`;
+  const followerId = members.find(({ leader }) => !leader)?.nodeId ?? '';
+  const node = third?.node ?? view.get('node', followerId);
+  const command = `${third === undefined ? 'demote' : 'promote'} ${node ? nodeReference(view, node) : followerId}`;
   const text = 'with two managers, nothing can be changed once either of them is lost: add a third one, or demote one';
   yield { code: 'two-managers', check: 'quorum', text, remedy: on(manager, `tscluster node ${command}`) };
 }
@@ -98,6 +101,6 @@ export function replacement(one: Examined, facts: ClusterFacts): Finding['remedy
   const successor =
     spare === undefined
       ? on('NEW_HOST', `tscluster join --token MANAGER_TOKEN ${leader?.addr}`)
-      : on(facts.manager, `tscluster node promote ${spare.node.id}`);
-  return [...successor, ...on(facts.manager, `tscluster node demote ${one.node.id}`)];
+      : on(facts.manager, `tscluster node promote ${nodeReference(facts.view, spare.node)}`);
+  return [...successor, ...on(facts.manager, `tscluster node demote ${nodeReference(facts.view, one.node)}`)];
 }

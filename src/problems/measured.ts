@@ -3,6 +3,7 @@
 import type { Finding } from '../model/messages/doctor.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
+import { nodeReference } from '../tasks/name.ts';
 import {
   type ClusterFacts,
   type Examined,
@@ -92,7 +93,11 @@ function diskFindings(one: Examined, facts: ClusterFacts): readonly Finding[] {
   const [slowed, otherwise, remedy] =
     node.role === 'manager'
       ? ['every change', replaceIt, replacement(one, facts)]
-      : ['its tasks', 'move them away', on(facts.manager, `tscluster node update --availability drain ${node.id}`)];
+      : [
+          'its tasks',
+          'move them away',
+          on(facts.manager, `tscluster node update --availability drain ${nodeReference(facts.view, node)}`),
+        ];
   const problem = `the disk of ${name} takes ${Math.round(syncMs)} ms to sync a write, which slows ${slowed}: give it a faster one, or ${otherwise}`;
   return [{ check: 'sync', node: name, problem, remedy }];
 }

@@ -15,7 +15,7 @@ import type { KnownVolume } from '../model/volume.ts';
 import { backedFolders } from '../tasks/backups.ts';
 import { claimedOn, hasFiles } from '../tasks/claims.ts';
 import { dependantsOf } from '../tasks/home.ts';
-import { hostnameOf } from '../tasks/name.ts';
+import { hostnameOf, nodeReference } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
 import { allVolumeWork } from '../tasks/volume-work.ts';
 import type { OwnFacts } from './facts.ts';
@@ -29,6 +29,7 @@ import {
   on,
   prune,
   restart,
+  start,
 } from './facts.ts';
 
 export function nodeProblems(facts: ClusterFacts): readonly Problem[] {
@@ -40,7 +41,7 @@ export function nodeProblems(facts: ClusterFacts): readonly Problem[] {
 
 function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts): Iterable<Found> {
   if (node.readmission?.askedAt !== undefined) {
-    const remedy = on(manager, `tscluster node readmit ${node.id}`);
+    const remedy = on(manager, `tscluster node readmit ${nodeReference(view, node)}`);
     yield {
       code: 'node-down',
       level: 'critical',
@@ -49,12 +50,13 @@ function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts)
       remedy,
     };
   } else if (node.status.state === 'down') {
-    const removal = `${node.role === 'manager' ? `demote it with "tscluster node demote ${node.id}", and ` : ''}remove it with "tscluster node rm ${node.id}"`;
+    const reference = nodeReference(view, node);
+    const removal = `${node.role === 'manager' ? `demote it with "tscluster node demote ${reference}", and ` : ''}remove it with "tscluster node rm ${reference}"`;
     const isUnsaved = ({ name: volume }: KnownVolume) => backedFolders(view, volume).length === 0;
     const hasData = node.volumes?.some((copy) => copy.mark === undefined && isUnsaved(copy)) === true;
     const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
     const text = `node ${name} is down. If it is gone for good, ${removal}${loss}. Otherwise start it again`;
-    yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, 'systemctl start tscluster') };
+    yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, start) };
   } else yield* [...unrouted(node, view), ...undrained(node, view)];
   // The reports of a node that is down are out of date, unless it is this one.
   if (node.status.state !== 'down' || node.id === own?.nodeId) yield* reportedProblems(name, reportsOf(node));

@@ -52,6 +52,67 @@ test('a command that keeps ending with 0 gets advice while nothing runs', async 
   expect(codes(world)).toEqual(['advice keeps-ending']);
 });
 
+const Ports = [{ TargetPort: 80, PublishedPort: 80, Protocol: 'tcp', PublishMode: 'host' }];
+const routed = { Labels: { 'tscluster.routes': 'a.test:80,tls=off' } };
+const onFailure = { TaskTemplate: nginx({ RestartPolicy: { Condition: 'on-failure' } }) };
+
+test.each([
+  ['a route', routed, ['critical site-down']],
+  ['a port', { EndpointSpec: { Ports } }, ['critical site-down']],
+  ['a route, on each node', { ...routed, Mode: { Global: {} } }, ['critical site-down']],
+  ['a port, as a job', { EndpointSpec: { Ports }, Mode: { ReplicatedJob: {} } }, []],
+  ['neither', {}, []],
+])('whether a service with %s is down once it has completed', async (_, spec, expected) => {
+  const world = await worldOf(1);
+  await world.spec('web', { ...onFailure, ...spec });
+  await end(world, TaskState.complete, 1_000);
+  expect(codes(world)).toEqual(expected);
+});
+
+test('a migration with a port, and a site without replicas, are not down', async () => {
+  const world = await worldOf(1);
+  await world.spec('web', { ...onFailure, EndpointSpec: { Ports } });
+  await world.spec('app', { Labels: { 'tscluster.depends-on': 'web=service_completed_successfully' } });
+  await end(world, TaskState.complete, 600_000);
+  expect(codes(world)).toEqual([]);
+  await world.spec('app', { Labels: {} });
+  expect(codes(world)).toEqual(['critical site-down']);
+  await world.spec('web', { Mode: { Replicated: { Replicas: 0 } } });
+  await world.advance(600_000);
+  expect(codes(world)).toEqual([]);
+});
+
+test('a site that keeps ending with 0 at once is down also while it runs, and one that renews itself is not', async () => {
+  const world = await worldOf(1);
+  await world.spec('web', routed);
+  for (let round = 0; round < 4; round++) await end(world, TaskState.complete, 50_000);
+  await end(world, TaskState.complete, 6_000);
+  expect(codes(world)).toEqual([]);
+  await end(world, TaskState.complete, 100);
+  expect(codes(world)).toEqual(['critical site-down']);
+  await world.advance(6_000);
+  expect([world.running('web').length, codes(world)]).toEqual([1, ['critical site-down']]);
+  await world.advance(10_000);
+  expect(codes(world)).toEqual([]);
+});
+
+test('a site that takes over three minutes to start is down, and an update of an old one is not', async () => {
+  const world = await worldOf(1);
+  world.agent = () => TaskState.starting;
+  await world.spec('web', routed);
+  await world.advance(170_000);
+  expect(codes(world)).toEqual([]);
+  await world.advance(20_000);
+  expect(codes(world)).toEqual(['critical site-down']);
+  world.agent = obedient;
+  await world.advance(3600_000);
+  const seen = new Set<string>();
+  world.check = () => codes(world).forEach((code) => seen.add(code));
+  await world.spec('web', { TaskTemplate: nginx({}, 'nginx:2') });
+  await world.advance(60_000);
+  expect([world.running('web').length, [...seen]]).toEqual([1, []]);
+});
+
 test('a task that never gets healthy is a problem after the progress deadline', async () => {
   const world = await worldOf(1);
   world.agent = () => TaskState.starting;

@@ -27,7 +27,8 @@ import type { VolumeUser } from '../tasks/volume-users.ts';
 import { allVolumeWork, workOn } from '../tasks/volume-work.ts';
 import { uncoveredProblems } from './backups.ts';
 import type { ServiceFacts } from './facts.ts';
-import { about, type Found, serviceCommands } from './facts.ts';
+import { about, type Found, on, serviceCommands, start } from './facts.ts';
+import { outageOf } from './outage.ts';
 import { routeProblems } from './routes.ts';
 import { notRestartedText, taskProblems } from './tasks.ts';
 
@@ -50,8 +51,17 @@ export function serviceProblems(view: ClusterView, now: number): (service: Servi
     const finders = isStopped(service)
       ? [stopped, ofVolumes, routeProblems]
       : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement, uncoveredProblems];
-    return worstFirst(finders.flatMap((find) => about({ kind: 'service', id, name: spec.Name }, find(facts))));
+    const found = finders.flatMap((find) => [...find(facts)]);
+    return worstFirst(about({ kind: 'service', id, name: spec.Name }, withOutage(found, facts)));
   };
+}
+
+/** A site that is down has a critical problem, also where no cause of it is one. */
+function withOutage(found: readonly Found[], facts: ServiceFacts): readonly Found[] {
+  if (isStopped(facts.service) || found.some(({ level }) => level === 'critical')) return found;
+  const outage = outageOf(facts);
+  // The advice to make a job of it would be wrong.
+  return outage === undefined ? found : [outage, ...found.filter(({ code }) => code !== 'keeps-ending')];
 }
 
 export function currentSlots(view: ClusterView, { id, jobStatus }: Service): readonly SlotTasks[] {
@@ -112,7 +122,10 @@ function volumeProblem(user: VolumeUser, { view, now, service, isDown }: Service
   const wait = stuck ?? dataWaitOf(view, user, now);
   if (wait !== undefined) {
     const level = isDown ? 'critical' : 'warning';
-    return { code: 'volume-unavailable', level, check: 'volumes', text: `${user.slot} is ${wait.text}` };
+    // The ways on that the text offers give data up.
+    const node = 'slot' in wait ? wait.node : undefined;
+    const remedy = node?.status.state === 'down' ? on(hostnameOf(node), start) : [];
+    return { code: 'volume-unavailable', level, check: 'volumes', text: `${user.slot} is ${wait.text}`, remedy };
   }
   const [work] = works;
   if (work === undefined) return undefined;

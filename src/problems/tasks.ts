@@ -4,6 +4,7 @@ import { groupBy } from '../lib/group-by.ts';
 import { isBetweenRuns } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
+import { partsMax } from '../model/problem.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { stateName, TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
@@ -16,7 +17,7 @@ import { displayName } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
 import { crashLoopRestarts, keepsCrashing, restartPolicyOf } from '../tasks/restarts.ts';
-import { currentTask } from '../tasks/slot.ts';
+import { currentTask, slotOf } from '../tasks/slot.ts';
 import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task.ts';
 import { userOf } from '../tasks/volume-users.ts';
 import type { ServiceFacts } from './facts.ts';
@@ -28,7 +29,7 @@ import { type Found, serviceCommands } from './facts.ts';
 const errorPatienceMs = 30_000;
 
 interface SlotProblem {
-  readonly code: string;
+  readonly code: Found['code'];
   /** It follows the name of the task. */
   readonly text: string;
   /** The subcommand of `service` that shows more. */
@@ -56,6 +57,7 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
       check: 'services',
       text: `${displayName(task, view.get('node', task.nodeId))}${more} ${text}`,
       remedy: serviceCommands(service, verb),
+      parts: [first, ...others].slice(0, partsMax).map((one) => String(slotOf(one.task))),
     };
   }
 }
@@ -101,7 +103,7 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
 function ofRepeated(task: Task, ended: Task | undefined): SlotProblem | undefined {
   if (ended?.status.state !== TaskState.complete || task.restarts.length < crashLoopRestarts) return undefined;
   const text =
-    'keeps ending with 0, and its restart policy starts it again; for a command that runs once, use the mode replicated-job, or restart: "no"';
+    'keeps ending with 0, and its restart policy starts it again; for a command that runs once, use the mode replicated-job, or restart: on-failure';
   return { code: 'keeps-ending', level: 'advice', text, verb: 'logs' };
 }
 

@@ -12,7 +12,7 @@ import { kindsReadBy } from '../model/kinds.ts';
 import type { Node } from '../model/objects.ts';
 import { encryptionPlugin } from '../model/values/network-options.ts';
 import type { ClusterView } from '../model/view.ts';
-import { hostnameOf } from './name.ts';
+import { hostnameOf, nodeReference } from './name.ts';
 import { isOnNode } from './task.ts';
 
 const shownMax = 5;
@@ -51,7 +51,7 @@ export function knownObstacles(view: ClusterView, wanted: DataPathMode): readonl
   return membersOf(view).flatMap((node) => {
     const name = hostnameOf(node);
     if (node.status.state === 'down')
-      return `node ${name} is down: start it, or remove it with "tscluster node rm ${node.id}"`;
+      return `node ${name} is down: start it, or remove it with "tscluster node rm ${nodeReference(view, node)}"`;
     if (!kindsReadBy(node).includes(dataPathKind))
       return `node ${name} has a version that cannot encrypt the data path: upgrade tscluster on it`;
     if (wanted === 'plain' && lacksIpsec(view, node))

@@ -3,6 +3,7 @@ import type { Node, NodeDescription, Task } from '../model/objects.ts';
 import { type Original, originOf } from '../model/one-off.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
 import type { TemplateContext } from '../model/values/template.ts';
+import type { ClusterView } from '../model/view.ts';
 import { slotOf } from './slot.ts';
 
 type Named = Pick<Task, 'id' | 'serviceId' | 'serviceName' | 'serviceLabels' | 'slot' | 'pinned' | 'nodeId'>;
@@ -28,6 +29,14 @@ export function parseSlot(slot: string): { readonly service: string; readonly nu
 
 export function hostnameOf({ id, description }: Node): string {
   return description?.hostname || id;
+}
+
+/** For a printed command: the hostname, unless it would mean another node too, or needs quotes. */
+export function nodeReference(view: ClusterView, node: Node): string {
+  const name = hostnameOf(node);
+  const named = view.nodesByHostname(name);
+  const isUnique = named.length === 1 && (view.get('node', name) ?? named[0])?.id === node.id;
+  return isUnique && /^\w[\w.-]*$/.test(name) ? name : node.id;
 }
 
 /** Docker's labels of the container, and the user's. */

@@ -10,7 +10,7 @@ import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { heldNodeIds, type VolumeHold } from '../model/volume-hold.ts';
 import { activeMoves, copyOn, hostOf, moveText } from './moves.ts';
-import { hostnameOf } from './name.ts';
+import { hostnameOf, nodeReference } from './name.ts';
 
 export interface VolumeWork {
   /** That of its move or hold. */
@@ -85,7 +85,7 @@ function awaitedNodesOf(view: ClusterView, { from, to, phase, isRecovered }: Mov
 function deadNodeAdvice(view: ClusterView, { from, to, isRecovered }: Move, dead: Node): string {
   const keepsAll = dead.id === to && !isRecovered && !isDead(view.get('node', from));
   const effect = keepsAll ? `, and node ${hostOf(view, from)} keeps all data` : '';
-  return `; node ${hostnameOf(dead)} is down: start it, or remove it with "tscluster node rm ${dead.id}"${effect}`;
+  return `; node ${hostnameOf(dead)} is down: start it, or remove it with "tscluster node rm ${nodeReference(view, dead)}"${effect}`;
 }
 
 function isHopeless(view: ClusterView, move: Move): boolean {

@@ -7,7 +7,7 @@ import { isFault } from '../../src/model/problem.ts';
 import type { Site } from './site.ts';
 
 /** How the apps fail while their databases are away. */
-export const withoutDatabase = /keeps failing|is restarted|mostly with 5xx/;
+export const withoutDatabase = /keeps failing|is restarted|mostly with 5xx|no task has run/;
 /** What a host causes that is away. */
 export const withoutHost = ({ name }: { readonly name: string }) => new RegExp(`(node|manager) ${name}\\b`);
 

@@ -110,6 +110,9 @@ socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"x", ("10.99.0.${index}
   return [...sealed, decrypted];
 }
 
+const richRule = (source: string, port: number, protocol: string) =>
+  `rule family=ipv4 source address=${source} port port=${port} protocol=${protocol} accept`;
+
 describe.skipIf(lacksDebian13())('a host with a firewall', () => {
   beforeAll(async () => {
     await lab.up(async () => {
@@ -132,12 +135,12 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
   });
 
   test('firewalld: the first report has the commands for the closed ports, and they are all it takes', async () => {
-    const commands = (port: string) =>
-      `Run: firewall-cmd --zone=public --add-port=${port} && firewall-cmd --permanent --zone=public --add-port=${port}`;
+    const commands = (port: number, protocol: string) =>
+      `Run: for node in 10.99.0.1 10.99.0.3; do for saved in "" --permanent; do firewall-cmd $saved --zone=public --add-rich-rule="${richRule('$node', port, protocol)}"; done; done`;
     const problems = await problemsOf(2);
     expect(problems).toEqual([
-      `firewall: firewalld blocks tcp/2377, so other nodes cannot reach this manager. ${commands('2377/tcp')}`,
-      `firewall: firewalld blocks udp/4789, which networks and published ports need between nodes. ${commands('4789/udp')}`,
+      `firewall: firewalld blocks tcp/2377, so other nodes cannot reach this manager. ${commands(2377, 'tcp')}`,
+      `firewall: firewalld blocks udp/4789, which networks and published ports need between nodes. ${commands(4789, 'udp')}`,
     ]);
     await follow(2, problems);
     await reports(2);
@@ -145,7 +148,12 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
   });
 
   test('firewalld: the commands of the manual are all it takes, also after a restart', async () => {
-    await on(2, 'firewall-cmd --permanent --remove-port=2377/tcp --remove-port=4789/udp; firewall-cmd --reload');
+    const rules = ['10.99.0.1', '10.99.0.3'].flatMap((node) => [
+      richRule(node, 2377, 'tcp'),
+      richRule(node, 4789, 'udp'),
+    ]);
+    const options = rules.map((rule) => `--remove-rich-rule='${rule}'`).join(' ');
+    await on(2, `firewall-cmd --permanent ${options}; firewall-cmd --reload`);
     await reports(2, /blocks tcp\/2377/, /blocks udp\/4789/);
     await on(2, shown('firewall-cmd'));
     await works(2);
@@ -165,7 +173,10 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
 
   test('ufw that is enabled later: the commands for the closed ports are all it takes', async () => {
     await on(1, 'ufw --force enable');
-    await follow(1, await reports(1, /ufw blocks tcp\/2377.* Run: ufw allow 2377\/tcp/, /Run: ufw allow 4789\/udp/));
+    await follow(
+      1,
+      await reports(1, /ufw blocks tcp\/2377.* in 10.99.0.2 10.99.0.3; do ufw allow from/, /port 4789 proto udp/),
+    );
     await reports(1);
     await works(1);
   });
@@ -179,9 +190,9 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
   });
 
   test('ufw: a port that is open to some nodes only is reported, until the commands of the manual have run', async () => {
-    await on(1, 'ufw allow from 10.99.0.2 to any port 4789 proto udp; ufw delete allow 4789/udp');
+    await on(1, 'ufw delete allow from 10.99.0.3 to any port 4789 proto udp');
     await reports(1, /ufw blocks udp\/4789/);
-    await on(1, `ufw delete allow 2377/tcp; ${shown('ufw')}`);
+    await on(1, `ufw delete allow from 10.99.0.3 to any port 2377 proto tcp; ${shown('ufw')}`);
     await works(1);
   });
 

@@ -20,9 +20,11 @@ export class BackupRun extends Run {
     for (const manager of this.world.managers)
       manager.internet = (clock) => ({
         repositoryOf: () => this.repository.open(clock),
-        send: async ({ body }) => (
-          this.messages.push(String(body)), { status: 200, body: '', header: () => undefined }
-        ),
+        send: async ({ body }) => {
+          this.messages.push(String(body));
+          if (body !== undefined) this.world.silence.heard(JSON.parse(body).text);
+          return { status: 200, body: '', header: () => undefined };
+        },
       });
     await this.world.setUp();
     const Data = btoa('RESTIC_REPOSITORY=rest:https://backups.test\nRESTIC_PASSWORD=secret\n');

@@ -58,6 +58,28 @@ describe('a run', () => {
     expect(run.repository.snapshots).toHaveLength(4);
   });
 
+  test('that always fails for one volume hides no later failure, and names the last good backups', async () => {
+    const run = await withBackup({ options: { root: createAuthority(new VirtualClock().now()) } });
+    await run.deploy('other', ['files'], 'a2');
+    await run.save();
+    await run.call('secret.create', { spec: { Name: 'hook', Data: btoa('https://chat.test/x') } });
+    await run.configure({ notify: 'hook', 'backup-schedule': '0 0 29 2 *' });
+    const told = async (hours: number) => {
+      for (const host of [...run.world.managers, ...run.world.agents]) run.world.setClock(host, hours * 3_600_000);
+      await run.work({ kind: 'run' });
+      await run.until('a message', () => run.messages.length > 0);
+      return JSON.parse(run.messages.splice(0).join()).text;
+    };
+    run.host('a1').volumes.fault = 'full';
+    expect(await told(24)).toMatch(
+      /1 new problem\nwarning: .* failed for data \(last saved 24 hours ago\): cannot save/,
+    );
+    run.repository.fault = 'fails';
+    expect(await told(30)).toMatch(/1 problem worse\nwarning: .* and files \(last saved 6 hours ago\): restic/);
+    expect(await told(49)).toMatch(/1 problem worse\ncritical: .* data \(last saved 2 days ago\)/);
+    expect(await told(74)).toMatch(/1 problem still there\ncritical: /);
+  });
+
   test.each(['down', 'full'])(
     'saves the other volumes while a node is %s, and keeps its last backup',
     async (state) => {

@@ -13,7 +13,7 @@ const ok = async () => ({ status: 200 });
 async function watched() {
   const run = new Run(2, 5, { root: createAuthority(new VirtualClock().now()) });
   const { world } = run;
-  const outside = { messages: [] as string[], pings: 0, tries: 0, answer: ok };
+  const outside = { messages: [] as string[], pings: 0, tries: 0, answer: ok, pingAnswer: 'OK' };
   for (const manager of world.managers) {
     manager.internet = () => ({
       async send({ url, body }) {
@@ -21,7 +21,9 @@ async function watched() {
         else outside.tries += 1;
         const { status, retryAfter } = await (url === urls.ping ? ok() : outside.answer());
         if (status === 200 && body) outside.messages.push(JSON.parse(body).text);
-        return { status, body: url, header: () => retryAfter };
+        if (status === 200 && body) world.silence.heard(JSON.parse(body).text);
+        else if (body) world.silence.refused();
+        return { status, body: url === urls.ping ? outside.pingAnswer : url, header: () => retryAfter };
       },
     });
   }
@@ -148,6 +150,31 @@ test.each([
   outside.answer = ok;
   expect(await after(100_000)).toEqual([expect.stringContaining('unfit.1 is pending')]);
   expect([shown().includes(reason), outside.pings > 0]).toEqual([false, true]);
+});
+
+test('a receiver that returns gets one summary of what has come and gone, whoever leads', async () => {
+  const { run, outside, after, elect } = await watched();
+  outside.answer = async () => ({ status: 503, retryAfter: '200' });
+  // The second one lasts only from one try to the next.
+  for (const name of ['a1', 'a2']) {
+    run.host(name).powerOff();
+    await after(80_000);
+    run.host(name).start();
+  }
+  await after(10_000);
+  expect(outside.tries).toBe(1);
+  outside.answer = ok;
+  await elect();
+  expect(await after(100_000)).toEqual([
+    expect.stringMatching(/: 2 problems missed\nmissed .*: node a1 \(node-down\) and node a2 \(node-down\)$/),
+  ]);
+});
+
+test('a monitor that answers 200 for a check that it does not know fails the test', async () => {
+  const { run, outside } = await watched();
+  expect(await run.call('cluster.testNotify', {})).toBe('');
+  outside.pingAnswer = 'OK (not found)';
+  expect(await run.call('cluster.testNotify', {})).toContain('ping was not delivered: the monitor knows no check');
 });
 
 test('a setting needs a secret that holds a URL, and keeps it so', async () => {

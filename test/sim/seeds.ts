@@ -9,7 +9,12 @@ export interface Result {
 }
 
 export function optionsOf(seed: number): WorldOptions {
-  return { hasAgentOnManager: seed % 3 === 0, hasOperator: seed % 5 < 2, changesDataPath: seed % 5 === 4 };
+  return {
+    hasAgentOnManager: seed % 3 === 0,
+    hasOperator: seed % 5 < 2,
+    changesDataPath: seed % 5 === 4,
+    staysAway: seed % 50 === 41,
+  };
 }
 
 /** The first seeds with an operator, or the first without. */

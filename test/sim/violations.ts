@@ -9,6 +9,8 @@ export const invariants = {
   drops: 'a node drops the packets of another',
   strands: 'the printed remedies do not get a service running',
   loses: 'the printed remedies do not lead to the newest data',
+  silences: 'what has been down for five minutes is not told',
+  floods: 'one fault gives too many messages',
 } as const;
 
 export interface Violation {

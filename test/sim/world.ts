@@ -34,6 +34,7 @@ import { SimNetwork } from './network.ts';
 import { Operator } from './operator/index.ts';
 import type { ProcessClock } from './process-clock.ts';
 import { Restores } from './restores.ts';
+import { downLimitMs, Silence } from './silence.ts';
 import { Stops } from './stops.ts';
 import { invariants, type Violation } from './violations.ts';
 import { Workload } from './workload.ts';
@@ -60,6 +61,8 @@ export interface WorldOptions {
   readonly hasAgentOnManager?: boolean;
   /** An operator of applications with data takes the place of the other users. */
   readonly hasOperator?: boolean;
+  /** After the faults, the operator mends nothing for over five minutes. */
+  readonly staysAway?: boolean;
   /** One of those other users turns the tunnel on and off. */
   readonly changesDataPath?: boolean;
 }
@@ -93,7 +96,9 @@ export class World {
   readonly dataPaths: DataPaths;
   readonly files = new Files(this);
   readonly restores = new Restores(this);
+  readonly silence = new Silence(this);
   readonly operator: Operator | undefined;
+  readonly #awayMs: number;
   readonly #users: readonly (Client | Owners | Operator | DataPaths)[];
   /** By Raft group: members of one do not hear those of another. */
   readonly #buses = new Map<number, MemoryBus>();
@@ -113,6 +118,7 @@ export class World {
     this.#onTrace = options.onTrace;
     this.sabotage = options.sabotage ?? {};
     this.root = options.root;
+    this.#awayMs = options.staysAway === true ? downLimitMs + 10_000 : 0;
     this.random = seededRandom(seed * 8 + 1);
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
     this.stops = new Stops(this);
@@ -159,6 +165,7 @@ export class World {
     await this.#operate((operator) => operator.lastCommands());
     this.#startAll();
     await this.until(() => (this.leader() === undefined ? 'nobody leads' : undefined), stopLimitMs);
+    await this.pass(this.#awayMs);
     await this.#operate((operator) => operator.clearTheWay());
     await this.until(() => this.#undrained() ?? this.operator?.undrained(), settleLimitMs);
     this.client.activateNodes();
@@ -527,6 +534,7 @@ export class World {
   async #step(): Promise<void> {
     await this.clock.advance(stepMs);
     this.checkers.step();
+    this.silence.step();
     this.#throwIfFailed();
   }
 

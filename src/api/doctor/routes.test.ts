@@ -12,7 +12,7 @@ import type { Peer } from '../../rpc/port.ts';
 import { ManagerStreams } from '../../worker/agent/manager-streams.ts';
 import type { Examiner } from '../../worker/executor/examiner.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
-import { TestApi } from '../testing/fake-node.ts';
+import { selfId, TestApi } from '../testing/fake-node.ts';
 
 let api: TestApi;
 let examiners: Map<string, Examiner | undefined>;
@@ -135,4 +135,14 @@ test('nodes without a real host claim nothing about disks and networks', async (
     checked: ['quorum and certificates', 'clocks and reported problems of 3 nodes'],
     unchecked: [expect.stringContaining('they are simulated')],
   });
+});
+
+test('a remedy names a node by its hostname, unless another node has it too or a shell would read it', async () => {
+  const hostnames = { d1: 'only', d2: 'twin', d3: 'twin', d4: 'a; b' };
+  const { description } = api.node.store.view.get('node', selfId);
+  for (const [id, hostname] of Object.entries(hostnames))
+    await api.node.addNode(id, { description: { ...description, hostname }, status: { state: 'down' } });
+  const { body } = await api.get('/tscluster/problems');
+  const named = body.flatMap(({ text }) => /"tscluster node rm (.*?)"/.exec(text)?.[1] ?? []);
+  expect(named.sort()).toEqual(['d2', 'd3', 'd4', 'only']);
 });

@@ -8,6 +8,7 @@ import type { NodeSpec } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { forecastNodeRemoval, forecastNodeUpdate } from '../../scheduler/index.ts';
+import { nodeReference } from '../../tasks/name.ts';
 import { loseClaims } from '../store/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import { quarantineNodeNetwork } from '../store/quarantine.ts';
@@ -92,7 +93,7 @@ export const removeNode: Handler<'node.remove'> = async ({ store }, request) => 
     if (node.manager !== undefined || node.role === 'manager') {
       throw new ClusterError(
         'failed_precondition',
-        `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal: tscluster node demote ${node.id}`,
+        `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal: tscluster node demote ${nodeReference(tx, node)}`,
       );
     }
     if (!request.force && node.status.state === 'ready') {

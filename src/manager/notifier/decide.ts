@@ -1,78 +1,164 @@
-/** Which problems to tell of now, and which ends. Pure. */
+/**
+ * What to tell now. Bad news never waits long, so that silence means that nothing has got worse.
+ * Only good news waits for a flapping problem to settle, and that bounds the messages. Pure.
+ */
 
 import { groupBy } from '../../lib/group-by.ts';
-import type { Notice, Notices } from '../../model/cluster.ts';
+import type { Missed, Notice, Notices } from '../../model/cluster.ts';
 import type { Problem } from '../../model/problem.ts';
-import { isFault, worstFirst } from '../../model/problem.ts';
+import { isFault, partsMax, worstFirst } from '../../model/problem.ts';
 
-/** A problem, or its end, is told once it has lasted this long. Restarts are shorter. */
+/** A change is told once it has lasted this long. Restarts are shorter. */
 const lastingMs = 60_000;
 /** What has lasted this long goes into the same message: the effects of a dead host follow it. */
 const joiningMs = 10_000;
-/** The least time between two messages about a problem that has come back. */
-const flappingGapMs = 15 * 60_000;
+/** The least time between two messages about a problem that only reaches further parts. */
+const spreadingGapMs = 5 * 60_000;
+/** A problem that has come back is over, or better, once it has stayed so for this long. */
+const settledMs = 30 * 60_000;
+const reminderMs = 24 * 3600_000;
 /** A problem that returns later than this is a new one. */
 const rememberedMs = 3600_000;
 /** They are stored in the cluster's object. The worst problems get them first. */
 const noticesMax = 2_000;
 
-/** The beginnings and ends that were not told yet, each with its time by the monotonic clock. */
+/** The changes that were not told yet, each with its time by the monotonic clock. */
 export type Untold = ReadonlyMap<string, number>;
 
 export interface Look {
   readonly problems: readonly Problem[];
   readonly notices: Notices;
+  readonly missed: Missed;
   /** Of the last look. A new leader has none, and so waits before it says anything. */
   readonly untold: Untold;
   readonly now: number;
   readonly monotonic: number;
 }
 
-export interface News {
+export interface Message {
   readonly begun: readonly Problem[];
+  readonly worse: readonly Problem[];
+  /** Critical, and told before. */
+  readonly lasting: readonly Problem[];
   /** Their titles. */
   readonly ended: readonly string[];
-  /** To record once the message is delivered. */
-  readonly notices: Notices;
+  /** The titles of what has come and gone while no message arrived. */
+  readonly missed: readonly string[];
+}
+
+export interface News extends Message {
+  /** To record once the message is delivered, or at once if it is empty. */
+  readonly delivered: { readonly notices: Notices; readonly missed: Missed };
+  /** To record if it is not delivered. */
+  readonly undelivered: Missed;
+  /** A problem has got better. That is no message, but its next turn for the worse is one. */
+  readonly hasEased: boolean;
   readonly untold: Untold;
 }
 
+type Change = 'begun' | 'worse' | 'spread' | 'eased' | 'ended';
+
+/** One kind of problem of one subject. */
+interface Matter {
+  readonly key: string;
+  readonly problems: readonly Problem[];
+  readonly last: Notice | undefined;
+  readonly isCritical: boolean;
+  readonly parts: readonly string[];
+}
+
 export function decideNews(look: Look): News {
-  const { now, monotonic } = look;
-  const notices = new Map(
-    Object.entries(look.notices).filter(([, { isOver, at }]) => !isOver || now - at < rememberedMs),
-  );
+  const { now } = look;
+  const kept = Object.entries(look.notices).filter(([, { isOver, at }]) => !isOver || now - at < rememberedMs);
+  const notices = new Map(kept);
   // Texts change with their figures, so they do not tell problems apart.
   const present = groupBy(look.problems.filter(isFault), ({ code, subject }) => `${code} ${subject.id}`);
   const keys = [...new Set([...notices.keys(), ...present.keys()])].slice(0, noticesMax);
-  const changed = keys.filter((key) => present.has(key) === (notices.get(key)?.isOver ?? true));
-  const changeOf = (key: string) => `${key} ${present.has(key) ? 'begun' : 'ended'}`;
-  const sinceOf = (key: string) => look.untold.get(changeOf(key)) ?? monotonic;
-  const untold = new Map(changed.map((key) => [changeOf(key), sinceOf(key)]));
-  const lasting = (limitMs: number) =>
-    changed.filter((key) => monotonic - sinceOf(key) >= limitMs && mayTell(notices.get(key), now));
+  const matters = keys.map((key) => matterOf(key, present.get(key) ?? [], notices.get(key)));
+  const { due, untold } = dueChanges(matters, look);
+  const having = (...changes: readonly Change[]) => [...due].flatMap(([one, is]) => (changes.includes(is) ? one : []));
+  // One reminder has all that is critical. The clock of an earlier leader may have been ahead.
+  const standing = matters.filter((one) => one.isCritical && one.last?.isOver === false && !due.has(one));
+  const reminded = standing.some(({ last }) => Math.abs(now - (last?.at ?? now)) >= reminderMs) ? standing : [];
+  for (const [matter, change] of due) notices.set(matter.key, noticeAfter(matter, change, now));
+  for (const { key, last } of reminded) if (last !== undefined) notices.set(key, { ...last, at: now });
 
-  const begun: Problem[] = [];
-  const ended: string[] = [];
-  for (const key of lasting(lastingMs).length > 0 ? lasting(joiningMs) : []) {
-    const last = notices.get(key);
-    const problems = present.get(key) ?? [];
-    const title = problems[0] === undefined ? (last?.title ?? key) : titleOf(problems[0]);
-    const isOver = problems.length === 0;
-    if (isOver) ended.push(title);
-    begun.push(...problems);
-    notices.set(key, { title, at: now, isOver, isFlapping: last !== undefined && (last.isOver || last.isFlapping) });
-  }
-  return { begun: worstFirst(begun), ended, notices: Object.fromEntries(notices), untold };
+  const told = having('begun', 'worse', 'spread').map((one) => [one.key, titleOf(one)] as const);
+  const toldKeys = new Set(told.map(([key]) => key));
+  const missed = Object.entries(look.missed).filter(([key]) => !toldKeys.has(key));
+  // What is still there will get a message of its own.
+  const isAwaited = ([key]: readonly [string, string]) => present.has(key) && notices.get(key)?.isOver !== false;
+  const problemsIn = (some: readonly Matter[]) => worstFirst(some.flatMap(({ problems }) => problems));
+  return {
+    begun: problemsIn(having('begun')),
+    worse: problemsIn(having('worse', 'spread')),
+    lasting: problemsIn(reminded),
+    ended: having('ended').map(titleOf),
+    missed: missed.flatMap((one) => (isAwaited(one) ? [] : one[1])),
+    delivered: { notices: Object.fromEntries(notices), missed: Object.fromEntries(missed.filter(isAwaited)) },
+    undelivered: Object.fromEntries([...new Map([...Object.entries(look.missed), ...told])].slice(0, noticesMax)),
+    hasEased: having('eased').length > 0,
+    untold,
+  };
 }
 
-function mayTell(last: Notice | undefined, now: number): boolean {
-  // The first time, both the problem and its end are news.
-  if (last === undefined || !(last.isOver || last.isFlapping)) return true;
-  // The clock of an earlier leader may have been ahead.
-  return Math.abs(now - last.at) >= flappingGapMs;
+export function isEmpty({ begun, worse, lasting, ended, missed }: Message): boolean {
+  return [begun, worse, lasting, ended, missed].every(({ length }) => length === 0);
 }
 
-function titleOf({ code, subject: { kind, name } }: Problem): string {
-  return `${kind === 'cluster' ? kind : `${kind} ${name}`} (${code})`;
+function matterOf(key: string, problems: readonly Problem[], last: Notice | undefined): Matter {
+  // A second problem of the kind is a further part, too.
+  const parts = problems.flatMap((one, at) => one.parts ?? (at === 0 ? [] : `#${at + 1}`)).slice(0, partsMax);
+  return { key, problems, last, parts, isCritical: problems.some(({ level }) => level === 'critical') };
+}
+
+function changeOf({ problems, last, isCritical, parts }: Matter): Change | undefined {
+  if (last === undefined || last.isOver) return problems.length > 0 ? 'begun' : undefined;
+  if (problems.length === 0) return 'ended';
+  const { isCritical: wasCritical = false, parts: known = [] } = last;
+  if (isCritical && !wasCritical) return 'worse';
+  if (known.length < partsMax && parts.some((part) => !known.includes(part))) return 'spread';
+  return isCritical !== wasCritical || parts.length < known.length ? 'eased' : undefined;
+}
+
+function dueChanges(matters: readonly Matter[], look: Look): { due: ReadonlyMap<Matter, Change>; untold: Untold } {
+  const { now, monotonic } = look;
+  const untold = new Map<string, number>();
+  const ready = matters.flatMap((matter) => {
+    const change = changeOf(matter);
+    if (change === undefined) return [];
+    const since = look.untold.get(`${matter.key} ${change}`) ?? monotonic;
+    untold.set(`${matter.key} ${change}`, since);
+    const { isFlapping = false, at = now } = matter.last ?? {};
+    const ageMs = monotonic - since;
+    if (change === 'spread' && Math.abs(now - at) < spreadingGapMs) return [];
+    if ((change === 'ended' || change === 'eased') && isFlapping && ageMs < settledMs) return [];
+    return ageMs < (change === 'eased' ? lastingMs : joiningMs) ? [] : { matter, change, ageMs };
+  });
+  const hasMessage = ready.some(({ change, ageMs }) => change !== 'eased' && ageMs >= lastingMs);
+  const due = ready.filter(({ change }) => hasMessage || change === 'eased');
+  return { due: new Map(due.map(({ matter, change }) => [matter, change])), untold };
+}
+
+function noticeAfter(matter: Matter, change: Change, now: number): Notice {
+  const { last, isCritical, parts } = matter;
+  const { isOver = false, isFlapping = false, hasEased = false, at = now } = last ?? {};
+  const title = titleOf(matter);
+  if (change === 'ended') return { title, at: now, isOver: true, isFlapping };
+  if (change === 'eased') return { title, at, isOver: false, isFlapping, isCritical, parts, hasEased: true };
+  // Only easing forgets what was told, so that parts which fail in turn are told once each.
+  return {
+    title,
+    at: now,
+    isOver: false,
+    isFlapping: isOver || isFlapping || hasEased,
+    isCritical: isCritical || last?.isCritical === true,
+    parts: [...new Set([...(last?.parts ?? []), ...parts])].slice(0, partsMax),
+  };
+}
+
+function titleOf({ key, last, problems: [first] }: Matter): string {
+  if (first === undefined) return last?.title ?? key;
+  const { kind, name } = first.subject;
+  return `${kind === 'cluster' ? kind : `${kind} ${name}`} (${first.code})`;
 }

@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
-import type { Notices, NotifyStatus } from '../../model/cluster.ts';
+import type { NotifyStatus } from '../../model/cluster.ts';
 import { type Receiver, receiverUrl } from '../../model/notify.ts';
 import type { Problem } from '../../model/problem.ts';
 import { wholeCluster } from '../../model/problem.ts';
@@ -20,13 +20,15 @@ import type { Consensus } from '../consensus.ts';
 import type { Internet } from '../internet.ts';
 import type { Store } from '../store/port.ts';
 import type { News, Untold } from './decide.ts';
-import { decideNews } from './decide.ts';
+import { decideNews, isEmpty } from './decide.ts';
 import { type Failure, send } from './send.ts';
 import { newsText, signed } from './text.ts';
 
 const lookMs = 5_000;
 const pingMs = 60_000;
 const retry = { firstMs: 10_000, maxMs: 5 * 60_000 };
+
+type Told = Pick<NotifyStatus, 'notices' | 'missed'>;
 
 export interface NotifierOptions {
   readonly nodeId: string;
@@ -44,7 +46,7 @@ export class Notifier {
   /** No message goes to this URL before this monotonic time. */
   #pause: { readonly url: string; readonly until: number } | undefined;
   /** Without a leader nothing can be stored. */
-  #ownNotices: Notices = {};
+  #ownTold: Told = { notices: {} };
   #ownUntold: Untold = new Map();
   #untold: Untold = new Map();
   #pingAt = 0;
@@ -110,22 +112,29 @@ export class Notifier {
   }
 
   async #tellOwn(problems: readonly Problem[]): Promise<void> {
-    const news = this.#decide(problems, this.#ownNotices, this.#ownUntold);
+    const news = this.#decide(problems, this.#ownTold, this.#ownUntold);
     this.#ownUntold = news.untold;
-    if (isEmpty(news) || this.#isPaused || (await this.#post(news)) !== undefined) return;
-    this.#ownNotices = news.notices;
+    if (isEmpty(news)) return;
+    const isDelivered = !this.#isPaused && (await this.#post(news)) === undefined;
+    this.#ownTold = isDelivered ? news.delivered : { ...this.#ownTold, missed: news.undelivered };
   }
 
   async #tell(problems: readonly Problem[]): Promise<void> {
-    const { notices = {}, failures } = this.#options.store.view.cluster()?.notified ?? {};
-    const news = this.#decide(problems, notices, this.#untold);
+    const { notices = {}, missed = {}, failures } = this.#options.store.view.cluster()?.notified ?? {};
+    const news = this.#decide(problems, { notices, missed }, this.#untold);
     this.#untold = news.untold;
+    const hasMissed = Object.keys(news.undelivered).length > Object.keys(missed).length;
+    const lost = hasMissed ? { missed: news.undelivered } : undefined;
+    // A problem may come and go between two tries.
+    if (this.#isPaused) return lost && this.#store((last) => ({ ...last, ...lost }));
     // After a failure only a message shows that the receiver works, and the ping waits for that.
-    if ((isEmpty(news) && !failures?.notify) || this.#isPaused || !(await this.#leads())) return;
+    if (isEmpty(news) && !failures?.notify)
+      return news.hasEased ? this.#record('notify', undefined, news.delivered) : undefined;
+    if (!(await this.#leads())) return;
     const failure = await this.#post(news);
-    if (failure !== undefined) return this.#record('notify', failure);
+    if (failure !== undefined) return this.#record('notify', failure, lost);
     // A leader that cannot store what it has told must not tell it again at every look.
-    await this.#record('notify', undefined, news.notices).catch(() => this.#wait(retry.maxMs));
+    await this.#record('notify', undefined, news.delivered).catch(() => this.#wait(retry.maxMs));
   }
 
   async #ping(): Promise<void> {
@@ -146,9 +155,9 @@ export class Notifier {
     return consensus.isLeader() && !this.#stopped.signal.aborted;
   }
 
-  #decide(problems: readonly Problem[], notices: Notices, untold: Untold): News {
+  #decide(problems: readonly Problem[], { notices, missed = {} }: Told, untold: Untold): News {
     const { clock } = this.#options;
-    return decideNews({ problems, notices, untold, now: clock.now(), monotonic: clock.monotonic() });
+    return decideNews({ problems, notices, missed, untold, now: clock.now(), monotonic: clock.monotonic() });
   }
 
   #wait(delayMs: number): void {
@@ -179,18 +188,21 @@ export class Notifier {
     return failure;
   }
 
-  async #record(receiver: Receiver, failure: Failure | undefined, notices?: Notices): Promise<void> {
+  #record(receiver: Receiver, failure: Failure | undefined, told?: Partial<Told>): Promise<void> {
     const reason = failure?.reason ?? '';
+    return this.#store((last) =>
+      told === undefined && reason === (last.failures[receiver] ?? '')
+        ? last
+        : { ...last, ...told, failures: { ...last.failures, [receiver]: reason } },
+    );
+  }
+
+  async #store(change: (last: NotifyStatus) => NotifyStatus): Promise<void> {
     await this.#options.store.transact((tx) => {
       const cluster = tx.cluster();
-      const last: NotifyStatus = cluster?.notified ?? { notices: {}, failures: {} };
-      if (cluster === undefined || (notices === undefined && reason === (last.failures[receiver] ?? ''))) return;
-      const notified = { notices: notices ?? last.notices, failures: { ...last.failures, [receiver]: reason } };
-      tx.update('cluster', { ...cluster, notified });
+      const last = cluster?.notified ?? { notices: {}, failures: {} };
+      const notified = change(last);
+      if (cluster !== undefined && notified !== last) tx.update('cluster', { ...cluster, notified });
     });
   }
-}
-
-function isEmpty({ begun, ended }: News): boolean {
-  return begun.length + ended.length === 0;
 }

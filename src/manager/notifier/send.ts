@@ -22,7 +22,10 @@ export async function send(internet: Internet, clock: Clock, url: string, text?:
   const limit = new AbortController();
   const cancel = clock.timer(answerMs, () => limit.abort());
   try {
-    const { status, header } = await abortable(internet.send(request, limit.signal), limit.signal);
+    const { status, body, header } = await abortable(internet.send(request, limit.signal), limit.signal);
+    // healthchecks.io answers so, with status 200, for a check that it does not know.
+    if (text === undefined && body.trim() === 'OK (not found)')
+      return { reason: 'the monitor knows no check with this URL', retryAfterMs: 0 };
     if (status >= 200 && status < 300) return undefined;
     // The body of a refusal may quote the URL.
     return {

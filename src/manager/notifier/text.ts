@@ -1,9 +1,10 @@
 /** The text of a message, safe for a chat. Pure. */
 import { Buffer } from 'node:buffer';
+import { listed } from '../../lib/listed.ts';
 import { ellipsis, plural, printable } from '../../lib/text.ts';
 import type { Problem } from '../../model/problem.ts';
-import { stepText } from '../../model/problem.ts';
-import type { News } from './decide.ts';
+import { stepText, worstFirst } from '../../model/problem.ts';
+import type { Message } from './decide.ts';
 
 /**
  * Discord takes 2,000 characters, Slack and Mattermost more. ntfy takes 4,096 bytes of JSON, in
@@ -13,12 +14,19 @@ const bytesMax = 1_900;
 const lineCharsMax = 400;
 
 /** `sender`: the hostname of the manager. */
-export function newsText(sender: string, { begun, ended }: Pick<News, 'begun' | 'ended'>): string {
+export function newsText(sender: string, { begun, worse, lasting, ended, missed }: Message): string {
   const counts = [
     begun.length > 0 && plural(begun.length, 'new problem'),
+    worse.length > 0 && `${plural(worse.length, 'problem')} worse`,
+    lasting.length > 0 && `${plural(lasting.length, 'problem')} still there`,
+    missed.length > 0 && `${plural(missed.length, 'problem')} missed`,
     ended.length > 0 && `${plural(ended.length, 'problem')} over`,
   ];
-  const entries = [...begun.map(entryOf), ...ended.map((title) => plain(`over: ${title}`))];
+  const entries = [
+    ...worstFirst([...begun, ...worse, ...lasting]).map(entryOf),
+    ...(missed.length === 0 ? [] : [plain(`missed while no message arrived: ${listed(missed)}`)]),
+    ...ended.map((title) => plain(`over: ${title}`)),
+  ];
   let text = signed(sender, counts.filter(Boolean).join(', ') || 'messages arrive again');
   for (const [at, entry] of entries.entries()) {
     if (Buffer.byteLength(text + entry) > bytesMax)

@@ -89,6 +89,8 @@ export class Outside {
       this.#messages += 1;
       world.trace(`notification: ${body}`);
       if (body.includes(password)) world.fail(`a notification has a secret: ${body}`);
+      if (this.#status === 200) world.silence.heard(JSON.parse(body).text);
+      else world.silence.refused();
       this.#overlaps.look({ notification: true });
     }
     await sleep(clock, 50);

@@ -54,7 +54,23 @@ test.each([
 
 test('the printed iptables command waits for the lock, which the daemon takes to read the rules', () => {
   const [block] = blocksOf([parseIptables('iptables', '-P INPUT DROP')], dataPath);
-  expect(messageFor(block)).toContain(': iptables -w -I INPUT -p udp --dport 4789 -j ACCEPT');
+  expect(messageFor(block)).toContain(': iptables -w -I INPUT -s 10.0.0.2,10.0.0.3 -p udp --dport 4789 -j ACCEPT');
+});
+
+test('a printed command opens a port only to the other nodes, and fits a report however many there are', () => {
+  const firewalls = [
+    ...['', '-N ufw-user-input', '-N INPUT_ZONES'].map((chain) => parseIptables('iptables', `-P INPUT DROP\n${chain}`)),
+    nft('inet', [match({ meta: { key: 'iifname' } }, 'lo')]),
+  ];
+  const messages = (count: number) => {
+    const peers = Array.from({ length: count }, (_, at) => node(100 + at, `192.168.100.${100 + at}`));
+    const ports = needs({ ...node(1), managerPort: 2377 }, peers).filter(({ kind }) => kind === 'port');
+    return blocksOf(firewalls, ports).map(messageFor);
+  };
+  expect(messages(2)).toEqual(Array(8).fill(expect.stringMatching(/192\.168\.100\.100[ ,]+192\.168\.100\.101/)));
+  for (const count of [0, 50])
+    expect(messages(count)).toEqual(Array(8).fill(expect.stringContaining('NODE_ADDRESSES')));
+  expect(Math.max(...[5, 6, 7].flatMap(messages).map(({ length }) => length))).toBeLessThan(500);
 });
 
 const match = (left: object, right: unknown, op = '==') => ({ match: { op, left, right } });
@@ -99,7 +115,10 @@ test('over IPv6, the ports and encrypted networks are judged and admitted with i
   const listing = '-P INPUT DROP\n-N ufw6-before-input\n-N ufw6-user-input';
   expect(
     blocksOf([parseIptables('ip6tables', listing)], six).map((block) => messageFor(block).split('Run: ')[1]),
-  ).toEqual(['ufw allow 4789/udp', 'ufw allow to any proto esp && ufw allow 4790/udp']);
+  ).toEqual([
+    'for node in fd00::2; do ufw allow from $node to any port 4789 proto udp; done',
+    'for node in fd00::2; do ufw allow from $node to any proto esp; done && for node in fd00::2; do ufw allow from $node to any port 4790 proto udp; done',
+  ]);
   expect(iptablesChanges('ip6tables', listing, six).map((words) => words.join(' '))).toEqual([
     'ip6tables -w -I INPUT -p esp -m comment --comment tscluster: encrypted -j ACCEPT',
     'ip6tables -w -I INPUT -p udp --dport 4790 -m comment --comment tscluster: decrypted -j ACCEPT',

@@ -36,6 +36,8 @@ export interface Need {
   readonly family: Packet['family'];
   readonly hook: Hook;
   readonly openings: readonly Opening[];
+  /** The addresses of the other nodes, to which alone a printed command opens. Absent: to all. */
+  readonly sources?: readonly string[];
   /** Each inner list has the ways by which one packet may come. One of them must pass. */
   readonly packets: readonly (readonly Packet[])[];
 }
@@ -109,6 +111,7 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
   const family = familyOf(self.underlay) === 4 ? 'ipv4' : 'ipv6';
   const peers = [...state.peers.values()].filter(({ nodeId }) => nodeId !== self.nodeId);
   const sources = peers.length === 0 ? [{}] : peers.map((peer) => ({ source: canonicalAddress(peer.underlay) }));
+  const addresses = [...new Set(peers.map((peer) => canonicalAddress(peer.underlay)))].sort();
   const target = isLocal ? { target: canonicalAddress(self.underlay) } : {};
   const packet = ({ protocol = '', port }: { readonly protocol?: string; readonly port?: number }) =>
     ({ ...first, family, protocol, from: device, ...(port === undefined ? {} : { port: `${port}` }) }) as const;
@@ -121,6 +124,7 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
       family,
       hook: 'input',
       openings,
+      sources: addresses,
       packets,
     };
   };
@@ -139,7 +143,7 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
     const opening = { name: 'manager', protocol: 'tcp', port: managerPort } as const;
     const packets = [[device, uplink].map((from) => ({ ...packet(opening), from }))];
     const what = `tcp/${managerPort}, so other nodes cannot reach this manager`;
-    needs.unshift({ what, kind: 'port', family, hook: 'input', openings: [opening], packets });
+    needs.unshift({ what, kind: 'port', family, hook: 'input', openings: [opening], sources: addresses, packets });
   }
   if (!hasEncrypted(state) || isSealed) return needs;
   // A decrypted packet passes the firewall once more.
@@ -215,33 +219,56 @@ export function messageFor(block: Block): string {
 }
 
 export function commandsFor({ need, ruleset, base, zone }: Block): readonly string[] {
-  const { openings, kind, hook } = need;
+  const { openings, family, hook } = need;
   const owner = ownerOf(ruleset);
-  if (owner === 'ufw') return openings.map((opening) => ufwCommand(opening, hook));
-  if (owner === 'firewalld') {
-    const opened = openings.map(({ protocol, port }) =>
-      port ? `--add-port=${port}/${protocol}` : `--add-protocol=${protocol}`,
-    );
-    const options =
-      kind === 'links'
-        ? ['--zone=trusted', ...ourLinks.map((link) => `--change-interface=${link}`)]
-        : [...(zone === undefined ? [] : [`--zone=${zone}`]), ...opened];
-    return [`firewall-cmd ${options.join(' ')}`, `firewall-cmd --permanent ${options.join(' ')}`];
-  }
+  const sources = need.sources && shownSources(need.sources);
+  if (owner === 'ufw') return openings.map((opening) => ufwCommand(opening, hook, sources));
+  if (owner === 'firewalld') return firewalldCommands(need, zone, sources);
+  const inNft = sources === undefined ? '' : `${family === 'ipv4' ? 'ip' : 'ip6'} saddr { ${sources.join(', ')} } `;
+  const inIptables = sources === undefined ? '' : `-s ${sources.join(',')} `;
   // Without -w, legacy iptables fails while this daemon, or any other program, reads the rules.
   return openings.map((opening) =>
     ruleset.program === 'nft'
-      ? `nft 'insert rule ${ruleset.table} ${base.name} ${nftMatch(opening)} accept'`
-      : `${ruleset.program} -w -I ${base.name} ${iptablesMatch(opening).join(' ')} -j ACCEPT`,
+      ? `nft 'insert rule ${ruleset.table} ${base.name} ${inNft}${nftMatch(opening)} accept'`
+      : `${ruleset.program} -w -I ${base.name} ${inIptables}${iptablesMatch(opening).join(' ')} -j ACCEPT`,
   );
 }
 
-function ufwCommand({ from, to, protocol, port }: Opening, hook: Hook): string {
+/** A report is cut at 500 characters. The user fills in more addresses, or those of future nodes. */
+const sourceCharsMax = 100;
+
+function shownSources(sources: readonly string[]): readonly string[] {
+  return sources.length > 0 && sources.join(', ').length <= sourceCharsMax ? sources : ['NODE_ADDRESSES'];
+}
+
+function forEachNode(sources: readonly string[], command: string): string {
+  return `for node in ${sources.join(' ')}; do ${command}; done`;
+}
+
+function firewalldCommands(need: Need, zone: string | undefined, sources?: readonly string[]): readonly string[] {
+  const { openings, kind, family } = need;
+  const inZone = zone === undefined ? [] : [`--zone=${zone}`];
+  if (sources !== undefined) {
+    const rules = openings.map(({ protocol, port }) => {
+      const match = port === undefined ? `protocol value=${protocol}` : `port port=${port} protocol=${protocol}`;
+      return `--add-rich-rule="rule family=${family} source address=$node ${match} accept"`;
+    });
+    const command = ['firewall-cmd $saved', ...inZone, ...rules].join(' ');
+    return [forEachNode(sources, `for saved in "" --permanent; do ${command}; done`)];
+  }
+  const options =
+    kind === 'links'
+      ? ['--zone=trusted', ...ourLinks.map((link) => `--change-interface=${link}`)]
+      : [...inZone, ...openings.map(({ protocol, port }) => `--add-port=${port}/${protocol}`)];
+  return [`firewall-cmd ${options.join(' ')}`, `firewall-cmd --permanent ${options.join(' ')}`];
+}
+
+function ufwCommand({ from, to, protocol, port }: Opening, hook: Hook, sources?: readonly string[]): string {
   if (hook === 'forward') return `ufw route allow ${from === undefined ? `out on ${to}` : `in on ${from}`}`;
-  if (port === undefined) return `ufw allow to any proto ${protocol}`;
-  return from === undefined
-    ? `ufw allow ${port}/${protocol}`
-    : `ufw allow in on ${from} to any port ${port} proto ${protocol}`;
+  const link = from === undefined ? '' : `in on ${from} `;
+  const target = `to any ${port === undefined ? '' : `port ${port} `}proto ${protocol}`;
+  if (sources !== undefined) return forEachNode(sources, `ufw allow ${link}from $node ${target}`);
+  return from === undefined ? `ufw allow ${port}/${protocol}` : `ufw allow ${link}${target}`;
 }
 
 function nftMatch({ from, to, protocol, port }: Opening): string {

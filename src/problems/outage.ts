@@ -1,0 +1,65 @@
+/**
+ * A site is a replicated or global service with a route or a published port. Somebody waits for its
+ * answers, so it is down without a task, whatever the exit code of the last one. Pure.
+ */
+
+import { replicasOf } from '../model/defaults.ts';
+import { isJobSpec } from '../model/job.ts';
+import type { Service, Task } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
+import { routesOf } from '../model/routing.ts';
+import { TaskState } from '../model/task-state.ts';
+import { hasRun, isMigration } from '../tasks/migration.ts';
+import { slotOutcome } from '../tasks/outcome.ts';
+import { crashLoopRestarts } from '../tasks/restarts.ts';
+import { currentTask } from '../tasks/slot.ts';
+import { endedByItself, isRunningOn, isWanted } from '../tasks/task.ts';
+import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
+
+/** A pull, a start or a move may take this long. A message then still comes within five minutes. */
+const patienceMs = 3 * 60_000;
+/** A task that ends sooner has served nobody, unlike a server that exits to renew itself. */
+const briefMs = 10_000;
+
+export function outageOf(facts: ServiceFacts): Found | undefined {
+  const { view, service } = facts;
+  const why = isSite(service) ? whyDown(facts) : undefined;
+  if (why === undefined || isMigration(view, service)) return undefined;
+  const text = `service ${service.spec.Name} is down: ${why.text}`;
+  return { code: 'site-down', level: 'critical', check: 'services', text, remedy: serviceCommands(service, why.verb) };
+}
+
+function isSite({ spec }: Service): boolean {
+  if (isJobSpec(spec) || isOneOff(spec.Labels) || (spec.Mode.Global === undefined && replicasOf(spec) === 0))
+    return false;
+  return (spec.EndpointSpec?.Ports ?? []).length > 0 || routesOf(spec).length > 0;
+}
+
+/** `verb`: the subcommand of `service` that shows more. */
+function whyDown({ view, now, service, slots }: ServiceFacts): { text: string; verb: string } | undefined {
+  const others = slots.filter(
+    ({ tasks }) => slotOutcome(tasks, service.startVersion) !== 'succeeded' && !keepsEnding(tasks, now),
+  );
+  if (slots.length > 0 && others.length === 0)
+    return { text: 'its command ends with 0, but a server has to keep running in the foreground', verb: 'logs' };
+  const tasks = others.flatMap((slot) => slot.tasks);
+  if (tasks.some((task) => isRunningOn(task, view.get('node', task.nodeId)))) return undefined;
+  if (now - downSince(service, tasks) <= patienceMs) return undefined;
+  return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain' };
+}
+
+/** It may be running at this moment. */
+function keepsEnding(tasks: readonly Task[], now: number): boolean {
+  const [task, ended] = [currentTask(tasks), tasks.findLast(endedByItself)];
+  if (task === undefined || ended?.status.state !== TaskState.complete) return false;
+  const isBrief = ({ runningSince, endedAt = now }: Task) => endedAt - (runningSince ?? endedAt) < briefMs;
+  return task.restarts.length >= crashLoopRestarts && isBrief(ended) && isBrief(task);
+}
+
+/** Since the last task has run, unless none was wanted then. */
+function downSince({ meta }: Service, tasks: readonly Task[]): number {
+  const [oldest = meta.updatedAt] = tasks
+    .flatMap((task) => (isWanted(task) ? task.meta.createdAt : []))
+    .sort((a, b) => a - b);
+  return tasks.filter(hasRun).reduce((since, task) => Math.max(since, task.endedAt ?? task.meta.updatedAt), oldest);
+}

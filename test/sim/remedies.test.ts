@@ -1,0 +1,518 @@
+/**
+ * Every remedy is run. Each row provokes a kind of problem, runs the first command that it prints
+ * through the real command line, and sees the problem end with the database's data still there.
+ */
+import { expect, test } from 'vitest';
+import { isTrial } from '../../src/model/data-path.ts';
+import type { Problem, RemedyStep } from '../../src/model/problem.ts';
+import { stepText } from '../../src/model/problem.ts';
+import { problemCodes } from '../../src/problems/codes.ts';
+import { Scene } from './scene.ts';
+import { cutOff } from './storms.ts';
+
+type Act = (scene: Scene, problem: Problem) => unknown;
+
+interface Row {
+  readonly provoke: (scene: Scene) => unknown;
+  /** The first printed command. Absent: there is none, and the text says what to do. */
+  readonly prints?: string | RegExp;
+  /** The command only shows the cause, in these words. */
+  readonly shows?: RegExp;
+  /** Why the remedy lies outside the cluster. The command is then not run. */
+  readonly outside?: string;
+  /** What the user fills in. */
+  readonly given?: readonly [placeholder: string, value: string];
+  /** What the user does next, by the text or the output; or what happens outside. */
+  readonly next?: Act;
+}
+
+const hourMs = 3_600_000;
+const mount = (name: string) => `--mount type=volume,source=${name},target=/d`;
+const route = '--route a.test:80,tls=internal';
+const logs = { prints: 'tscluster service logs web', shows: /exit \d/ };
+const mend: Act = (scene) => scene.update('web', '--image good');
+const forget: Act = (scene) => void (scene.amend = (facts) => facts);
+
+async function release(scene: Scene, flags: string): Promise<void> {
+  await scene.create('web', `${flags} good`);
+  await scene.runs('web');
+  await scene.update('web', '--image bad');
+}
+
+/** A node reports it until its host is mended. */
+function reported(report: object, prints: string, outside: string): Row {
+  const provoke = (scene: Scene) => scene.report('a2', { message: 'it fails', ...report });
+  return { provoke, prints, outside, next: (scene) => scene.report('a2') };
+}
+
+/** Simulated hosts have no clock, disk or packets to measure. `test/e2e/doctor.test.ts` has real ones. */
+function measured(facts: (name: string) => object, prints: string, isOutside = true): Row {
+  const provoke = (scene: Scene) => {
+    scene.amend = (all) => ({ ...all, nodes: all.nodes.map((one) => ({ ...one, ...facts(one.name) })) });
+  };
+  return { provoke, prints, ...(isOutside && { outside: "it changes the host's set-up" }), next: forget };
+}
+
+/** Test packets between a2 and a3. Those on the path `lost` do not arrive. */
+function probed(lost: string, more = {}) {
+  const admit = { names: ['admit names'], forwarding: [], overlay: ['admit overlay'], encrypted: ['admit ESP'] };
+  const network = { underlay: '10.1.0.2', device: 'eth0', dataPathPort: 4789, mtu: 1450, peerIds: ['a2', 'a3'], admit };
+  return (name: string) => {
+    const nodeId = { a2: 'a3', a3: 'a2' }[name];
+    const echoes = ['overlay', 'encrypted', 'ingress'].map((path) => ({
+      path,
+      nodeId,
+      bytes: path === lost ? 0 : 1450,
+    }));
+    return nodeId && { network, probed: { names: 'answered', echoes, heard: [], ports: [], ...more } };
+  };
+}
+
+/** As a node of the release 3f7fa91, which knows no routes, describes itself. */
+async function outdate(scene: Scene, name: string): Promise<void> {
+  await scene.edit('node', name, ({ description }) => ({ description: { ...description, reads: ['node'] } }));
+}
+
+const upgraded = { outside: 'it takes a new package', next: (scene: Scene) => scene.host('a2').resize(2 ** 32) };
+
+const ofManagers: Record<string, Row> = {
+  'no-leader': {
+    provoke: (scene) => scene.world.managers.slice(1).forEach((host) => host.crash()),
+    prints: 'm2# systemctl start tscluster',
+  },
+  'manager-unreachable': {
+    provoke(scene) {
+      const cut = (one) => (one.nodeId === 'm3' ? { ...one, reachability: 'unreachable' } : one);
+      scene.amend = (facts) => ({ ...facts, members: facts.members.map(cut) });
+    },
+    prints: 'm1# tscluster node promote a1',
+    outside: 'a port has to be opened, or a worker to start a manager, which simulated ones cannot',
+    next: forget,
+  },
+  'two-managers': {
+    async provoke(scene) {
+      await scene.sh('node demote m3');
+      // Without a worker that is fit for it, the advice is to demote one.
+      scene.amend = (facts) => ({ ...facts, nodes: facts.nodes.filter(({ node }) => node.role === 'manager') });
+      await scene.waitFor('m3 has left', () => scene.found('two-managers'));
+      scene.world.managers[2].kill();
+    },
+    prints: 'm1# tscluster node demote m2',
+  },
+  ...Object.fromEntries(
+    Object.entries({ 'notify-failing': '--notify', 'ping-failing': '--notify-ping' }).map(([code, flag]) => {
+      const provoke = async (scene: Scene) => {
+        await scene.setUpReceiver(flag);
+        scene.status = 503;
+        await scene.shell.run('notify test');
+        scene.status = 200;
+      };
+      return [code, { provoke, prints: 'tscluster notify test' }];
+    }),
+  ),
+  'root-expiring': {
+    provoke: (scene) => void (scene.amend = (facts) => ({ ...facts, now: facts.now + 7_200 * 24 * hourMs })),
+    prints: 'm1# tscluster ca --rotate',
+    outside: 'simulated managers renew no certificate: root-rotation.test.ts does that for them',
+    next: forget,
+  },
+};
+
+const ofNodes: Record<string, Row> = {
+  'node-down': { provoke: (scene) => scene.powerOff('a1'), prints: 'a1# systemctl start tscluster' },
+  'failover-braked': {
+    provoke: (scene) => void cutOff(scene.world, scene.world.agents.slice(0, 4)),
+    outside: 'the network of the managers has failed',
+    next: (scene) => scene.world.network.healAll(),
+  },
+  'drain-unfinished': {
+    async provoke(scene) {
+      for (const { volumes } of scene.world.agents) volumes.fault = 'full';
+      await scene.sh('node update --availability drain a1');
+    },
+    prints: 'tscluster volume ls',
+    shows: /data .*a1/,
+    next: (scene) => scene.world.agents.forEach(({ volumes }) => (volumes.fault = undefined)),
+  },
+  'certificate-expiring': {
+    provoke: (scene) =>
+      scene.edit('node', 'a2', ({ description }) => {
+        const certificate = { ...description.certificate, validFrom: 0, expiresAt: scene.world.clock.now() + hourMs };
+        return { description: { ...description, certificate } };
+      }),
+    prints: 'a2# systemctl restart tscluster',
+  },
+  'node-outdated': {
+    async provoke(scene) {
+      await scene.create('web', `${route} --constraint node.hostname==a2 good`);
+      await scene.runs('web');
+      await outdate(scene, 'a2');
+    },
+    ...upgraded,
+  },
+  'node-fault': reported({}, 'a2# systemctl restart tscluster', "the daemon repairs the host's network as it starts"),
+  'manager-disk': reported({ kind: 'manager' }, 'a2# dmesg --level=err,crit,warn', 'the disk has to be replaced'),
+  'disk-full': reported({ kind: 'disk' }, 'tscluster image prune --force', "it frees a host's disk"),
+  firewall: reported({ kind: 'firewall', commands: ['admit'] }, 'a2# admit', 'host-network-firewalls.test.ts runs it'),
+  'set-up': {
+    provoke: (scene) => void (scene.amend = (facts) => ({ ...facts, own: { ...facts.own, warnings: ['no swap'] } })),
+    outside: "it is about the host's set-up",
+    next: forget,
+  },
+  nodes: measured((name) => name === 'a2' && { networkError: 'no link' }, 'a2# systemctl restart tscluster', false),
+  clock: measured(
+    (name) => ({ clock: { aheadMs: name === 'a2' ? 9e3 : 0, errorMs: 1 } }),
+    'a2# timedatectl set-ntp true',
+  ),
+  disk: measured((name) => name === 'a2' && { diskError: 'EIO' }, 'a2# dmesg --level=err,crit,warn'),
+  sync: {
+    ...measured((name) => name === 'a1' && { syncMs: 2_000 }, 'm1# tscluster node update --availability drain a1'),
+    outside: undefined,
+    next: (scene) => scene.waitFor('the database has left', () => scene.at() && scene.at() !== 'a1'),
+  },
+  names: measured(probed('', { names: 'silent' }), 'a2# admit names'),
+  overlay: measured(probed('overlay'), 'a3# admit overlay'),
+  encrypted: measured(probed('encrypted'), 'a3# admit ESP'),
+  ports: measured(probed('ingress'), 'a2# systemctl restart tscluster', false),
+};
+
+const ofNetworks: Record<string, Row> = {
+  'data-path-plain': {
+    provoke: (scene) => scene.edit('node', 'a2', ({ status }) => ({ status: { ...status, addr: '93.184.216.34' } })),
+    prints: 'tscluster update --data-path encrypted',
+  },
+  'data-path-waits': {
+    async provoke(scene) {
+      await scene.sh('update --data-path encrypted');
+      await scene.call('cluster.dataPath', { mode: 'plain' });
+      await scene.until('the trial is over', () => !isTrial(scene.view.cluster().dataPath));
+      scene.host('a2').powerOff();
+    },
+    next: (scene) => scene.host('a2').start(),
+  },
+  'endpoint-missing': {
+    async provoke(scene) {
+      await scene.sh('network create --subnet 10.9.0.0/29 small');
+      await scene.create('web', '--network small --replicas 8 good');
+      await scene.world.pass(3_000);
+      await scene.create('late', '--network small good');
+    },
+    next: (scene) => scene.sh('service rm web'),
+  },
+  'network-fault': {
+    async provoke(scene) {
+      await scene.sh('network create --subnet 10.9.0.0/24 first', 'network create second');
+      await scene.create('web', '--network second --replicas 0 good');
+      // As two creations do that pass the check at the same moment.
+      await scene.edit('network', scene.view.networkByName('second').id, ({ spec }) => ({
+        spec: { ...spec, IPAM: scene.view.networkByName('first').spec.IPAM },
+        allocation: undefined,
+      }));
+    },
+    next: (scene) => scene.sh('network rm first'),
+  },
+};
+
+const ofRoutes: Record<string, Row> = {
+  'no-proxy': {
+    async provoke(scene) {
+      await scene.sh('node update --label-add edge=1 a2', 'update --route-nodes node.labels.edge==1');
+      await scene.create('web', `${route} good`);
+      await scene.sh('node update --label-rm edge a2');
+    },
+    prints: 'tscluster route ls',
+    shows: /a\.test/,
+    next: (scene) => scene.sh('update --route-nodes node.hostname==a3'),
+  },
+  'proxy-outdated': {
+    async provoke(scene) {
+      await scene.sh('update --route-nodes node.hostname==a2');
+      await scene.create('web', `${route},allow=10.0.0.0/8 good`);
+      await outdate(scene, 'a2');
+    },
+    prints: 'tscluster route ls',
+    ...upgraded,
+  },
+  'chain-incomplete': {
+    async provoke(scene) {
+      await scene.shell.ok('secret create pem -', await ownCertificate(scene));
+      await scene.create('web', '--route a.test:80,certificate=pem good');
+    },
+    async next(scene) {
+      const { certPem } = scene.view.get('certificate', 'root').issued;
+      await scene.shell.ok('secret update pem -', atob(scene.view.secretByName('pem').spec.Data) + certPem);
+    },
+  },
+  'route-fault': {
+    provoke: (scene) => scene.create('web', '--route a.test:80 good'),
+    prints: 'tscluster route ls',
+    shows: /no certificate for a\.test/,
+    next: (scene) => scene.update('web', `--route-rm a.test --route-add a.test:80,tls=internal`),
+  },
+  'renewal-failing': {
+    async provoke(scene) {
+      await scene.create('web', `${route} good`);
+      await scene.waitFor('a certificate', () => scene.view.get('certificate', 'internal:a.test')?.issued);
+      await scene.edit('certificate', 'internal:a.test', () => ({ error: 'the CA refuses' }));
+    },
+    prints: 'tscluster route ls',
+    outside: 'the CA or the DNS record has to be mended',
+    next: (scene) => scene.edit('certificate', 'internal:a.test', () => ({ error: undefined })),
+  },
+  'route-failing': {
+    async provoke(scene) {
+      await scene.create('web', `${route} good`);
+      scene.report('a2', { kind: 'answers', serviceId: scene.view.serviceByName('web').id, message: 'it answers 5xx' });
+    },
+    prints: 'tscluster route logs --status 5xx',
+    outside: 'the application has to be mended, and only a real proxy has a log',
+    next: (scene) => scene.report('a2'),
+  },
+};
+
+/** One that the cluster's own CA has issued, without that CA's. */
+async function ownCertificate(scene: Scene): Promise<string> {
+  await scene.create('first', `${route} good`);
+  await scene.waitFor('a certificate', () => scene.view.get('certificate', 'internal:a.test')?.issued);
+  const { certPem, keyPem } = scene.view.get('certificate', 'internal:a.test').issued;
+  await scene.sh('service rm first');
+  return keyPem + certPem;
+}
+
+const ofBackups: Record<string, Row> = {
+  'no-backups': {
+    provoke: (scene) =>
+      scene.shell.ok('secret create env -', 'RESTIC_REPOSITORY=rest:https://b.test\nRESTIC_PASSWORD=x\n'),
+    prints: 'tscluster update --backup-to SECRET',
+    given: ['SECRET', 'env'],
+  },
+  'backup-failed': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      scene.repository.fault = 'fails';
+      await scene.shell.run('backups run');
+      scene.repository.fault = undefined;
+    },
+    prints: 'tscluster backups run',
+  },
+  'backup-overdue': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      scene.repository.fault = 'stalls';
+      scene.leap(7 * hourMs);
+      await scene.waitFor('it has begun', () => scene.view.cluster().backups.running);
+    },
+    outside: 'the repository does not answer',
+    next: (scene) => void (scene.repository.fault = undefined),
+  },
+  'backups-held': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      await scene.edit('cluster', scene.view.cluster().id, ({ backups }) => ({
+        backups: { ...backups, isHeld: true },
+      }));
+    },
+    prints: 'tscluster backups resume',
+  },
+  'backups-not-pruned': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      await scene.sh('backups run');
+      scene.repository.unreadable.add(scene.repository.snapshots[0].id);
+      await scene.sh('backups run');
+    },
+    outside: 'the repository has to be mended',
+    next: (scene) => (scene.repository.unreadable.clear(), scene.sh('backups run')),
+  },
+  rehearsal: {
+    provoke: (scene) => scene.edit('cluster', scene.view.cluster().id, () => ({ rehearsalOf: 'real' })),
+    outside: 'a rehearsal ends when its host leaves',
+    next: (scene) => scene.edit('cluster', scene.view.cluster().id, () => ({ rehearsalOf: undefined })),
+  },
+  'not-backed-up': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      await scene.create('web', `--replicas 2 --failover-delay 0s ${mount('cache')} good`);
+    },
+    next: (scene) =>
+      scene.update('web', '--mount-add type=volume,source=cache,target=/d,volume-label=tscluster.backup=false'),
+  },
+  'mount-not-backed-up': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      await scene.create('web', '--mount type=bind,source=/srv,target=/d good');
+    },
+    next: (scene) => scene.update('web', '--mount-add type=volume,source=srv,target=/d'),
+  },
+};
+
+/** `web` starts empty on another node while a2, which has its first files, is away. */
+async function failOver(scene: Scene): Promise<void> {
+  await scene.create('web', `--failover-delay 1s --constraint node.hostname==a2 ${mount('cache')} good`);
+  await scene.runs('web');
+  await scene.update('web', '--constraint-rm node.hostname==a2');
+  await scene.powerOff('a2');
+  await scene.runs('web');
+}
+
+const ofVolumes: Record<string, Row> = {
+  'volume-unavailable': { provoke: (scene) => scene.powerOff('a1'), prints: 'a1# systemctl start tscluster' },
+  'volume-moving': { provoke: (scene) => scene.move('a2') },
+  'volume-held': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      await scene.create('web', `${mount('files')} good`);
+      await scene.runs('web');
+      await scene.save();
+      await scene.begin({ kind: 'restore', of: { volume: 'files' }, force: true });
+    },
+  },
+  'started-empty': { provoke: failOver, next: (scene) => scene.update('web', '--force') },
+  'second-copy': {
+    provoke: (scene) => failOver(scene).then(() => scene.host('a2').start()),
+    prints: 'tscluster task move --node a2 web.1',
+    // Now the other one is the second copy.
+    async next(scene) {
+      await scene.waitFor('it is back', () => scene.at('cache') === 'a2');
+      await scene.waitFor('the other copy', () => scene.found('second-copy')?.text.includes('volume rm'));
+      await scene.sh(commandsIn(scene.found('second-copy').text).at(-1));
+    },
+  },
+  'shared-host': {
+    async provoke(scene) {
+      await scene.create('web', `--replicas 2 --constraint node.hostname==a2 ${mount('m-{{.Task.Slot}}')} good`);
+      await scene.runs('web', 2);
+      await scene.update('web', '--constraint-rm node.hostname==a2');
+    },
+    prints: /^tscluster volume move m-2 a\d$/,
+  },
+};
+
+const job = (flags: string) => `--mode replicated-job --schedule '* * * * *' ${flags}`;
+
+const ofServices: Record<string, Row> = {
+  stopped: { provoke: (scene) => scene.sh('service stop db'), prints: 'tscluster service start db' },
+  restarting: { provoke: (scene) => scene.create('web', 'bad'), ...logs, next: mend },
+  'crash-loop': { provoke: (scene) => scene.create('web', 'bad'), ...logs, next: mend },
+  'given-up': { provoke: (scene) => scene.create('web', '--restart-condition none bad'), ...logs, next: mend },
+  'site-down': { provoke: (scene) => scene.create('web', '-p 80:80 once'), ...logs, next: mend },
+  'keeps-ending': {
+    provoke: (scene) => scene.create('web', 'once'),
+    ...logs,
+    next: (scene, { text }) => scene.update('web', `--restart-condition ${/restart: (\S+)/.exec(text)[1]}`),
+  },
+  'update-paused': {
+    provoke: (scene) => release(scene, ''),
+    ...logs,
+    next: (scene, { remedy }) => scene.follow(remedy[1]),
+  },
+  'rolled-back': {
+    provoke: (scene) => release(scene, '--update-failure-action rollback'),
+    prints: 'tscluster service explain web',
+    shows: /non-zero exit \(1\)/,
+    next: (scene) => scene.update('web', '--image better'),
+  },
+  'rollback-paused': {
+    provoke: (scene) => release(scene, '--update-failure-action rollback').then(() => scene.exits.set('good', 1)),
+    ...logs,
+    next: (scene) => scene.update('web', '--image better'),
+  },
+  'migration-failed': {
+    async provoke(scene) {
+      await scene.create('web', '--restart-condition none bad');
+      await scene.create('app', '--label tscluster.depends-on=web=service_completed_successfully good');
+    },
+    ...logs,
+    next: (scene) => scene.update('web', '--image once').then(() => scene.runs('app')),
+  },
+  'no-node': {
+    provoke: (scene) => scene.create('web', '--constraint node.labels.ssd==1 good'),
+    prints: 'tscluster service explain web',
+    shows: /node update --label-add ssd=1 a2/,
+    next: (scene) => scene.sh('node update --label-add ssd=1 a2'),
+  },
+  'node-lost': {
+    async provoke(scene) {
+      await scene.create('web', '--failover-delay 1h --constraint node.hostname==a2 good');
+      await scene.runs('web');
+      await scene.powerOff('a2');
+    },
+    prints: 'tscluster service explain web',
+    shows: /node a2 to come back/,
+    next: (scene) => scene.host('a2').start(),
+  },
+  'not-starting': {
+    async provoke(scene) {
+      scene.world.slowContainers = true;
+      await scene.create('web', '--replicas 5 --update-progress-deadline 5s good');
+    },
+    prints: 'tscluster service explain web',
+    shows: /to prepare its image/,
+    next: (scene) => void (scene.world.slowContainers = false),
+  },
+  crowded: {
+    async provoke(scene) {
+      await scene.create('web', '--replicas 2 --constraint node.hostname==a2 good');
+      await scene.runs('web', 2);
+      await scene.update('web', '--constraint-rm node.hostname==a2');
+    },
+    prints: 'tscluster rebalance web',
+  },
+  'run-failed': {
+    provoke: (scene) => scene.create('web', job('--restart-condition none bad')),
+    ...logs,
+    next: (scene, { remedy }) => scene.update('web', '--image once').then(() => scene.follow(remedy[1])),
+  },
+  'run-skipped': {
+    provoke: (scene) => scene.create('web', job('slow')),
+    prints: logs.prints,
+    next: (scene) => scene.exits.set('slow', 0),
+  },
+  'run-missed': {
+    async provoke(scene) {
+      await scene.create('web', `--mode replicated-job --schedule '30 0 * * *' --schedule-deadline 1m once`);
+      scene.leap(hourMs);
+    },
+    prints: logs.prints,
+    next: (scene, { remedy }) => scene.follow(remedy[1]),
+  },
+};
+
+const rows = { ...ofManagers, ...ofNodes, ...ofNetworks, ...ofRoutes, ...ofBackups, ...ofVolumes, ...ofServices };
+
+/** A command in a text is in quotes, or follows a colon. */
+function commandsIn(text: string): readonly string[] {
+  return text.match(/(?<="|: )tscluster [^";|]*[^";| ]/g) ?? [];
+}
+
+function firstCommand({ remedy, text }: Problem): RemedyStep | undefined {
+  return remedy[0] ?? commandsIn(text).map((run) => ({ run }))[0];
+}
+
+test('each kind of problem has a row', () => {
+  expect(Object.keys(rows).sort()).toEqual(problemCodes.toSorted());
+});
+
+test.each(Object.entries(rows))('the remedy of %s ends it, and keeps the data', async (code, row) => {
+  const { provoke, prints, shows, outside, given = ['', ''], next } = row;
+  const scene = await Scene.make();
+  await provoke(scene);
+  await scene.waitFor('it is found', () => scene.found(code));
+  const problem = scene.found(code);
+  const step = firstCommand(problem);
+  expect(step && stepText(step), problem.text).toEqual(
+    prints instanceof RegExp ? expect.stringMatching(prints) : prints,
+  );
+  if (step !== undefined && outside === undefined) {
+    const output = await scene.follow({ ...step, run: step.run.replace(...given) });
+    if (shows !== undefined) expect(output).toMatch(shows);
+  }
+  await next?.(scene, problem);
+  await scene.waitFor(`it ends: ${problem.text}`, () => !scene.found(code));
+  await scene.expectData();
+  // Longer than the delay of a restart.
+  for (let look = 0; look < 12; look++) {
+    await scene.world.pass(500);
+    expect(scene.found(code)).toBeUndefined();
+  }
+});
