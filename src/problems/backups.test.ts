@@ -32,7 +32,7 @@ const ofDb = (world: World) =>
 test('a cluster without backups gets advice about the volumes that would have one', async () => {
   expect(ofCluster(await withDb([volume('cache', unsaved)]))).toEqual([]);
   const world = await withDb([volume('data'), volume('cache', unsaved), volume('nas', { VolumeOptions: nfs })]);
-  expect([ofCluster(world), ofDb(world)]).toEqual([[expect.stringMatching(/^no-backups: .* 1 volume .*: data$/)], []]);
+  expect([ofCluster(world), ofDb(world)]).toEqual([[expect.stringMatching(/^no-backups: .* 1 volume .*: data; .*RESTIC_REPOSITORY/)], []]);
   await setUp(world);
   expect(ofCluster(world)).toEqual([]);
 });
@@ -56,6 +56,16 @@ test('the last run tells its first failure, and why it removed nothing', async (
     'backup-failed: the backup from 5 hours ago has failed: one (and 1 more)',
     'backups-not-pruned: old backups were not removed: denied',
   ]);
+});
+
+test('a failed run is critical for a volume without any backup, unless that is newer than the run', async () => {
+  const world = await withDb([volume('data')]);
+  const after = async (at: number) => {
+    await setUp(world, { last: { id: 'r', at, endedAt: at, cuts: 0, failures: ['denied'] } });
+    return [...backupProblems({ view: world.store.view, now: hourMs })];
+  };
+  expect(await after(0)).toMatchObject([{ level: 'warning', parts: [] }]);
+  expect(await after(hourMs)).toMatchObject([{ level: 'critical', text: expect.stringContaining('data (never saved)') }]);
 });
 
 test('a restored cluster says so, and is never overdue', async () => {

@@ -90,6 +90,9 @@ function diskFindings(one: Examined, facts: ClusterFacts): readonly Finding[] {
     return [{ check: 'disk', node: name, problem, remedy: isFull ? on(facts.manager, prune) : on(name, kernelLog) }];
   }
   if (syncMs <= syncLimitMs[node.role]) return [];
+  const slow = `the disk of ${name} takes ${Math.round(syncMs)} ms to sync a write`;
+  if (node.role === 'worker' && node.spec.Availability === 'drain')
+    return [{ check: 'sync', node: name, problem: `${slow}: give it a faster one, or remove the node`, remedy: [] }];
   const [slowed, otherwise, remedy] =
     node.role === 'manager'
       ? ['every change', replaceIt, replacement(one, facts)]
@@ -98,6 +101,6 @@ function diskFindings(one: Examined, facts: ClusterFacts): readonly Finding[] {
           'move them away',
           on(facts.manager, `tscluster node update --availability drain ${nodeReference(facts.view, node)}`),
         ];
-  const problem = `the disk of ${name} takes ${Math.round(syncMs)} ms to sync a write, which slows ${slowed}: give it a faster one, or ${otherwise}`;
+  const problem = `${slow}, which slows ${slowed}: give it a faster one, or ${otherwise}`;
   return [{ check: 'sync', node: name, problem, remedy }];
 }

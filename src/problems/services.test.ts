@@ -65,7 +65,9 @@ test.each([
 ])('whether a service with %s is down once it has completed', async (_, spec, expected) => {
   const world = await worldOf(1);
   await world.spec('web', { ...onFailure, ...spec });
-  await end(world, TaskState.complete, 1_000);
+  const [task] = world.store.view.list('task');
+  await world.report(task.id, TaskState.complete);
+  await world.advance(1_000);
   expect(codes(world)).toEqual(expected);
 });
 

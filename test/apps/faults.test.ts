@@ -106,11 +106,12 @@ test('a web replica on a dead host loses its lock in the database', async () => 
   const task = (await running(site.manager, 'orders_web')).find(({ id }) => name.includes(id));
   const [host] = site.reachable.filter((one) => one.name === task?.node);
 
+  const earlier = apps.messages.problems.length;
   await without(host, 'power', async () => {
     await expect.poll(holder, { interval: 3_000 }).toBe('');
     await order('paid', 0, 300_000);
     await expect
-      .poll(() => apps.messages.problems.filter((line) => line.includes(`node ${host.name} is down.`)))
+      .poll(() => apps.messages.problems.slice(earlier).filter((line) => line.includes(`node ${host.name} is down.`)))
       .toHaveLength(1);
   });
   await apps.expectWhole();

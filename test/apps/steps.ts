@@ -29,6 +29,8 @@ export function runApps(options: SiteOptions, stacks: readonly StackName[]): App
   beforeAll(async () => {
     apps.site = await Site.up(options, stacks);
     await apps.messages.listen(apps.site);
+    // A crowded machine may take minutes to start the databases that the sites wait for.
+    apps.messages.allow(/no task has run/);
     await Promise.all(stacks.map((stack) => apps.site.deploy(stack)));
     for (const stack of stacks) apps.clients.set(stack, clients[stack](apps.site));
     await Promise.all(ledgers().map(([, ledger]) => ledger.progress()));

@@ -168,7 +168,12 @@ const ofNodes: Record<string, Row> = {
   sync: {
     ...measured((name) => name === 'a1' && { syncMs: 2_000 }, 'm1# tscluster node update --availability drain a1'),
     outside: undefined,
-    next: (scene) => scene.waitFor('the database has left', () => scene.at() && scene.at() !== 'a1'),
+    // The slow disk stays a fault until it is replaced.
+    async next(scene, problem) {
+      await scene.waitFor('the database has left', () => scene.at() && scene.at() !== 'a1');
+      expect(scene.found('sync')).toMatchObject({ text: expect.stringContaining('remove the node'), remedy: [] });
+      forget(scene, problem);
+    },
   },
   names: measured(probed('', { names: 'silent' }), 'a2# admit names'),
   overlay: measured(probed('overlay'), 'a3# admit overlay'),
@@ -239,15 +244,15 @@ const ofRoutes: Record<string, Row> = {
       await scene.create('web', '--route a.test:80,certificate=pem good');
     },
     async next(scene) {
-      const { certPem } = scene.view.get('certificate', 'root').issued;
-      await scene.shell.ok('secret update pem -', atob(scene.view.secretByName('pem').spec.Data) + certPem);
+      const { chainPem } = scene.view.get('certificate', 'root').issued;
+      await scene.shell.ok('secret update pem -', atob(scene.view.secretByName('pem').spec.Data) + chainPem);
     },
   },
   'route-fault': {
-    provoke: (scene) => scene.create('web', '--route a.test:80 good'),
+    provoke: (scene) => scene.create('web', '--route a.shop.org:80 good'),
     prints: 'tscluster route ls',
-    shows: /no certificate for a\.test/,
-    next: (scene) => scene.update('web', `--route-rm a.test --route-add a.test:80,tls=internal`),
+    shows: /no certificate for a\.shop/,
+    next: (scene) => scene.update('web', '--route-rm a.shop.org --route-add a.shop.org:80,tls=internal'),
   },
   'renewal-failing': {
     async provoke(scene) {
@@ -274,9 +279,9 @@ const ofRoutes: Record<string, Row> = {
 async function ownCertificate(scene: Scene): Promise<string> {
   await scene.create('first', `${route} good`);
   await scene.waitFor('a certificate', () => scene.view.get('certificate', 'internal:a.test')?.issued);
-  const { certPem, keyPem } = scene.view.get('certificate', 'internal:a.test').issued;
+  const { chainPem, keyPem } = scene.view.get('certificate', 'internal:a.test').issued;
   await scene.sh('service rm first');
-  return keyPem + certPem;
+  return keyPem + chainPem;
 }
 
 const ofBackups: Record<string, Row> = {
@@ -355,6 +360,15 @@ async function failOver(scene: Scene): Promise<void> {
   await scene.runs('web');
 }
 
+/** Both replicas of `web` start while only a2 takes tasks. */
+async function crowd(scene: Scene, flags: string): Promise<void> {
+  const others = ['a1', 'a3', 'a4', 'a5'];
+  for (const name of others) await scene.set(name, 'pause');
+  await scene.create('web', `--replicas 2 ${flags} good`);
+  await scene.runs('web', 2);
+  for (const name of others) await scene.set(name, 'active');
+}
+
 const ofVolumes: Record<string, Row> = {
   'volume-unavailable': { provoke: (scene) => scene.powerOff('a1'), prints: 'a1# systemctl start tscluster' },
   'volume-moving': { provoke: (scene) => scene.move('a2') },
@@ -369,7 +383,11 @@ const ofVolumes: Record<string, Row> = {
   },
   'started-empty': { provoke: failOver, next: (scene) => scene.update('web', '--force') },
   'second-copy': {
-    provoke: (scene) => failOver(scene).then(() => scene.host('a2').start()),
+    async provoke(scene) {
+      await failOver(scene);
+      scene.host('a2').start();
+      await scene.until('it is back', () => scene.view.get('node', 'a2').status.state === 'ready');
+    },
     prints: 'tscluster task move --node a2 web.1',
     // Now the other one is the second copy.
     async next(scene) {
@@ -379,11 +397,7 @@ const ofVolumes: Record<string, Row> = {
     },
   },
   'shared-host': {
-    async provoke(scene) {
-      await scene.create('web', `--replicas 2 --constraint node.hostname==a2 ${mount('m-{{.Task.Slot}}')} good`);
-      await scene.runs('web', 2);
-      await scene.update('web', '--constraint-rm node.hostname==a2');
-    },
+    provoke: (scene) => crowd(scene, mount('m-{{.Task.Slot}}')),
     prints: /^tscluster volume move m-2 a\d$/,
   },
 };
@@ -451,11 +465,7 @@ const ofServices: Record<string, Row> = {
     next: (scene) => void (scene.world.slowContainers = false),
   },
   crowded: {
-    async provoke(scene) {
-      await scene.create('web', '--replicas 2 --constraint node.hostname==a2 good');
-      await scene.runs('web', 2);
-      await scene.update('web', '--constraint-rm node.hostname==a2');
-    },
+    provoke: (scene) => crowd(scene, ''),
     prints: 'tscluster rebalance web',
   },
   'run-failed': {

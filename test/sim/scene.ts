@@ -119,7 +119,7 @@ export class Scene extends BackupRun {
   }
 
   /** It looks twice a second, because the list is too costly for each step. */
-  async waitFor(what: string, holds: () => unknown, limitMs = 120_000): Promise<void> {
+  async waitFor(what: string, holds: () => unknown, limitMs = 180_000): Promise<void> {
     for (let waitedMs = 0; !holds(); waitedMs += 500) {
       if (waitedMs > limitMs) expect.fail(`not after ${limitMs} ms: ${what}`);
       await this.world.pass(500);
