@@ -32,7 +32,10 @@ const ofDb = (world: World) =>
 test('a cluster without backups gets advice about the volumes that would have one', async () => {
   expect(ofCluster(await withDb([volume('cache', unsaved)]))).toEqual([]);
   const world = await withDb([volume('data'), volume('cache', unsaved), volume('nas', { VolumeOptions: nfs })]);
-  expect([ofCluster(world), ofDb(world)]).toEqual([[expect.stringMatching(/^no-backups: .* 1 volume .*: data; .*RESTIC_REPOSITORY/)], []]);
+  expect([ofCluster(world), ofDb(world)]).toEqual([
+    [expect.stringMatching(/^no-backups: .* 1 volume .*: data; .*RESTIC_REPOSITORY/)],
+    [],
+  ]);
   await setUp(world);
   expect(ofCluster(world)).toEqual([]);
 });
@@ -60,12 +63,16 @@ test('the last run tells its first failure, and why it removed nothing', async (
 
 test('a failed run is critical for a volume without any backup, unless that is newer than the run', async () => {
   const world = await withDb([volume('data')]);
+  const volumes = [{ name: 'data', usedBy: 'db.1', usedAt: 1 }];
+  await world.store.transact((tx) => tx.update('node', { ...tx.get('node', world.running('db')[0].nodeId), volumes }));
   const after = async (at: number) => {
     await setUp(world, { last: { id: 'r', at, endedAt: at, cuts: 0, failures: ['denied'] } });
     return [...backupProblems({ view: world.store.view, now: hourMs })];
   };
   expect(await after(0)).toMatchObject([{ level: 'warning', parts: [] }]);
-  expect(await after(hourMs)).toMatchObject([{ level: 'critical', text: expect.stringContaining('data (never saved)') }]);
+  expect(await after(hourMs)).toMatchObject([
+    { level: 'critical', text: expect.stringContaining('data (never saved)') },
+  ]);
 });
 
 test('a restored cluster says so, and is never overdue', async () => {

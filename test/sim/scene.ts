@@ -1,5 +1,5 @@
 /** A cluster whose database has data on a1, a user's shell, and the faults that a remedy must end. */
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import type { NetworkProblem } from '../../src/model/node.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
@@ -8,6 +8,7 @@ import { type ClusterFacts, factsOf } from '../../src/problems/facts.ts';
 import { problemsOf } from '../../src/problems/index.ts';
 import { BackupRun } from './backup-run.ts';
 import { Shell } from './shell.ts';
+import { Workload } from './workload.ts';
 
 const root = createAuthority(new VirtualClock().now());
 
@@ -23,8 +24,11 @@ export class Scene extends BackupRun {
   /** Adds what only a real host could measure or know. */
   amend = (facts: ClusterFacts) => facts;
 
-  static async make(options = {}): Promise<Scene> {
-    const scene = new Scene(2, 5, { root, ...options });
+  static async make(): Promise<Scene> {
+    // It would end jobs by chance. Here only `exits` ends a container.
+    const workload = vi.spyOn(Workload.prototype, 'start').mockReturnValue();
+    const scene = new Scene(2, 5, { root });
+    workload.mockRestore();
     for (const manager of scene.world.managers)
       manager.internet = (clock) => ({
         repositoryOf: () => scene.repository.open(clock),
@@ -126,7 +130,7 @@ export class Scene extends BackupRun {
     }
   }
 
-  /** Runs a printed command. Returns its output, which also a command that fails has to have. */
+  /** Runs a printed command, which has to succeed. Returns its output. */
   async follow({ on, run }: RemedyStep): Promise<string> {
     if (run.startsWith('tscluster ')) return this.sh(run);
     const host = [...this.world.agents, ...this.world.managers].find(({ name }) => name === on) ?? expect.fail(on);
