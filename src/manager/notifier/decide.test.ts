@@ -14,7 +14,7 @@ const problem = (name: string, more = {}) => ({
 const nothing = { begun: [], worse: [], lasting: [], ended: [], missed: [] };
 const critical = { level: 'critical' };
 
-/** Each delivered message as its second, its counts of beginnings and ends, and what else it has. */
+/** Each delivered message as its second, and its counts of beginnings, ends and the rest. */
 function messages(
   seconds: number,
   problemsAt: (second: number) => unknown[],

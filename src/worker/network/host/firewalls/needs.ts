@@ -234,7 +234,7 @@ export function commandsFor({ need, ruleset, base, zone }: Block): readonly stri
   );
 }
 
-/** A report is cut at 500 characters. The user fills in more addresses, or those of future nodes. */
+/** A report is cut at 500 characters. The user fills in more addresses, or those of new nodes. */
 const sourceCharsMax = 100;
 
 function shownSources(sources: readonly string[]): readonly string[] {
