@@ -49,6 +49,8 @@ test('a run is overdue three hours after its time, whether or not it has begun',
   ]);
   await setUp(world, { running: { id: 'r', at: 3.5 * hourMs } });
   expect(ofCluster(world, 6.6)).toEqual([expect.stringContaining('has not ended')]);
+  const levelAt = (hour: number) => [...backupProblems({ view: world.store.view, now: hour * hourMs })][0].level;
+  expect([39, 40].map(levelAt)).toEqual(['warning', 'critical']);
 });
 
 test('the last run tells its first failure, and why it removed nothing', async () => {
