@@ -21,6 +21,7 @@ function decide(dataPath: DataPath, b: Node, { isOverdue = false, isSealed = fal
   const view = {
     cluster: () => ({ dataPath, spec: {} }),
     list: () => nodes,
+    nodesByHostname: (name: string) => nodes.filter(({ description }) => description?.hostname === name),
     get: (_: string, id: string) => nodes.find((one) => one.id === id),
     tasksOfNode: (id: string) => (isSealed && id === 'b' ? [task] : []),
   } as unknown as ClusterView;
