@@ -1,4 +1,5 @@
 import type { ManagerBackend, NodeInfo } from '../../model/messages/control.ts';
+import type { Problem } from '../../model/problem.ts';
 import { logDrivers } from '../../model/values/log-targets.ts';
 import { type Found, factsOf } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
@@ -93,7 +94,7 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
 }
 
 /** Those of the cluster and its nodes, except what `node ls` shows in its columns. */
-function infoProblems(info: NodeInfo, backend: ManagerBackend | undefined, now: number): readonly Found[] {
+function infoProblems(info: NodeInfo, backend: ManagerBackend | undefined, now: number): readonly (Found | Problem)[] {
   if (backend === undefined)
     return [...reportedProblems(info.hostname, info.networks?.problems ?? []), ...ownProblems(info)];
   const problems = problemsOf(factsOf(backend, info, now), []);
