@@ -29,6 +29,7 @@ export const problemCodes = [
   'route-failing',
   'backup-failed',
   'backup-overdue',
+  'backup-pause-long',
   'backups-held',
   'backups-not-pruned',
   'rehearsal',

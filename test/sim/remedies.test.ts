@@ -310,6 +310,17 @@ const ofBackups: Record<string, Row> = {
     outside: 'the repository does not answer',
     next: (scene) => void (scene.repository.fault = undefined),
   },
+  'backup-pause-long': {
+    async provoke(scene) {
+      await scene.setUpBackups();
+      await scene.sh('update --backup-pause 5s', 'backups run');
+      const pauses = [{ volumes: ['data'], ms: 4_000 }];
+      await scene.edit('cluster', scene.view.cluster().id, ({ backups }) => ({
+        backups: { ...backups, last: { ...backups.last, pauses } },
+      }));
+    },
+    next: (scene) => scene.sh('update --backup-pause 1m'),
+  },
   'backups-held': {
     async provoke(scene) {
       await scene.setUpBackups();
