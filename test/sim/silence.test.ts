@@ -87,10 +87,12 @@ test.each(cases)('the simulator objects unless $name', async ({ mutate, scenario
 
 test('what the faults leave down is told to an operator who stays away', async () => {
   const checked: string[] = [];
-  for (const seed of [41, 45]) {
+  // About half of the seeds leave something down. Which ones depends on the product's timing.
+  for (const seed of [191, 115, 121, 91, 96, 100, 106, 116, 196, 41, 45, 46]) {
     const world = new World(seed, { ...optionsOf(seed), staysAway: true });
     await world.simulate();
     checked.push(...world.silence.checked);
+    if (checked.length > 0) break;
   }
   expect(checked).not.toEqual([]);
 });
