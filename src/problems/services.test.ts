@@ -164,6 +164,8 @@ test('members with a volume each that share a host get advice once another host 
   expect(problems(world)).toMatchObject([
     { code: 'shared-host', level: 'advice', text: expect.stringMatching(/volume move data\d n3$/) },
   ]);
+  await world.node('n3', { state: 'down' });
+  expect(codes(world)).toEqual([]);
 });
 
 test('a plan is sure of a node only for a constraint or a volume', async () => {
