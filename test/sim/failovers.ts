@@ -73,6 +73,7 @@ export class Failovers {
   step(): void {
     const { agents, network, clock, managersHealthy } = this.#world;
     const leader = this.#world.leader()?.clock;
+    for (const name of this.#inTouch.keys()) if (!agents.some((one) => one.name === name)) this.#inTouch.delete(name);
     for (const { name, connected, clock: own } of agents) {
       const isWell = managersHealthy && connected && own?.frozen === false;
       if (leader === undefined || !isWell || !network.reaches(name, leader.host)) this.#inTouch.delete(name);

@@ -27,6 +27,8 @@ export class Bystanders {
   /** By service and slot. */
   readonly #watches = new Map<string, Watch>();
   #version = 0;
+  /** At the last step. A restore may ask a task to leave, and end, within one. */
+  #restoring: readonly string[] = [];
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
@@ -35,6 +37,8 @@ export class Bystanders {
   /** After every step. */
   step(): void {
     const { view, world } = this.#terminal;
+    const restoring = [...this.#restoring, ...world.restores.volumes];
+    this.#restoring = world.restores.volumes;
     // A restored store is behind its nodes, so tasks stop for reasons of the past.
     if (world.msSinceRecovery < 1_000) {
       this.#watches.clear();
@@ -48,7 +52,7 @@ export class Bystanders {
     this.#version = view.version;
     const moving = [...view.list('move')].flatMap(({ phase, volumes }) => (hasEnded(phase) ? [] : volumes));
     const commanded = world.files.volumes.filter((volume) => this.#terminal.isAtWorkOn(volume));
-    const volumes = [...moving, ...world.restores.volumes, ...commanded];
+    const volumes = [...new Set([...moving, ...restoring, ...commanded])];
     for (const [key, watch] of this.#watches) if (!this.#goesOn(view, watch, volumes)) this.#watches.delete(key);
     for (const service of view.list('service'))
       for (const task of view.tasksOfService(service.id)) {
