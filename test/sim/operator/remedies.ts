@@ -184,7 +184,9 @@ export class Remedies {
     const { view } = this.#terminal;
     if (view === undefined) return false;
     const isUp = (id: string) => this.#terminal.world.agents.some(({ name }) => name === id);
-    return foldersOf(view, volume).some(
+    const folders = foldersOf(view, volume);
+    if (folders.some(({ claim, node }) => claim !== undefined && !isUp(node.id))) return false;
+    return folders.some(
       (folder) => hasFiles(view, folder) && folder.node.spec.Availability === 'drain' && isUp(folder.node.id),
     );
   }
