@@ -214,7 +214,7 @@ export class Operator {
 
   #unconstrain(): Promise<void> | undefined {
     const service = this.#terminal.services.find(({ spec }) => spec.TaskTemplate.Placement?.Constraints?.length);
-    return service && this.#services.constrain(service, []);
+    return service && this.#services.unconstrain(service);
   }
 
   /** Why a drain is not over: it also moves the volumes of services that have no task. */

@@ -144,6 +144,13 @@ export class ServiceCommands {
     await this.update('constrain', service, { TaskTemplate });
   }
 
+  /** With a broken release, the update would roll back to the constraints again and again. */
+  unconstrain(service: Service): Promise<void> {
+    const isBroken = service.spec.TaskTemplate.ContainerSpec.Image === brokenImage;
+    const isRolledBack = service.updateStatus?.state.startsWith('rollback') === true;
+    return isBroken && isRolledBack ? this.deploy(service) : this.constrain(service, []);
+  }
+
   async startRun(): Promise<void> {
     const job = this.#terminal.pick(this.#terminal.services.filter(({ spec }) => scheduleLabel in spec.Labels));
     if (job !== undefined) await this.#terminal.call(`run ${job.spec.Name}`, 'service.startRun', { id: job.id });
