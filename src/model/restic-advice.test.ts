@@ -22,6 +22,8 @@ test.each([
   ['rclone:box:b', 'RCLONE_CONFIG_BOX_TYPE=s3', /program rclone\. /],
   ['azure:c:/', 'AZURE_ACCOUNT_KEY=hush', /^the restic of Debian 13.*rclone:$/],
   ['rest:https://rest.test', 'RESTIC_CACERT=/hush.pem', /file that RESTIC_CACERT names/],
+  ['/srv/backups', 'RESTIC_COMPRESSION=hush', /RESTIC_COMPRESSION to auto, off or max/],
+  ['/srv/backups', 'RESTIC_PACK_SIZE=hush', /RESTIC_PACK_SIZE to a number/],
   ['s3:s3.test/b', 'AWS_ENDPOINT_URL=hush\nB2_ACCOUNT_ID=hush', /does not read AWS_ENDPOINT_URL, B2_ACCOUNT_ID /],
   ['rest:https://me:hush@rest.test', 'RESTIC_REST_PASSWORD=hush', /does not read RESTIC_REST_PASSWORD/],
 ])('%s with %j gets a warning that quotes no value', (address, more, warning) => {

@@ -20,7 +20,7 @@ const namesFile = /^(RESTIC_CACERT|GOOGLE_APPLICATION_CREDENTIALS|RCLONE_CONFIG|
 
 /** `text`: the file that `env` was read from. */
 export function adviceOn(text: string, env: ResticEnv): readonly string[] {
-  return [...needsOf(env), ...unusedIn(env), ...shellAdvice(text)];
+  return [...needsOf(env), ...unusedIn(env), ...wrongValuesIn(env), ...shellAdvice(text)];
 }
 
 /** What a host needs beside the file to open the repository. */
@@ -57,6 +57,15 @@ function unusedIn(env: ResticEnv): readonly string[] {
   const unused = `the distribution's restic does not read ${names.join(', ')} for this repository: check the spelling, or remove what is not needed`;
   const list = 'restic 0.14 gets only the first file of RESTIC_CACERT: put all certificates into one';
   return [...(names.length > 0 ? [unused] : []), ...(env['RESTIC_CACERT']?.includes(',') ? [list] : [])];
+}
+
+/** restic ignores these values, except that 0.18 does not start with such a compression. */
+function wrongValuesIn({ RESTIC_COMPRESSION: mode, RESTIC_PACK_SIZE: size }: ResticEnv): readonly string[] {
+  const rules = [
+    ...(mode && !['auto', 'off', 'max'].includes(mode) ? ['RESTIC_COMPRESSION to auto, off or max'] : []),
+    ...(size && !/^\d+$/.test(size) ? ['RESTIC_PACK_SIZE to a number of MiB'] : []),
+  ];
+  return rules.map((rule) => `set ${rule}: its value may have no effect, or keep another restic from restoring`);
 }
 
 function shellAdvice(text: string): readonly string[] {

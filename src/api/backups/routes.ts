@@ -9,7 +9,6 @@ import { assertWritable } from '../../model/kinds.ts';
 import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { Secret } from '../../model/objects.ts';
 import { backupSecretOf } from '../../model/restic-env.ts';
-import { secretText } from '../../model/routing.ts';
 import type { Labels } from '../../model/spec.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { controlOf } from '../access/rights.ts';
@@ -76,5 +75,7 @@ export async function prepareBackupSecret(context: ApiContext, next: Pick<Secret
 }
 
 function prepare(context: ApiContext, secret: Pick<Secret, 'spec'>): Promise<readonly string[]> {
-  return manager(context).backups.prepare(secretText(secret), `secret ${secret.spec.Name}`);
+  // With its byte order mark, which a shell takes for a part of the first name.
+  const text = Buffer.from(secret.spec.Data ?? '', 'base64').toString('utf8');
+  return manager(context).backups.prepare(text, `secret ${secret.spec.Name}`);
 }

@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import { adviceOn } from '../../model/restic-advice.ts';
+import { parseResticEnv } from '../../model/restic-env.ts';
 import { memoryDescription } from '../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
 import { FakeDaemon, runCommand } from '../testing/fake-daemon.ts';
@@ -46,7 +48,7 @@ async function cluster({ hasRepository = true } = {}) {
       `services: { db: { image: db, volumes: ["data:/d"], ${service} } }\nvolumes: { data: { ${volume} } }`,
     );
   write();
-  return { api, list, clock, run, write };
+  return { api, cwd, list, clock, run, write };
 }
 
 describe('backups ls', () => {
@@ -136,4 +138,14 @@ test.each([
   expect([code, existsSync(join(daemon.dir, file))]).toEqual([0, file !== '-']);
   expect(stderr).toContain('holds no volumes');
   expect(/Did you mean "tscluster ([^"]*)"/.exec(stderr)?.[1]).toBe(meant);
+});
+
+test('the check of restic.env sees its byte order mark', async () => {
+  const { api, cwd, run } = await cluster({ hasRepository: false });
+  const text = '\ufeffRESTIC_REPOSITORY=/srv/backups\nRESTIC_PASSWORD=hush\n';
+  const prepare = async (given: string) => adviceOn(given, parseResticEnv(given, 'the secret'));
+  api.node.backups = { ...api.node.backups, prepare };
+  writeFileSync(join(cwd, 'restic.env'), text);
+  await run(`secret create offsite ${join(cwd, 'restic.env')}`);
+  expect((await run('update --backup-to offsite')).stderr).toContain('line 1 has a byte order mark');
 });
