@@ -14,7 +14,7 @@ import {
   successions,
 } from '../../stack/mounts/holdings.ts';
 import type { Settled } from '../../stack/mounts/replace.ts';
-import { cleanTarget, type MountSource, type SourceUse } from '../../stack/mounts/sources.ts';
+import { cleanTarget, type MountSource } from '../../stack/mounts/sources.ts';
 import type { Notice } from '../../stack/notices.ts';
 import { refusals } from '../../stack/refusals.ts';
 import type { StackSource } from './plan.ts';
@@ -33,7 +33,6 @@ export interface Comparison {
 
 interface Stop extends Succession {
   readonly source: MountSource;
-  readonly use: SourceUse;
 }
 
 /** What the user has chosen gets a warning, and what merely follows from a path a stop. */
@@ -43,18 +42,18 @@ export async function compareMounts(client: Client, stack: StackSource, mounts: 
   const keeping = (one: Succession) => lineToKeep(one, stack.stack, stack.loaded.file);
   for (const one of successions(stack.plan.services, mounts.cluster)) {
     const { key, now, next } = one;
-    const found = unchosenUse(one, mounts.sources);
-    if (found !== undefined && (await bringsNothing(client, one, mounts.settled.get(found.source), mounts.cluster)))
-      stops.push({ ...one, ...found });
+    const source = unchosenSource(one, mounts.sources);
+    if (source !== undefined && (await bringsNothing(client, one, mounts.settled.get(source), mounts.cluster)))
+      stops.push({ ...one, source });
     else if (isData(now)) {
       const text = `services.${key}: ${next.Target} gets ${holdingText(next)} in place of ${holdingText(now)}, whose files stay there unused. To go back, write:`;
       notices.push({ kind: 'other-data', text: printable(text) + keeping(one), services: [key] });
     }
   }
   const texts = [...groupBy(stops, ({ source }) => source.path).values()].flatMap((all) =>
-    all.slice(0, 1).map(({ now, source, use }) => {
+    all.slice(0, 1).map(({ now, source }) => {
       const settled = mounts.settled.get(source);
-      const onward = `\n    - ${mountLine(use, settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
+      const onward = `\n    - ${mountLine(source.uses[0], settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
       const kept = all.filter((one) => one.now.Type !== 'files').map(keeping);
       const remedy = settled?.submodules?.length ? 'Run "git submodule update --init"' : 'Restore them';
       const text =
@@ -68,16 +67,13 @@ export async function compareMounts(client: Client, stack: StackSource, mounts: 
 }
 
 /** The relative mount of that target, unless `x-mount` says what it is. */
-function unchosenUse(
-  { key, next }: Succession,
-  sources: readonly MountSource[],
-): Pick<Stop, 'source' | 'use'> | undefined {
-  for (const source of sources) {
-    const use = source.uses.find((one) => one.key === key && cleanTarget(one.use.target) === next.Target);
-    if (use !== undefined && source.isRelative && !source.uses.some((one) => one.use['x-mount']))
-      return { source, use };
-  }
-  return undefined;
+function unchosenSource({ key, next }: Succession, sources: readonly MountSource[]): MountSource | undefined {
+  return sources.find(
+    ({ uses, isRelative }) =>
+      isRelative &&
+      uses.some((one) => one.key === key && cleanTarget(one.use.target) === next.Target) &&
+      !uses.some((one) => one.use['x-mount']),
+  );
 }
 
 async function bringsNothing(

@@ -147,6 +147,18 @@ describe('a relative mount', () => {
     expect(app.mount('app_b')).toEqual(bind);
   });
 
+  test('that one service reads and another writes gets its advice for the writer', async () => {
+    const services = { a: { image: 'x', volumes: ['./d:/d:ro'] }, b: { image: 'x', volumes: ['./d:/e'] } };
+    const app = await project({ ...file(services), 'd/page': 'text' });
+    app.track();
+    expect(await app.deploy()).toMatchObject(says(0, /services\.b\.volumes.*target: \/e, x-mount: volume/));
+  });
+
+  test('that is to travel and does not exist gets the choices', async () => {
+    const app = await project(mounting(long({ 'x-mount': 'files' })));
+    expect(await app.deploy()).toMatchObject(says(1, /does not exist.*x-mount: volume/s));
+  });
+
   test('becomes no new volume while a node is silent, but travels', async () => {
     const app = await project(mounting('./d:/d'));
     app.nodes = [node('n1'), node('n2', 'silent')];

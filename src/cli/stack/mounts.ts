@@ -23,6 +23,7 @@ import {
   chooseByCluster,
   chooseByContent,
   holdsDatabase,
+  linesToChoose,
   mountsOfSpec,
 } from '../../stack/mounts/choose.ts';
 import { type Settled, withMounts } from '../../stack/mounts/replace.ts';
@@ -68,6 +69,8 @@ export async function settleMounts(ctx: Context, given: StackSource, notices: No
     }
     const content = await files.contentOf(source.path);
     contents.set(source, content);
+    if (known !== undefined && content === 'missing')
+      throw invalid(refusals.missing(linesToChoose(source, ['volume', 'bind'])));
     const choice = known ?? chooseByContent(source, content, cluster);
     const submodules = ['empty folder', 'tracked'].includes(content) ? await files.missingSubmodules(source.path) : [];
     settled.set(source, { ...choice, source, content, submodules });

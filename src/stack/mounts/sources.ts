@@ -24,6 +24,7 @@ export interface MountSource {
   readonly isRelative: boolean;
   /** Of the volume or the secret that it may become. */
   readonly name: string;
+  /** Messages are about the first, which is one that writes if there is any. */
   readonly uses: readonly [SourceUse, ...SourceUse[]];
 }
 
@@ -48,7 +49,8 @@ export function sourcesOf(stack: string, { file, origins, directory }: LoadedSta
       stack,
       isRelative || contains(directory, path) ? inner : posix.normalize(uses[0].origin.source),
     );
-    return { path, relative: inner, isRelative, name, uses };
+    const first = uses.find(({ use }) => use.read_only !== true) ?? uses[0];
+    return { path, relative: inner, isRelative, name, uses: [first, ...uses.filter((one) => one !== first)] };
   });
 }
 
