@@ -426,7 +426,9 @@ describe('the process', () => {
     expect(await rig.status('https://new.test')).toBe(200);
     await rig.part.destroy();
     await expect.poll(() => rig.tick().then(() => rig.pids())).toEqual([]);
-    await expect.poll(() => rig.part.sync(stored)).toEqual([]);
+    // A process that ends keeps its ports for a moment, and the next start waits for the clock.
+    rig.state = stored.state;
+    await expect.poll(() => rig.part.sync(stored).finally(() => rig.tick())).toEqual([]);
     expect(await rig.status('https://old.test')).toBe(200);
   });
 
