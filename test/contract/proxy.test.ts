@@ -367,6 +367,7 @@ describe('the process', () => {
       for (const pid of await rig.pids()) process.kill(pid, 'SIGKILL');
       await expect.poll(() => rig.sync()).toEqual([expect.stringContaining('HAProxy has ended')]);
       expect(rig.part.isBehind).toBe(false);
+      await expect.poll(() => rig.status('https://a.test').catch(({ code }) => code)).toBe('ECONNREFUSED');
       while (rig.clock.monotonic() < diedAt + waitMs) {
         expect(await rig.sync()).toHaveLength(1);
         await rig.tick();
