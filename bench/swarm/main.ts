@@ -11,21 +11,23 @@ import { slowDiskObstacle } from '../slow-disk.ts';
 import { useNewestDocker } from './newest-docker.ts';
 import { packagedCommand } from './packaged.ts';
 import { compare, figure, jsonLine, table } from './report.ts';
-import { clearHosts, type Orchestrator, Subject, swarmObstacle } from './subject.ts';
+import { clearHosts, type Orchestrator, type Setting, Subject, swarmObstacle } from './subject.ts';
 import { groups, type Test, tests } from './tests.ts';
 
-const usage = 'npm run bench -- [GROUP…] [--only tscluster|swarm] [--package] [--rounds N] [--tests TEST,…]';
+const usage =
+  'npm run bench -- [GROUP…] [--only tscluster|swarm] [--package] [--encrypted] [--rounds N] [--tests TEST,…]';
 
 interface Options {
   readonly only: string | undefined;
   readonly isPackaged: boolean;
+  readonly isEncrypted: boolean;
   readonly rounds: number;
   readonly tests: readonly (readonly [string, Test])[];
 }
 
 interface Measured {
   name: string;
-  readonly command?: readonly string[] | undefined;
+  readonly setting: Setting;
   /** Case → one figure per round. */
   readonly figures: Map<string, number[]>;
   readonly failures: string[];
@@ -40,7 +42,8 @@ function options(): Options {
     allowPositionals: true,
     options: {
       only: { type: 'string' },
-      package: { type: 'boolean' },
+      package: { type: 'boolean', default: false },
+      encrypted: { type: 'boolean', default: false },
       rounds: { type: 'string' },
       tests: { type: 'string' },
     },
@@ -57,7 +60,7 @@ function options(): Options {
     ([name]) => words.length === 0 || words.includes(name) || words.includes(name.split(' ')[0] ?? ''),
   );
   if (chosen.length === 0) throw new Error(`--tests wants some of: ${Object.keys(tests).join(', ')}`);
-  return { only: values.only, isPackaged: values.package === true, rounds, tests: chosen };
+  return { only: values.only, isPackaged: values.package, isEncrypted: values.encrypted, rounds, tests: chosen };
 }
 
 /**
@@ -75,7 +78,7 @@ async function diskAtRest(meanwhile: () => Promise<void>): Promise<void> {
 async function writeToSlowDisks(orchestrator: Orchestrator, into: Measured): Promise<void> {
   const obstacle = slowDiskObstacle();
   if (obstacle !== undefined) return say(`SLOW DISKS ARE NOT MEASURED: ${obstacle}`);
-  const subject = await Subject.up(orchestrator, { command: into.command, hasSlowDisks: true });
+  const subject = await Subject.up(orchestrator, { ...into.setting, hasSlowDisks: true });
   try {
     await pause(5_000); // Swarm still sets up its networks
     record(into, (await tests['writes 1']?.(await subject.settled())) ?? {}, 'slow ');
@@ -103,7 +106,7 @@ async function round(orchestrator: Orchestrator, wanted: Options['tests'], into:
   await (wants(/^(create|crun|update)/) ? diskAtRest(slowWrites) : slowWrites());
   await attempt(into, 'the round', async () => {
     for (let left = wanted; left.length > 0; ) {
-      const subject = await Subject.up(orchestrator, { command: into.command });
+      const subject = await Subject.up(orchestrator, into.setting);
       into.name = subject.name;
       try {
         left = await measure(subject, left, into);
@@ -147,8 +150,9 @@ async function main(): Promise<number> {
     });
   }
   const command = chosen.isPackaged ? await packagedCommand() : undefined;
-  const ours: Measured = { name: 'tscluster', command, figures: new Map(), failures: [] };
-  const peer: Measured = { name: 'Docker Swarm', figures: new Map(), failures: [] };
+  const setting = { command, isEncrypted: chosen.isEncrypted };
+  const ours: Measured = { name: 'tscluster', setting, figures: new Map(), failures: [] };
+  const peer: Measured = { name: 'Docker Swarm', setting: {}, figures: new Map(), failures: [] };
   const noNewest = chosen.only === 'tscluster' ? undefined : useNewestDocker();
   if (noNewest !== undefined) say(`THE PEER IS THIS MACHINE'S DOCKER, NOT THE NEWEST: ${noNewest}`);
   const obstacle = chosen.only === 'tscluster' ? 'not asked for' : swarmObstacle();

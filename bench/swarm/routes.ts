@@ -65,19 +65,25 @@ export function routeRate(ground: Ground): Promise<Figures> {
     const alone = await measurePeer(host, ['haproxy', '-f', write(host, 'peer.cfg', haproxyFile(pem, tasks))]);
     const figures = {
       'route rate': ours.rate,
+      'route posts': ours.posts,
       'route memory': ours.mb,
       'haproxy rate': alone.rate,
+      'haproxy posts': alone.posts,
       'haproxy memory': alone.mb,
     };
     const program = traefikProgram();
     if (program === undefined) return figures;
-    const { rate, mb } = await measurePeer(host, [
+    const { rate, posts, mb } = await measurePeer(host, [
       ...[program, '--global.checkNewVersion=false', '--global.sendAnonymousUsage=false'],
       `--entryPoints.web.address=:${peerPort}`,
       `--providers.file.filename=${write(host, 'peer.yml', traefikFile(pem, tasks))}`,
     ]);
-    const shares = { 'route rate share': (100 * ours.rate) / rate, 'route memory share': (100 * ours.mb) / mb };
-    return { ...figures, 'traefik rate': rate, 'traefik memory': mb, ...shares };
+    const shares = {
+      'route rate share': (100 * ours.rate) / rate,
+      'route posts share': (100 * ours.posts) / posts,
+      'route memory share': (100 * ours.mb) / mb,
+    };
+    return { ...figures, 'traefik rate': rate, 'traefik posts': posts, 'traefik memory': mb, ...shares };
   });
 }
 
@@ -115,8 +121,15 @@ async function measurePeer(host: Host, command: readonly string[]) {
 async function measure(host: Host, port: number, pid: number | undefined) {
   const url = `https://${site}:${port}/`;
   await until(url, async () => (await host.run('curl', ['-fsk', '--noproxy', '*', url])).code === 0 || undefined);
-  const { stdout, stderr } = await host.run('wrk', ['-t1', '-c64', `-d${loadSeconds}s`, '--timeout', '30s', url]);
+  const rate = await requestRate(host, url, []);
+  const script = write(host, 'post.lua', `wrk.method = 'POST'\nwrk.body = string.rep('x', 100)\n`);
+  return { rate, posts: await requestRate(host, url, ['--script', script]), mb: residentMb(pid) };
+}
+
+async function requestRate(host: Host, url: string, flags: readonly string[]): Promise<number> {
+  const args = ['-t1', '-c64', `-d${loadSeconds}s`, '--timeout', '30s', ...flags, url];
+  const { stdout, stderr } = await host.run('wrk', args);
   const rate = /^Requests\/sec: +([\d.]+)/m.exec(stdout)?.[1];
   if (rate === undefined || /Non-2xx|Socket errors/.test(stdout)) throw new Error(`wrk ${url}: ${stdout}${stderr}`);
-  return { rate: Number(rate), mb: residentMb(pid) };
+  return Number(rate);
 }

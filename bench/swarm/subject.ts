@@ -31,6 +31,8 @@ export interface Setting {
   readonly command?: readonly string[] | undefined;
   /** Each daemon keeps its data on a slow disk. */
   readonly hasSlowDisks?: boolean;
+  /** tscluster's data path. Swarm cannot encrypt its published ports, so it stays as it is. */
+  readonly isEncrypted?: boolean;
 }
 
 const options: HostsOptions = { prefix: 'ph', network: '10.77.0', count: 3 };
@@ -61,7 +63,8 @@ export class Subject {
     this.#hosts = hosts;
   }
 
-  static async up(orchestrator: Orchestrator, { command, hasSlowDisks = false }: Setting = {}): Promise<Subject> {
+  static async up(orchestrator: Orchestrator, setting: Setting = {}): Promise<Subject> {
+    const { command, hasSlowDisks = false, isEncrypted = false } = setting;
     const hosts = await Hosts.up(options);
     try {
       if (hasSlowDisks) for (const host of hosts.hosts) await mountSlowDisk(host);
@@ -76,7 +79,7 @@ export class Subject {
           ? startDocker(hosts, host, image)
           : host.startEngine(program, [...args, 'daemon', ...host.daemonFlags]);
       await Promise.all(hosts.hosts.map(start));
-      await form(hosts.hosts);
+      await form(hosts.hosts, isEncrypted);
       const { Version } = await get<ApiVersion>(hosts.host(1), '/version');
       const name = orchestrator === 'swarm' ? `Docker Swarm ${Version?.replace(/\+.*/, '')}` : 'tscluster';
       return new Subject(name, image, hosts);
@@ -130,10 +133,11 @@ async function startDocker(hosts: Hosts, host: Host, image: string): Promise<voi
 }
 
 /** Makes one cluster of the hosts, all managers. */
-async function form([first, ...others]: readonly Host[]): Promise<void> {
+async function form([first, ...others]: readonly Host[], isEncrypted: boolean): Promise<void> {
   if (first === undefined) return;
   const ListenAddr = '0.0.0.0:2377';
-  await call(first, 'POST', '/swarm/init', { ListenAddr, AdvertiseAddr: first.address });
+  const dataPath = isEncrypted ? { TsCluster: { DataPath: 'encrypted' } } : {};
+  await call(first, 'POST', '/swarm/init', { ListenAddr, AdvertiseAddr: first.address, ...dataPath });
   const { JoinTokens } = await get<ApiSwarm>(first, '/swarm');
   const known = { ListenAddr, RemoteAddrs: [`${first.address}:2377`], JoinToken: JoinTokens?.Manager };
   for (const host of others) await call(host, 'POST', '/swarm/join', { ...known, AdvertiseAddr: host.address });
