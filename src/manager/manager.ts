@@ -9,6 +9,7 @@ import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
+import { Pace } from '../lib/pace.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
 import type { BlobStore } from '../model/blob-store.ts';
@@ -214,11 +215,15 @@ export class Manager {
     await bootstrap?.(attributed(store, 'leader'));
     await convertObjects(attributed(store, 'leader'));
     await deriveClaims(attributed(store, 'leader'));
-    await settleStamps(attributed(store, 'leader'), clock.now());
+    const pace = new Pace(clock);
+    await settleStamps(attributed(store, 'leader'), clock.now(), pace);
+    const { leadership, loops } = this.#assemble();
+    await leadership.dispatcher.load(pace);
     if (losses !== this.#losses) return; // the next transition looks again
     this.#lossesWhenLed = losses;
     assert(this.#leadership === undefined, `${this.#loops.length} loops of an earlier term still run`);
-    this.#leadership = this.#assemble();
+    this.#leadership = leadership;
+    this.#loops = loops;
     for (const loop of this.#loops) loop.start();
     this.#watchClock();
     log.info('leading the cluster', { version: store.view.version });
@@ -309,7 +314,8 @@ export class Manager {
     });
   }
 
-  #assemble(): Leadership {
+  /** Starts nothing. */
+  #assemble(): { readonly leadership: Leadership; readonly loops: readonly LeaderLoop[] } {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
     // A follower passes the barrier too.
@@ -343,7 +349,7 @@ export class Manager {
     const newToken = (caPem: string) => newJoinToken(caPem, random);
     const hasSession = (id: string) => dispatcher.hasSession(id);
     const [autoscaler, backups] = [this.#autoscaler(), this.#backupLoop(confirmLead)];
-    this.#loops = [
+    const loops = [
       new GroupDiscovery({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
       leases,
       dispatcher,
@@ -368,7 +374,7 @@ export class Manager {
       new NetworkKeyRotation({ store: attributed(store, 'ca'), clock, random, log: log.part('rotation') }),
     ];
     const ca = new CertificateAuthority({ store: attributed(store, 'ca'), clock, random });
-    return { dispatcher, ca, control: this.#control({ dispatcher, ca }, autoscaler, backups) };
+    return { leadership: { dispatcher, ca, control: this.#control({ dispatcher, ca }, autoscaler, backups) }, loops };
   }
 
   #control(

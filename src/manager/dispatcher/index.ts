@@ -13,6 +13,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Log } from '../../lib/log.ts';
+import type { Pace } from '../../lib/pace.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { nodeGraceLabel } from '../../model/cluster-labels.ts';
@@ -74,6 +75,8 @@ export interface DispatcherOptions {
 }
 
 export interface Dispatcher extends LeaderLoop {
+  /** Before `start`, which would otherwise read a large store in one turn of the event loop. */
+  load(pace: Pace): Promise<void>;
   /** A new stream from an authenticated node. */
   accept(stream: Duplex<ManagerMessage, AgentMessage>, identity: Identity, peerAddress: string): void;
   sessionCount(): number;
@@ -140,6 +143,10 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
       nodeRemoved: (nodeId) => this.#nodeRemoved(nodeId),
       clusterChanged: (before, after) => this.#clusterChanged(before, after),
     });
+  }
+
+  load(pace: Pace): Promise<void> {
+    return this.#networks.load(pace);
   }
 
   start(): void {

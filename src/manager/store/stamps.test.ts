@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { Pace } from '../../lib/pace.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import { quarantineMs } from '../../model/network.ts';
@@ -62,7 +63,7 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
   clock.stepWall(-hourMs);
   await clock.advance(1_000);
 
-  await settleStamps(store, clock.now());
+  await settleStamps(store, clock.now(), new Pace(clock));
   const now = clock.now();
   const { view } = store;
   expect(view.get('task', 't1')).toBe(right);
@@ -75,7 +76,7 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
 
   const { version } = view;
   await clock.advance(delayMs);
-  await settleStamps(store, clock.now());
+  await settleStamps(store, clock.now(), new Pace(clock));
   expect(view.version).toBe(version);
 });
 
@@ -94,7 +95,7 @@ test('the deadline of a drain and the wait for a migration do not last as long a
       jobStatus: { iteration: 1, lastExecution: late },
     });
   });
-  await settleStamps(store, now);
+  await settleStamps(store, now, new Pace(clock));
   expect(store.view.get('task', 't1')).toMatchObject({ moveBegunAt: now, restarts: [1, now], leave: { since: now } });
   expect(store.view.get('service', 's')).toMatchObject({ revisedAt: now, jobStatus: { lastExecution: now } });
 });

@@ -4,16 +4,18 @@
  * its own time.
  */
 import { defined } from '../../lib/defined.ts';
+import type { Pace } from '../../lib/pace.ts';
 import { quarantineMs } from '../../model/network.ts';
 import type { Cluster, Network, Node, Service, TableName, Tables, Task } from '../../model/objects.ts';
 import type { Store } from './port.ts';
 
 /** `now`: by the leader's clock. */
-export async function settleStamps(store: Store, now: number): Promise<void> {
+export async function settleStamps(store: Store, now: number, pace: Pace): Promise<void> {
   const settle = async <T extends TableName>(table: T, settled: (object: Tables[T], now: number) => Tables[T]) => {
-    const late = [...store.view.list(table)].filter(
-      (object) => object.meta.updatedAt > now || settled(object, now) !== object,
-    );
+    const late: Tables[T][] = [];
+    await pace.each(store.view.list(table), (object) => {
+      if (object.meta.updatedAt > now || settled(object, now) !== object) late.push(object);
+    });
     if (late.length === 0) return;
     await store.batch(late, (tx, { id }) => {
       const object = tx.get(table, id);

@@ -4,6 +4,7 @@
  * per change.
  */
 import { assert } from '../../../lib/assert.ts';
+import type { Pace } from '../../../lib/pace.ts';
 import type { NetworkRecord, PeerRecord, SelfRecord, ServiceRecord, TaskRecord } from '../../../model/network.ts';
 import type { Node, Task } from '../../../model/objects.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
@@ -26,6 +27,9 @@ export interface TrackedTask {
   /** Every node needs it: it is a backend of a published port or a route. */
   readonly everywhere: boolean;
 }
+
+/** A node or a service also looks at its tasks. */
+const stepsPerRecord = 5;
 
 export class Catalogue {
   readonly peers = new Tracked<PeerRecord>();
@@ -84,11 +88,13 @@ export class Catalogue {
   /** Reads everything that was marked; the first time, the whole store. */
   refresh(): void {
     if (this.#isNew) this.#markAll();
-    for (const id of drain(this.#networks)) this.#setNetwork(id);
-    for (const id of drain(this.#services)) this.#setService(id);
-    for (const id of drain(this.#nodes)) this.#setNode(id);
-    for (const id of drain(this.#touched)) this.#setUnserved(id);
-    for (const id of drain(this.#tasks)) this.#setTask(id);
+    for (const [ids, set] of this.#marks()) for (const id of drain(ids)) set(id);
+  }
+
+  /** Like `refresh`, over several turns. The result holds only if the store stays as it is. */
+  async load(pace: Pace): Promise<void> {
+    this.#markAll();
+    for (const [ids, set] of this.#marks()) await pace.each(drain(ids), set, stepsPerRecord);
   }
 
   /** Ids of the networks that the node's tasks are on. */
@@ -108,6 +114,17 @@ export class Catalogue {
 
   settle(): void {
     for (const tracked of [this.peers, this.networks, this.tasks, this.services]) tracked.settle();
+  }
+
+  /** The marked ids, and what reads each. Earlier ones mark later ones. */
+  #marks(): readonly (readonly [Set<string>, (id: string) => void])[] {
+    return [
+      [this.#networks, (id) => this.#setNetwork(id)],
+      [this.#services, (id) => this.#setService(id)],
+      [this.#nodes, (id) => this.#setNode(id)],
+      [this.#touched, (id) => this.#setUnserved(id)],
+      [this.#tasks, (id) => this.#setTask(id)],
+    ];
   }
 
   #markAll(): void {

@@ -7,6 +7,7 @@
  */
 
 import { assert } from '../../../lib/assert.ts';
+import type { Pace } from '../../../lib/pace.ts';
 import type { NetworkSet, SelfRecord, ServiceRecord } from '../../../model/network.ts';
 import type { Cluster } from '../../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
@@ -75,6 +76,11 @@ export class NetworkFeed {
   constructor(view: ClusterView) {
     this.#catalogue = new Catalogue(view);
     this.#sites = new SiteFeed(view);
+  }
+
+  /** Does most of the work of the first `push`. No change may be missed from here on. */
+  load(pace: Pace): Promise<void> {
+    return this.#catalogue.load(pace);
   }
 
   /** True when there may be something to push. */

@@ -7,6 +7,7 @@
 
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
+import type { Pace } from '../../../lib/pace.ts';
 import type { TunnelReport } from '../../../model/data-path.ts';
 import { boundedProblems } from '../../../model/messages/assignment.ts';
 import type { NetworkSet } from '../../../model/network.ts';
@@ -50,7 +51,9 @@ interface Problems {
 
 export class Networks {
   readonly #options: NetworksOptions;
-  readonly #feed: NetworkFeed;
+  #feed: NetworkFeed;
+  /** The version of the store when `load` began. */
+  #loadedVersion: number | undefined;
   readonly #gate: StopGate;
   readonly #requests: OpenRequests;
   /** The problems that nodes have reported to this leader. */
@@ -66,9 +69,17 @@ export class Networks {
     this.#gate = new StopGate({ clock, released, isBusy: (taskId) => this.#requests.holds(taskId) });
   }
 
+  /** Reads the store over several turns, so that `start` need not. */
+  load(pace: Pace): Promise<void> {
+    this.#loadedVersion = this.#options.view.version;
+    return this.#feed.load(pace);
+  }
+
   start(): void {
-    this.#feed.push(); // no node is connected yet: reads the whole store
     const { view } = this.#options;
+    // Nobody has recorded what changed since `load` began.
+    if (view.version !== this.#loadedVersion) this.#feed = new NetworkFeed(view);
+    this.#feed.push(); // no node is connected yet
     const ready = [...view.list('node')].filter(({ status }) => status.state === 'ready');
     this.#gate.expect(ready.map(({ id }) => id));
     for (const task of view.list('task')) if (!isWanted(task) && this.#mayBeRouted(task)) this.#delay(task);

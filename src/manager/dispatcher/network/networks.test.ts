@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { Pace } from '../../../lib/pace.ts';
 import type { ManagerMessage } from '../../../model/messages/assignment.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
@@ -6,6 +7,7 @@ import { NetworkInbox } from '../../../worker/agent/network-inbox.ts';
 import type { Draft } from '../../store/port.ts';
 import { nodeDraft, rawSession, TestCluster, taskDraft } from '../testing/cluster.ts';
 import { difference, impliedState } from '../testing/implied.ts';
+import { Networks } from './index.ts';
 
 type RawSession = ReturnType<typeof rawSession>;
 
@@ -698,4 +700,21 @@ describe('a stopping task with open requests', () => {
     const { sessions, runsAfter } = await stopping(0);
     expect(await runsAfter(20, [sessions[0], sessions[2]])).toBe(false);
   });
+});
+
+test.for([0, 1])('a new leader reads many tasks in several turns, while %i of them go', async (gone) => {
+  const cluster = await twoTasks();
+  const { clock, store } = cluster;
+  for (let at = 0; at < 500; at++) await cluster.change((tx) => tx.create('task', running(`more${at}`, 'n1')));
+  const networks = new Networks({ view: store.view, clock, send() {}, writeReport() {}, released() {} });
+  let turns = 0;
+  const pace = new Pace(clock);
+  pace.pause = async () => {
+    if (turns++ === 0 && gone > 0) await cluster.change((tx) => tx.delete('task', 'web'));
+  };
+  await networks.load(pace);
+  networks.start();
+  expect(turns).toBeGreaterThan(1);
+  const ids = networks.register('n2').flatMap(({ tasks }) => tasks.map(({ taskId }) => taskId));
+  expect([ids.length, ids.includes('web')]).toEqual([502 - gone, gone === 0]);
 });
