@@ -710,7 +710,7 @@ test.for([0, 1])('a new leader reads many tasks in several turns, while %i of th
   let turns = 0;
   const pace = new Pace(clock);
   pace.pause = async () => {
-    if (turns++ === 0 && gone > 0) await cluster.change((tx) => tx.delete('task', 'web'));
+    if (turns++ === 0 && gone > 0) await cluster.change((tx) => tx.remove('task', 'web'));
   };
   await networks.load(pace);
   networks.start();
