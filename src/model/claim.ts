@@ -26,7 +26,14 @@
  *    meanwhile. One transaction gives the new files the claim and ends the hold. If the operation
  *    fails, the claim stays as it was (`manager/backups/volume-restore.ts`).
  *
- * Replicas that share a name own nothing: their claim only says which node they prefer.
+ * A slot owns a volume if it is its service's only one or has the name to itself, unless `x-sticky`
+ * is false. With `x-one-node` every replica owns it. The claim of other replicas only says which
+ * node they prefer, and global services need none.
+ *
+ * After its _failover delay_ (`--failover-delay`; by default never), a slot whose node is down may
+ * start empty elsewhere. Services are _pinned apart_ if their placement rules leave them no common
+ * node. A _departing_ task has to stop, but may still run. A _recovered_ store was rebuilt from an
+ * older state, so the disks may be ahead of it.
  */
 export interface Claim {
   readonly volume: string;
@@ -66,7 +73,10 @@ export interface TaskClaim {
   readonly volume: string;
   /** The node rejects the task instead of making the folder. */
   readonly mustExist?: true;
-  /** The step that the task may not take yet. */
+  /**
+   * The step that has to wait. `prepare`: the files may be elsewhere, so no folder is made.
+   * `start`: the folder is made, and the container waits. It has nothing to do with a `VolumeHold`.
+   */
   readonly holds?: 'prepare' | 'start';
 }
 

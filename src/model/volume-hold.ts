@@ -15,7 +15,8 @@ export interface VolumeHold {
   /** The id of another node, whose files the tasks use until then. */
   readonly from?: string;
   /**
-   * The operation has failed or lost its leader. It ends when the node takes or drops the files.
+   * The operation has failed or lost its leader. `manager/mover/holds.ts` ends the hold once the
+   * node has taken or dropped the files, is down, or stays silent.
    */
   readonly isAbandoned?: true;
 }

@@ -43,7 +43,10 @@ export interface ReportedVolume extends VolumeUses {
   readonly stamp?: GenerationStamp;
 }
 
-/** A move has sent this copy away (`old`), or still fills it (`partial`). No task starts on it. */
+/**
+ * Keeps tasks off a copy. `old`: a move has sent it away, or an import or a restore has replaced
+ * it. `partial`: a move still fills it.
+ */
 export interface CopyMark {
   readonly state: 'old' | 'partial';
   readonly moveId: string;

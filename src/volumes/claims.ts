@@ -168,8 +168,8 @@ export function listOwners(view: ClusterView, copy: VolumeCopy): readonly Volume
 }
 
 /**
- * Whether all consumers of the copy accept an empty volume. A removed service may come back, and
- * does not.
+ * Whether the copy's folder may be made anew: each owner has a failover delay. A copy whose
+ * services have all been removed is needed, because they may be created again.
  */
 export function isDispensable(view: ClusterView, copy: VolumeCopy): boolean {
   const consumers = listConsumers(view, copy);

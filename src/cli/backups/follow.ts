@@ -1,4 +1,4 @@
-/** Prints the progress of the leader's work on the repository. It goes on when the command ends. */
+/** Prints the progress of the leader's work on the repository. The work outlives the command. */
 
 import { isKind, messageOf } from '../../lib/errors.ts';
 import { humanSize, printable } from '../../lib/text.ts';

@@ -35,7 +35,10 @@ export interface RestorePlan {
   readonly failures: readonly string[];
 }
 
-/** Finds the copy that the saved volume's tasks can use now. Undefined: it is lost. */
+/**
+ * Finds the copy that the saved volume's tasks can use now. Undefined: there is none, its node is
+ * down, or it has a defect. That is more than a `LostClaim`, whose node was removed.
+ */
 export function findLiveCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
   const present = findPresentCopy(view, saved);
   return present === undefined || isOutOfReach(view, present) ? undefined : present;

@@ -106,7 +106,8 @@ function describeEffects(view: ClusterView, saved: SavedVolume, target: Node, ba
   const stops = names.length === 0 ? '' : ` stops ${listed(names)} meanwhile, and`;
   const others = listOtherVolumes(saved, listRestoredOwners(view, saved));
   const advice = others.length === 0 ? '' : ` Its tasks also use ${listed(others)}: ${adviseRestoringTogether(saved)}.`;
-  return `node ${hostnameOf(from)} has the files of volume "${volume}". A restore${stops} replaces them by the ${backup}. The present files stay as an old copy.${advice}`;
+  const kept = from.id === target.id ? 'as an old copy' : 'on that node, until you remove them';
+  return `node ${hostnameOf(from)} has the files of volume "${volume}". A restore${stops} replaces them by the ${backup}. The present files stay ${kept}.${advice}`;
 }
 
 /**

@@ -42,7 +42,10 @@ export function noteUnlessDeleted(tx: Transaction, saved: SavedClaim): void {
   if (findPresentCopy(tx, saved) !== undefined || tx.cluster()?.lostClaims?.some(isIts)) noteSaved(tx, saved);
 }
 
-/** Records that the copy has a backup. From now on none of its owners starts empty by itself. */
+/**
+ * Records that the copy has a backup. If the copy is lost, its owners then wait for a restore,
+ * unless each has a failover delay.
+ */
 function noteSaved(tx: Transaction, { volume, lineage, generation, slots }: SavedClaim): void {
   const saved = { volume, lineage, generation, slots };
   const all = listBackupRecords(tx, volume);

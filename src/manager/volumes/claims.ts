@@ -227,7 +227,7 @@ function deriveClaimStates({ claims = [] }: Node, volumes: readonly ReportedVolu
   const reports = new Map(volumes.map((reported) => [reported.name, reported]));
   return claims.map((claim): Claim => {
     const reported = reports.get(claim.volume);
-    // A full report may have left it out.
+    // A report that has reached its limit is cut off, so it does not prove that a folder is gone.
     if (reported === undefined)
       return claim.state === 'bound' && volumes.length < reportedVolumesMax ? { ...claim, state: 'missing' } : claim;
     // A folder with an earlier stamp may be one that was just deleted.

@@ -235,7 +235,10 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
   return undefined;
 }
 
-/** Has the task wait for a volume that only a backup has (rule 8). */
+/**
+ * Has the task wait until a user restores a volume that only a backup has (rule 8). `waitForHold`
+ * covers a restore that is under way.
+ */
 function waitForRestore({ view, consumer, now }: PlacementRequest): VolumeWait | undefined {
   const [backup] = listAwaitedBackups(view, consumer);
   if (backup === undefined) return undefined;

@@ -1,4 +1,9 @@
-/** Keeps a task from its volumes until their claims allow it (rules 3 to 5 of `model/claim.ts`). */
+/**
+ * Delays a task until the managers confirm its claims, and departing writers have stopped (rules 3
+ * to 5 of `model/claim.ts`). It rejects a task whose folder is missing, and writes the claim's
+ * stamp before the start. Only the managers compare generations and know of holds.
+ * `worker/storage/volumes.ts` refuses a marked copy.
+ */
 
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
