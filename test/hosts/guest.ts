@@ -12,6 +12,16 @@ import { lab, macOf, outside, registry } from './lab.ts';
 /** Only ends what hangs. An emulated CPU is at least ten times slower than a real one. */
 const hangMs = 1_200_000;
 
+/**
+ * The guests' clocks run slower by this factor. At full speed the heartbeats and health checks of
+ * three emulated managers fill two cores, and their leader keeps changing.
+ */
+const slowdown = 3;
+const slowClock = ['LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1', `FAKETIME=+0 x${1 / slowdown}`];
+const loadedAt = Date.now();
+/** What the guests' clocks show. */
+const guestNow = () => loadedAt + (Date.now() - loadedAt) / slowdown;
+
 const qemu = 'qemu-system-x86_64';
 const debFile = `./${debName('amd64')}`;
 const election =
@@ -69,7 +79,7 @@ export class Guest {
       ? []
       : [`curl -fsS -o old.deb http://${outside.name}/${content}`, 'apt-get install ./old.deb'];
     const script = [firewalls[firewall], ...opening, useMirror, ...release].join('\n');
-    const inputs = [await must(qemu, ['--version']), ...this.#qemuArgs(), script];
+    const inputs = [await must(qemu, ['--version']), ...slowClock, ...this.#qemuArgs(), script];
     mkdirSync(this.#host.dir);
     await cached(snapshot, inputs, async () => {
       await must('qemu-img', ['create', '-f', 'qcow2', '-F', 'raw', '-b', disk, this.#file('disk')]);
@@ -102,7 +112,7 @@ export class Guest {
   }
 
   async powerOn(qemuArgs: readonly string[] = []): Promise<void> {
-    this.#qemu = this.#start(qemu, [...this.#qemuArgs(), ...qemuArgs]);
+    this.#qemu = this.#start('env', [...slowClock, qemu, ...this.#qemuArgs(), ...qemuArgs]);
     await eventually(async () => {
       if (this.isOn) await must('ssh', ['-o', 'ConnectTimeout=60', ...this.#sshArgs(), 'true']);
     });
@@ -112,7 +122,7 @@ export class Guest {
     this.#connection = this.#start('ssh', ['-M', '-N', ...forward, ...this.#sshArgs()]);
     await appearance(this.#file('ssh'), hangMs);
     await this.run('systemctl is-system-running --wait');
-    await this.sh(`date --set @${Date.now() / 1000}`);
+    await this.sh(`date --set @${guestNow() / 1000}`);
   }
 
   async cutPower(): Promise<void> {
@@ -153,7 +163,7 @@ export class Guest {
    */
   cli(args: readonly string[], input?: string): Promise<Result> {
     return eventually(async () => {
-      const result = await this.#logged(`tscluster ${args.join(' ')}`, this.#host.cli(args, input));
+      const result = await this.#logged(`tscluster ${args.join(' ')}`, this.#host.cli(args, input, hangMs));
       if (result.code !== 0 && election.test(result.stderr)) throw new Error(result.stderr);
       return result;
     });

@@ -182,6 +182,7 @@ export const programs: readonly Program[] = [
   { name: 'mke2fs', package: 'e2fsprogs', use: 'guests', without: noGuests },
   { name: 'qemu-system-x86_64', package: 'qemu-system-x86', use: 'guests', without: noGuests },
   { name: 'qemu-img', package: 'qemu-utils', use: 'guests', without: noGuests },
+  { name: 'faketime', package: 'faketime', use: 'guests', without: noGuests },
   { name: 'dnsmasq', package: 'dnsmasq-base', use: 'guests', without: noGuests },
   { name: 'qemu-system-aarch64', package: 'qemu-system-arm', use: 'arm64', without: noGuests },
 ];
