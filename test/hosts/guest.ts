@@ -112,7 +112,8 @@ export class Guest {
   }
 
   async powerOn(qemuArgs: readonly string[] = []): Promise<void> {
-    this.#qemu = this.#start('env', [...slowClock, qemu, ...this.#qemuArgs(), ...qemuArgs]);
+    const rtc = ['-rtc', `base=${new Date(guestNow()).toISOString().slice(0, 19)}`];
+    this.#qemu = this.#start('env', [...slowClock, qemu, ...this.#qemuArgs(), ...rtc, ...qemuArgs]);
     await eventually(async () => {
       if (this.isOn) await must('ssh', ['-o', 'ConnectTimeout=60', ...this.#sshArgs(), 'true']);
     });
