@@ -213,6 +213,15 @@ describe('an encrypted data path', () => {
     await expect.poll(tracked).toEqual([false, true]);
   });
 
+  test("a connection from a host to a task that ends with a reset soon leaves both hosts' tables", async () => {
+    const { gateway } = lab.container('w2');
+    await onBoth('sysctl -q net.netfilter.nf_conntrack_tcp_timeout_close=3600; conntrack -F');
+    const ask = `const socket = net.connect(80, '${gateway}').on('data', () => socket.resetAndDestroy());
+      socket.write('GET / HTTP/1.1\\r\\nHost: a\\r\\n\\r\\n')`;
+    await must('nsenter', [`--net=/run/netns/${one.netns}`, process.execPath, '-e', ask]);
+    await expect.poll(() => onBoth(`conntrack -L -p tcp -d ${gateway}`)).toEqual(['', '']);
+  });
+
   test('the rules of 10407aa5 go after the new ones have come', async () => {
     const ours = await sh(one.netns, 'ip rule');
     await one.kill();

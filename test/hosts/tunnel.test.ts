@@ -60,17 +60,20 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
   });
 
   test('POSTs do not fill the smallest conntrack table, so no packet is dropped for it', async ({ annotate }) => {
-    // Guests are slow, so entries for UDP stay until the end. Tracked VXLAN would leave two a request.
-    await onAll('sysctl net.netfilter.nf_conntrack_max=8192 net.netfilter.nf_conntrack_udp_timeout=3600');
+    // Guests are slow. With these timeouts every entry stays, unless our rules shorten its life.
+    const settings = ['max=8192', 'udp_timeout=3600', 'tcp_timeout_close=3600'];
+    await onAll(`sysctl ${settings.map((setting) => `net.netfilter.nf_conntrack_${setting}`).join(' ')}`);
     const agent = new Agent({ keepAlive: true });
     const answers: string[] = [];
     const lane = async () => {
-      while (answers.length < 4_200) answers.push(await askRoute(near.address, 'site.test', agent));
+      while (answers.length < 9_000) answers.push(await askRoute(near.address, 'site.test', agent));
     };
     await Promise.all(Array.from({ length: 4 }, lane)).finally(() => agent.destroy());
     await annotate(`entries: ${(await onAll('conntrack -C')).map(Number).join(' and ')}`);
     expect(answers.filter((answer) => !answer.startsWith('200 '))).toEqual([]);
-    for (const counters of await onAll('conntrack -S')) expect(counters).toContain(' drop=0 early_drop=0 ');
+    // Two first packets of one connection may clash, which also counts as a drop.
+    for (const counters of await onAll('conntrack -S'))
+      expect(counters).toMatch(/ insert_failed=(\d+) drop=\1 early_drop=0 /);
     for (const entries of await onAll('conntrack -L -p udp')) expect(entries).not.toContain('dport=4789');
     expect((await nodeTable(near)).map(({ status }) => status)).toEqual(['Ready', 'Ready']);
   });

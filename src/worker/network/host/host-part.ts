@@ -23,6 +23,7 @@ import {
   without,
 } from '../parts.ts';
 import { Backends } from './backends.ts';
+import { briefEntries } from './conntrack.ts';
 import { Firewalls } from './firewalls/index.ts';
 import { needsOf } from './firewalls/needs.ts';
 import { type GatewayLink, gatewayLink, isInternal, linkState, makeLinks } from './gateway-link.ts';
@@ -62,6 +63,8 @@ export class HostPart implements DriverPart {
   #isClosed = false;
   /** As last written. */
   #isUntracked = false;
+  /** Some kernels are built without timeouts for single connections. Undefined: not asked yet. */
+  #hasTimeouts: boolean | undefined;
   /** Ids of the tasks without egress. */
   readonly #internal = new Set<string>();
 
@@ -221,7 +224,9 @@ export class HostPart implements DriverPart {
     const view = await this.#tables.observed('ip');
     // A daemon that starts keeps the last one's choice until it has read the firewalls.
     const isUntracked = this.#firewalls.passesUntracked ?? (view?.sets.get('untracked')?.size ?? 0) > 0;
-    const table = hostTable({ self, desired, ...plan, refused: this.#ports.refused, view, isUntracked });
+    this.#hasTimeouts ??= await this.#tables.accepts(briefEntries);
+    const tracking = { isUntracked, hasTimeouts: this.#hasTimeouts };
+    const table = hostTable({ self, desired, ...plan, refused: this.#ports.refused, view, ...tracking });
     const table6 = hostTable6(self, desired, isUntracked);
     await this.#tables.write(table6 === undefined ? [table.plan] : [table.plan, table6]);
     this.#isUntracked = isUntracked;

@@ -15,6 +15,7 @@ import type { IngressPort } from '../../../model/values/ports.ts';
 import { branchName, type TablePlan, type TableView } from '../kernel/table.ts';
 import { tunnelLinks } from '../kernel/tunnel-link.ts';
 import type { Desired } from '../parts.ts';
+import { briefEntries, untrackedPorts, untrackedSet, untracking } from './conntrack.ts';
 import type { GatewayLink } from './gateway-link.ts';
 import {
   dnsPort,
@@ -41,6 +42,8 @@ export interface TableInput {
   readonly view: TableView | undefined;
   /** VXLAN in the tunnel needs no conntrack. */
   readonly isUntracked?: boolean;
+  /** The kernel takes `briefEntries`. */
+  readonly hasTimeouts?: boolean;
 }
 
 const links = `"${linkPrefix}*"`;
@@ -51,20 +54,6 @@ const keyType = 'inet_proto . inet_service';
 const hex = (value: number) => `0x${value.toString(16)}`;
 /** A client that sends need not wait for a down node. One that listens goes on if it returns. */
 const resetSenders = 'ip daddr @silent ct state established ct status dnat meta l4proto tcp reject with tcp reset';
-
-const untrackedSet = ['untracked', { kind: 'set', type: 'type inet_service;' }] as const;
-/**
- * VXLAN gives each inner connection a source port of its own, so tracking it would triple the
- * entries of a table that has only 8,192 on a small host.
- */
-const untracking: TablePlan['chains'] = new Map([
-  ['untrack_in', ['type filter hook prerouting priority raw;', `iifname ${tunnelLinks} udp dport @untracked notrack`]],
-  ['untrack_out', ['type filter hook output priority raw;', `oifname ${tunnelLinks} udp dport @untracked notrack`]],
-]);
-
-function untrackedPorts(self: SelfRecord, isUntracked = false): Map<string, string> {
-  return keys(isUntracked ? [`${self.dataPathPort}`, `${encryptedPort(self)}`] : []);
-}
 
 /** A port that is published on one address only is in the set of the same name with `_ip`. */
 const sets: TablePlan['sets'] = new Map([
@@ -104,10 +93,22 @@ export function hostTable(input: TableInput): HostTable {
   elements.set('admitted', keys(admitted(input)));
   const silent = silentBackends(input, backends);
   elements.set('silent', keys([...silent]));
-  elements.set('untracked', untrackedPorts(self, input.isUntracked));
-  const chains = new Map([...chainsOf(self), ...untracking, knockChain(self), ...sealOf(self, desired)]);
+  elements.set('untracked', keys(untrackedPorts(self, input.isUntracked)));
+  const brief = input.hasTimeouts === true ? briefEntries : { objects: [], chains: [] };
+  const chains = new Map([
+    ...chainsOf(self),
+    ...untracking,
+    ...brief.chains,
+    knockChain(self),
+    ...sealOf(self, desired),
+  ]);
   const udpPorts = ports.filter(({ protocol }) => protocol === 'udp');
-  return { plan: { family: 'ip', sets, chains, branches, elements }, backends, silent, udpPorts };
+  return {
+    plan: { family: 'ip', objects: brief.objects, sets, chains, branches, elements },
+    backends,
+    silent,
+    udpPorts,
+  };
 }
 
 /** The table itself remembers them, because a task that is not active may have no record here. */
@@ -132,7 +133,7 @@ export function hostTable6(self: SelfRecord, desired: Desired, isUntracked = fal
     branches: new Map(),
     elements: new Map([
       ['nodes', keys(underlays(desired, 6))],
-      ['untracked', untrackedPorts(self, isUntracked)],
+      ['untracked', keys(untrackedPorts(self, isUntracked))],
     ]),
   };
 }

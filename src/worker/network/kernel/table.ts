@@ -10,6 +10,8 @@ export type TableFamily = 'ip' | 'ip6' | 'inet' | 'bridge';
 
 export interface TablePlan {
   readonly family: TableFamily;
+  /** Declarations of what else the rules refer to, e.g. a `ct timeout`. */
+  readonly objects?: readonly string[];
   /** Declarations of sets and maps by name, e.g. `type ipv4_addr;`. */
   readonly sets: ReadonlyMap<string, { readonly kind: 'set' | 'map'; readonly type: string }>;
   /** Each chain comes after those it jumps to. The first line of a base chain is its hook. */
@@ -68,6 +70,15 @@ export class Tables {
     for (const plan of plans) this.#observed.set(plan.family, viewOf(plan));
   }
 
+  /** Whether the kernel would take a table of these parts. It changes nothing. */
+  async accepts(parts: Pick<TablePlan, 'objects' | 'chains'>): Promise<boolean> {
+    const text = wholeTable({ family: 'ip', sets: new Map(), branches: new Map(), elements: new Map(), ...parts });
+    return this.#kernel.read(...within(this.#netns, 'nft', ['--check', '-f', '-']), text).then(
+      () => true,
+      () => false,
+    );
+  }
+
   async remove(families: readonly TableFamily[]): Promise<void> {
     this.forget();
     for (const family of families) {
@@ -114,6 +125,7 @@ export function wholeTable(plan: TablePlan): string {
     `table ${family} ${tableName} { }`,
     `delete table ${family} ${tableName}`,
     `table ${family} ${tableName} {`,
+    ...(plan.objects ?? []).map((object) => `  ${object}`),
     ...[...plan.sets].map(([set, { kind, type }]) => `  ${kind} ${set} { ${type} }`),
     ...[...plan.chains].flatMap(chainText),
     ...chainText([marker(plan), ['return']]),
@@ -129,7 +141,7 @@ function chainText([name, rules]: readonly [string, readonly string[]]): readonl
 }
 
 function marker(plan: TablePlan): string {
-  return markerPrefix + hash8(JSON.stringify([[...plan.sets], [...plan.chains]]));
+  return markerPrefix + hash8(JSON.stringify([[...plan.sets], [...plan.chains], ...(plan.objects ?? [])]));
 }
 
 /** Another program may have flushed chains or deleted sets, which the marker does not show. */
