@@ -5,9 +5,9 @@
  * its claims.
  *
  * 1. A task that owns a volume (`tasks/volumes.ts`) runs only on the node of its claim, or waits.
- * 2. A slot without a claim joins the claim of that name, or adopts a copy that has none. Only a
- *    writer that is pinned apart from the others gets a second copy. Readers follow writers. If
- *    there is nothing to join, the slot starts empty (`volumes/home.ts`).
+ * 2. A slot without a claim joins the claim of that name, or adopts a copy that has none. Readers
+ *    follow writers. The slot starts empty if there is nothing to join, if it is a writer that is
+ *    pinned apart from the others, or if each node has a copy by design (`volumes/home.ts`).
  * 3. The transaction that assigns the first task reserves the claim. It binds when the node reports
  *    the folder, and only then does the container start. No node makes a bound folder anew, unless
  *    each owner has a failover delay.
@@ -22,18 +22,19 @@
  *    makes it a `LostClaim`, and rule 2 applies again.
  * 8. A backup overrules rule 2: if the store records one, and no node has the copy, the owners wait
  *    for a restore, an import or `task move`, unless each has a failover delay.
- * 9. A restore or an import holds the volume (`volume-hold.ts`), and no task starts on its copies
- *    meanwhile. One transaction gives the new files the claim and ends the hold. If the operation
+ * 9. A restore or an import holds the volume (`volume-hold.ts`), and no task starts on the held
+ *    copies. One transaction gives the new files the claim and ends the hold. If the operation
  *    fails, the claim stays as it was (`manager/backups/volume-restore.ts`).
  *
  * A slot owns a volume if it is its service's only one or has the name to itself, unless `x-sticky`
  * is false. With `x-one-node` every replica owns it. The claim of other replicas only says which
  * node they prefer, and global services need none.
  *
- * After its _failover delay_ (`--failover-delay`; by default never), a slot whose node is down may
- * start empty elsewhere. Services are _pinned apart_ if their placement rules leave them no common
- * node. A _departing_ task has to stop, but may still run. A _recovered_ store was rebuilt from an
- * older state, so the disks may be ahead of it.
+ * A _failover delay_ (`--failover-delay`; by default never) lets a slot start empty elsewhere if
+ * its node is down for that long, or refuses the task while the volume cannot move
+ * (`scheduler/volumes/affinity.ts`). Services are _pinned apart_ if their placement rules leave
+ * them no common node. A _departing_ task has to stop, but may still run. A _recovered_ store was
+ * rebuilt from an older state, so the disks may be ahead of it.
  */
 export interface Claim {
   readonly volume: string;

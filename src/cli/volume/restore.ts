@@ -15,7 +15,7 @@ interface Options extends WaitOptions {
 }
 
 const ifCutOff =
-  'A volume whose restore had begun has either all its earlier files or all of the backup, and its tasks start again on those. Files that were replaced stay as an old copy: see "tscluster volume ls".';
+  'A volume whose restore had begun has either all its earlier files or all of the backup, and its tasks start again on those. If it was lost, they may wait until you restore it again. Files that were replaced stay as an old copy: see "tscluster volume ls".';
 
 export function define(command: Command, ctx: Context): void {
   addTimeoutOption(command);

@@ -6,14 +6,15 @@
  * 2. Once the tasks have stopped, the node unpacks the archive beside the volume. It swaps the
  *    files in only if the archive is whole, and keeps its earlier ones as an old copy, under
  *    another name. Files on another node keep their name, and only lose the claim in step 3.
- * 3. One transaction gives those files the claim, with a new generation, and ends the hold. The
- *    successors then start on them.
+ * 3. One transaction gives the restored files the claim, with a new generation, and ends the hold.
+ *    The successors then start on them.
  *
  * If a step fails, the hold is abandoned and the claim stays as it was. If the leader is lost, the
  * next one abandons the hold (`loop.ts`), and nobody resumes the restore. `mover/holds.ts` ends an
  * abandoned hold once the node has taken or dropped the files, is down, or stays silent. The
  * successors then start on the claimed copy, which has the restored files only if the swap has
- * happened there. If no node has a claim, they go on waiting for a restore.
+ * happened there. If no node has a claim, rule 8 of `model/claim.ts` keeps them waiting for a
+ * restore. Where it does not apply, they adopt a copy, maybe the restored one, or start empty.
  *
  * A user cannot cancel a restore: Ctrl-C only ends the command's wait. The node deletes an archive
  * that it has unpacked in part (`worker/storage/drafts.ts`), and undoes half a swap (`swaps.ts`),

@@ -236,8 +236,8 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
 }
 
 /**
- * Has the task wait until a user restores a volume that only a backup has (rule 8). `waitForHold`
- * covers a restore that is under way.
+ * Has the task wait for a volume that only a backup has (rule 8), until a user's restore of it has
+ * ended. `waitForHold` covers the restore of a volume that a node still has.
  */
 function waitForRestore({ view, consumer, now }: PlacementRequest): VolumeWait | undefined {
   const [backup] = listAwaitedBackups(view, consumer);

@@ -1,8 +1,8 @@
 /**
  * Delays a task until the managers confirm its claims, and departing writers have stopped (rules 3
  * to 5 of `model/claim.ts`). It rejects a task whose folder is missing, and writes the claim's
- * stamp before the start. Only the managers compare generations and know of holds.
- * `worker/storage/volumes.ts` refuses a marked copy.
+ * stamp before the start. Only the managers choose between copies and know of holds.
+ * `worker/storage/volumes.ts` refuses a marked copy, and never lets a stamp go back.
  */
 
 import { ClusterError } from '../../lib/errors.ts';
