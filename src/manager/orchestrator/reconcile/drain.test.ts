@@ -106,6 +106,21 @@ describe('a drain', () => {
     await drain();
     expect(counts()).toEqual([4, 1]);
   });
+
+  test('keeps a task that has returned until its successor runs, although a newer one is on a dead node', async () => {
+    const { world, on, run, drain } = await crowded({ Mode: { Replicated: { Replicas: 1 } } });
+    await world.node('n1', { state: 'down' });
+    await run(on('n2')[0]);
+    await world.node('n2', { state: 'down' });
+    await world.node('n1');
+    await world.node('n3');
+    expect(['n1', 'n2', 'n3'].map((id) => on(id).length)).toEqual([1, 1, 0]);
+    await drain();
+    expect([on('n1').length, on('n3').length]).toEqual([1, 1]);
+    await run(on('n3')[0]);
+    expect([on('n1').length, on('n3').length]).toEqual([0, 1]);
+    await stays(world);
+  });
 });
 
 describe('a drain ends', () => {

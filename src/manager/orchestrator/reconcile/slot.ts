@@ -19,7 +19,7 @@ import { leavingSince } from '../../../tasks/leave.ts';
 import { slotOutcome, startsAfresh } from '../../../tasks/outcome.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
-import { endedByItself, isKept, isLost, isPending, isWanted, mayRunOn } from '../../../tasks/task.ts';
+import { endedByItself, isKept, isLost, isPending, isRunningOn, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../../tasks/volumes.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
@@ -112,7 +112,8 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   // The node takes no new task, or the run may have been made before the restore.
   if (intent === 'pause' || openRun(context.service.jobStatus?.schedule)?.isRestored) return { actions: [] };
 
-  const last = wanted.at(-1);
+  // A task that still serves must hand over, even if a newer one is a standby on a dead node.
+  const last = wanted.findLast((task) => isRunningOn(task, context.nodeOf(task.nodeId))) ?? wanted.at(-1);
   if (last === undefined) return { actions: fillEmptySlot(kept, context) };
   const { actions, ...waits } = replace(last, context);
   return { actions: [...actions, ...stopOthers(wanted, last, context)], ...waits };
@@ -190,10 +191,7 @@ function successorAfterStop(last: Task, context: SlotContext): Creation {
   return successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {});
 }
 
-/**
- * Decides what happens to the newest wanted task when it cannot continue, and which task replaces
- * it.
- */
+/** Decides what happens to the slot's task when it cannot continue, and which task replaces it. */
 function replace(last: Task, context: SlotContext): SlotDecision {
   const { now, service, nodeOf } = context;
   const { notBefore = now } = last;
