@@ -30,6 +30,8 @@ export class Stops {
   readonly #unpublished = new Map<string, number>();
   /** When each host announced its shutdown, which withdrew its tasks. */
   readonly #halting = new Map<string, number>();
+  /** The same by halted task. It stays withdrawn after its host is back, until it reports a start. */
+  readonly #withdrawn = new Map<string, number>();
   /** Tasks whose stop was sent. It is sent again whenever their node opens a session. */
   readonly #letGo = new Set<string>();
   /** Tasks that their own host has stopped for a shutdown. A manager's stop takes nothing more. */
@@ -48,6 +50,9 @@ export class Stops {
       if (event.table === 'node' && event.after !== undefined) this.#node(event.after);
       if (event.table !== 'task') continue;
       const { before, after } = event;
+      const haltingAt = this.#halting.get(after?.nodeId ?? '');
+      if (after?.status.halted !== true) this.#withdrawn.delete(before?.id ?? '');
+      else if (haltingAt !== undefined) this.#withdrawn.set(after.id, haltingAt);
       if (after === undefined) this.#decided.delete(before?.id ?? '');
       else if (after.desired > TaskState.complete && !this.#decided.has(after.id))
         this.#decided.set(after.id, this.#world.clock.monotonic());
@@ -107,7 +112,8 @@ export class Stops {
     // Only the managers before a restore knew that it runs.
     if (status.state < TaskState.running && Number.isFinite(world.msSinceRecovery)) return;
     const unpublishedAt = this.#unpublished.get(serviceId) ?? Number.POSITIVE_INFINITY;
-    const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt, this.#halting.get(nodeId) ?? unpublishedAt);
+    const haltingAt = this.#withdrawn.get(id) ?? this.#halting.get(nodeId) ?? Number.POSITIVE_INFINITY;
+    const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt, haltingAt);
     const now = world.clock.monotonic();
     const sinceMs = now - since;
     if (sinceMs >= limitMs) return;
