@@ -467,6 +467,16 @@ describe('the users of one volume', () => {
     expect(nodesOf(world)).toEqual(['n2']);
   });
 
+  test('keep it when a job gives it up', async () => {
+    const world = await running();
+    await world.node('n1', { state: 'down' });
+    await world.spec('fill', { ...mounts(writes), Mode: { ReplicatedJob: {} } });
+    await move(world, { withoutData: true }, 'fill.0');
+    expect(world.tasks('fill').at(-1).nodeId).toBe('n2');
+    await world.node('n1');
+    expect(nodesOf(world)).toEqual(['n1']);
+  });
+
   test.each([writes, reads])('follow a service that has failed over, if they are jobs: %o', async (mount) => {
     const world = await running({ Labels });
     await world.spec('save', { ...mounts(mount), Mode: { ReplicatedJob: {} } });

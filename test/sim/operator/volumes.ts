@@ -2,8 +2,10 @@
 import { listPrunableCopies } from '../../../src/api/volumes/routes.ts';
 import { sleep } from '../../../src/lib/clock.ts';
 import { ClusterError } from '../../../src/lib/errors.ts';
+import { isJobSpec } from '../../../src/model/job.ts';
 import type { ManagerBackend } from '../../../src/model/messages/control.ts';
 import type { Task } from '../../../src/model/objects.ts';
+
 import { mountsOf } from '../files.ts';
 import { checkFailure } from '../violations.ts';
 import type { Terminal } from './terminal.ts';
@@ -94,7 +96,10 @@ export async function moveTask(terminal: Terminal): Promise<void> {
   if (outcome === 'refused') for (const one of consents) one.refused();
 }
 
-/** Other services rightly keep a folder that they can reach, and the name then has two. */
+/**
+ * Other services rightly keep a folder that they can reach, or that only a job gives up. The name
+ * then has two, which the model of the files cannot follow.
+ */
 function wouldSplit({ services, view, world }: Terminal, task: Task): boolean {
   const source = task.spec.ContainerSpec.Mounts?.[0]?.Source;
   const users = services.filter(({ spec }) => spec.TaskTemplate.ContainerSpec.Mounts?.[0]?.Source === source);
@@ -104,5 +109,6 @@ function wouldSplit({ services, view, world }: Terminal, task: Task): boolean {
       hosts.length > 0 && hosts.every(({ name, alive }) => !alive && view?.get('node', name)?.status.state === 'down')
     );
   };
-  return users.length > 1 && !mountsOf(task).every(({ volume }) => isDown(volume));
+  const isJob = users.some(({ id, spec }) => id === task.serviceId && isJobSpec(spec));
+  return users.length > 1 && (isJob || !mountsOf(task).every(({ volume }) => isDown(volume)));
 }
