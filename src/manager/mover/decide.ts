@@ -87,8 +87,9 @@ function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision
   // A task may have written to the target, so the move goes forward.
   if (received.every((reported) => isOurs(reported) || isUnmarked(reported)))
     return { move: { ...move, phase: 'switched' } };
-  // The volumes have moved on or were deleted: their generations say where the claims belong.
-  return { move: { ...move, phase: 'failed', error } };
+  // The volumes have moved on or were deleted: their generations say where the claims belong. One
+  // whose disk is away may still return with its mark.
+  return { move: { ...move, phase: 'failed', error, mayLeaveMark: true } };
 }
 
 /**

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { createControlApi } from '../../manager/controlapi/index.ts';
-import { listForgottenMoves } from '../../manager/mover/decide.ts';
+import { decideMove, listForgottenMoves } from '../../manager/mover/decide.ts';
 import { nginx, obedient, rests, World, worldOf } from '../../manager/orchestrator/testing/world.ts';
 import { applyReport } from '../../manager/volumes/claims.ts';
 import { updateClaimsAfterMove } from '../../manager/volumes/moves.ts';
@@ -190,6 +190,21 @@ describe('a task with its own volume', () => {
     await reports(world, 'n2', [{ name: 'data', mark: { state: 'partial', moveId: 'm' } }]);
     const { view } = world.store;
     expect(listForgottenMoves(view, view.get('node', 'n2'))).toMatchObject([{ id: 'm', phase: 'undoing' }]);
+  });
+
+  test('gets its copy back whose disk was away while a recovered move of two volumes ended', async () => {
+    const world = await running();
+    const { store } = world;
+    const marked = (state) => [{ name: 'data', mark: { state, moveId: 'm' } }];
+    const move = { id: 'm', volumes: ['data', 'wal'], from: 'n1', to: 'n2', slots: [], phase: 'verifying' };
+    await reports(world, 'n1', []);
+    await reports(world, 'n2', marked('partial'));
+    const ended = decideMove(store.view, { ...move, isRecovered: true }, undefined, 0).move;
+    await store.transact((tx) => tx.create('move', ended));
+    await reports(world, 'n1', marked('old'));
+    expect(listForgottenMoves(store.view, store.view.get('node', 'n2'))).toMatchObject([
+      { id: 'm', volumes: ['data'], phase: 'undoing' },
+    ]);
   });
 
   test('follows a later copy that its node reports just as a move ends', async () => {
