@@ -1,5 +1,6 @@
 /** A simulated worker: the real agent; its disk and its containers outlive it. */
 import type { Clock } from '../../src/lib/clock.ts';
+import { toClusterError } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
 import type { AssignedTask, ManagerPeer } from '../../src/model/messages/assignment.ts';
 import { type Agent, createAgent } from '../../src/worker/agent/agent.ts';
@@ -180,7 +181,13 @@ export class AgentHost {
     }
     const process = this.#process;
     if (process === undefined) return;
-    await Promise.race([process.agent.halt(), process.clock.killed]);
+    try {
+      await Promise.race([process.agent.halt(), process.clock.killed]);
+    } catch (error) {
+      // The halt's deadline has passed while the daemon was frozen. The host does not wait longer.
+      if (!process.clock.hasJustThawed || toClusterError(error).kind !== 'deadline') throw error;
+      return this.powerOff();
+    }
     if (this.#process !== process) return;
     const left = this.removed ? [] : this.executor.running().filter((id) => isOf(process.agent, id));
     if (left.length > 0) this.#world.fail(`${this.name} has halted, and still runs ${left.join(', ')}`);

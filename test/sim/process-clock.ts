@@ -21,6 +21,7 @@ export class ProcessClock implements Clock {
   /** What waits for the end of the freeze, in order. */
   #waiting: (() => void)[] | undefined;
   #isThawing = false;
+  #thawedAt: number | undefined;
   #partner: () => ProcessClock | undefined = () => undefined;
 
   constructor(world: Clock, host: string, { skewMs }: ProcessClockOptions = { skewMs: 0 }) {
@@ -34,6 +35,11 @@ export class ProcessClock implements Clock {
 
   get alive(): boolean {
     return this.#alive;
+  }
+
+  /** The timers that fire now may have been due long ago. */
+  get hasJustThawed(): boolean {
+    return this.#thawedAt === this.monotonic();
   }
 
   get frozen(): boolean {
@@ -61,6 +67,7 @@ export class ProcessClock implements Clock {
   thaw(): void {
     if (this.#isThawing) return;
     this.#isThawing = true;
+    this.#thawedAt = this.monotonic();
     this.#partner()?.thaw();
     this.#runWaiting();
   }

@@ -74,8 +74,11 @@ export class BackupCommands {
     return result;
   }
 
-  /** Once the cluster has settled: a run saves each volume in use, and the repository is whole. */
-  async check(used: readonly string[]): Promise<void> {
+  /**
+   * Once the cluster has settled: a run saves each volume in use, and the repository is whole.
+   * `mountDisk` brings a lost folder back, or returns false.
+   */
+  async check(used: readonly string[], mountDisk: (volume: string) => Promise<void> | false): Promise<void> {
     const { world } = this.#terminal;
     for (const { volumes } of world.agents) volumes.passMs = 100;
     await this.resume();
@@ -84,6 +87,13 @@ export class BackupCommands {
     // A backup in a file names images, but holds none.
     if (/has no copy of/i.test(failures) && Number.isFinite(world.msSinceRecovery)) {
       for (const build of builds) await pushBuild(this.#terminal, build);
+      failures = await this.#failuresOf('run');
+    }
+    // No task waits for the folder of a job that has completed, so only the run tells of its loss.
+    for (let lost = lostIn(failures); lost !== undefined && used.includes(lost.name); lost = lostIn(failures)) {
+      const mounted = mountDisk(lost.name);
+      if (mounted === false) break;
+      await mounted;
       failures = await this.#failuresOf('run');
     }
     // Runs rightly go on complaining of a lost folder that no service needs, until its owner deletes it.

@@ -260,7 +260,7 @@ export class Operator {
       if (hosts.length !== 1) this.#world.fail(`"${volume}" has real files on ${hosts.length} nodes`);
     }
     await this.#outside.endNotifications();
-    await this.#backups.check(services.flatMap(volumesOf));
+    await this.#backups.check(services.flatMap(volumesOf), (volume) => this.#remedies.mountDisk(volume));
   }
 
   #beside(work: () => Promise<unknown>): void {

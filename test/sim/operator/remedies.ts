@@ -49,7 +49,7 @@ export class Remedies {
   readonly #rolledBack = new Set<string>();
   /** What keeps the data comes first. The patterns ignore case, which `reworded.test.ts` changes. */
   readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
-    [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.#mountDisk(volume)],
+    [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
     [/node (\S+) has other files in a volume "(\S+)"/i, (words) => this.#removeCopy(words)],
     [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words) => this.#removeCopy(words)],
@@ -152,7 +152,7 @@ export class Remedies {
   }
 
   /** A node notices the folder only when it lists its volumes again. */
-  #mountDisk(volume: string): Promise<void> | false {
+  mountDisk(volume: string): Promise<void> | false {
     const mounted = this.#commands.hosts.mountDisk(volume);
     return mounted && mounted.then(() => sleep(this.#terminal.world.clock, listedMs));
   }
