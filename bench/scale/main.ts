@@ -38,6 +38,7 @@ const sites = Math.min(services, routesMax);
 const slowness = values['registration-ms'];
 const registrationMs = slowness === undefined ? 0 : count('registration-ms', slowness);
 const limitMs = 30 * 60_000;
+const loopLimitMs = 100;
 
 const cluster = await ScaleCluster.open(nodes);
 const meter = new Meter(cluster.member);
@@ -207,7 +208,10 @@ function report(costs: readonly Cost[]): void {
         }),
       );
   }
-  if (!values['no-loop-limit'] && costs.some(({ delayLongestMs }) => delayLongestMs > 100)) process.exitCode = 1;
+  const held = costs.filter(({ delayLongestMs }) => delayLongestMs > loopLimitMs).map((cost) => cost.phase);
+  if (values['no-loop-limit'] || held.length === 0) return;
+  console.error(`scale: the event loop was held for more than ${loopLimitMs} ms in: ${held.join('; ')}`);
+  process.exitCode = 1;
 }
 
 function round(value: number): number {

@@ -15,6 +15,9 @@ head -c 20MB /dev/urandom > busy; sync -f .`;
 const ticks =
   'while :; do read -r up _ < /proc/uptime; echo $up >> /data/ticks; echo $up 1<> /data/busy; sleep 0.02; done';
 
+/** On two cores, 10 GB can take longer than the five minutes that other commands get. */
+const moveLimitMs = 30 * 60_000;
+
 const dataOf = ({ dir }: Host) => `${dir}/data/worker/volumes/big/_data`;
 const inside = ({ namespace }: Host) => `--net=/run/netns/${namespace}`;
 
@@ -60,8 +63,9 @@ async function timeMove(
   const [aloneMs] = await Promise.all([withRsync ? rsyncAlone(source, target) : 0, pause(restingMb && settleMs)]);
   const earlier = ticksOn(source).length;
   const began = performance.now();
-  await leader.ok(['volume', 'move', 'big', target.name]);
+  const moved = await leader.cli(['volume', 'move', 'big', target.name], '', moveLimitMs);
   const moveMs = performance.now() - began;
+  if (moved.code !== 0) throw new Error(`the move failed: ${moved.stderr}`);
   await until('the task runs', async () => (await running(leader, 'big')).find(({ node }) => node === target.name));
   await until('it ticks', async () => ticksOn(target)[ticksOn(source).length]);
   const times = ticksOn(target).slice(earlier);
