@@ -20,6 +20,12 @@ import type { World } from './world.ts';
 /** Long enough to exceed any timeout that ignores the container's stop grace period. */
 export const slowMs = [0, 90_000] as const;
 
+/**
+ * containerd may finish a request of a daemon that has died. But a preparation that still waits
+ * this long after, as for its networks, had no process left to continue it.
+ */
+const outlivesMs = 1_000;
+
 export class AgentHost {
   readonly name: string;
   readonly #addr: string;
@@ -96,6 +102,8 @@ export class AgentHost {
     const { networks } = this.executor;
     const clock = new ProcessClock(worldClock, this.name, { skewMs: this.#world.skewOf(this.name) });
     network.boot(this.name);
+    const over = new AbortController();
+    void clock.killed.then(() => worldClock.timer(outlivesMs, () => over.abort()));
     const agent: Agent = createAgent({
       nodeId: this.name,
       addr: this.#addr,
@@ -103,7 +111,7 @@ export class AgentHost {
       managers: this.#managers,
       executor: {
         ...this.volumes.addTo(
-          guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
+          guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops, over.signal),
           clock,
         ),
         watchdog: this.#watchdog,
@@ -265,12 +273,12 @@ class TaskDisk {
 /**
  * Wraps the runtime for one daemon process. Calls take effect, but never return to a dead daemon.
  */
-function guarded(executor: Executor, process: ProcessClock, stops: Stops): Executor {
+function guarded(executor: Executor, process: ProcessClock, stops: Stops, over: AbortSignal): Executor {
   return {
     describe: () => process.outside(() => executor.describe()),
     bootId: () => process.outside(async () => (await executor.bootId?.()) ?? ''),
     controller: (task: AssignedTask, dependencies: Dependencies) =>
-      guardedController(executor.controller(task, dependencies), process, (is) => stops.setHalted(task.id, is)),
+      guardedController(executor.controller(task, dependencies), process, (is) => stops.setHalted(task.id, is), over),
     existing: () => process.outside(() => executor.existing()),
     discard: (taskId) => process.outside(() => executor.discard(taskId)),
     logs: (taskId, query, signal) => executor.logs(taskId, query, signal),
@@ -294,9 +302,10 @@ function guardedController(
   controller: Controller,
   process: ProcessClock,
   setHalted: (is: boolean) => void,
+  over: AbortSignal,
 ): Controller {
   return {
-    prepare: (signal) => process.outside(() => controller.prepare(signal)),
+    prepare: (signal) => process.outside(() => controller.prepare(AbortSignal.any([signal, over]))),
     start: (signal) => process.outside(() => (setHalted(false), controller.start(signal))),
     wait: (signal) => process.outside(() => controller.wait(signal)),
     shutdown: () => process.outside(() => controller.shutdown()),
