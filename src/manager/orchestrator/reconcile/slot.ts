@@ -140,7 +140,9 @@ function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefin
 /** Stops all tasks except `chosen` and the newest standby tasks on down nodes. */
 function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext): readonly Action[] {
   const others = wanted.filter((task) => task !== chosen);
-  const standby = others.filter((task) => mayReturn(task, context)).slice(-standbyMax);
+  // A host that has shut down would boot with both, and start them on the same volume.
+  const isBeside = ({ nodeId }: Task) => nodeId === chosen.nodeId && !isLost(chosen, context.nodeOf(nodeId));
+  const standby = others.filter((task) => mayReturn(task, context) && !isBeside(task)).slice(-standbyMax);
   return others.filter((task) => !standby.includes(task)).map((task) => stop(task, context));
 }
 

@@ -936,3 +936,21 @@ function watchStates(world: World): string[] {
   };
   return states;
 }
+
+test('a host that shuts down during an update boots with only one task of the slot to start', async () => {
+  const world = await worldOf(1);
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }];
+  const withVolume = (Image) => ({ ContainerSpec: { Image, Mounts } });
+  await world.spec('web', { TaskTemplate: withVolume('nginx:1') });
+  const [old] = world.running('web');
+  world.agent = () => undefined;
+  await world.spec('web', { TaskTemplate: withVolume('nginx:2') });
+  await world.store.transact((tx) => {
+    const task = tx.get('task', old.id);
+    tx.update('task', { ...task, status: { ...task.status, halted: true } });
+  });
+  await world.node('n1', { state: 'disconnected' });
+  await world.advance(1_000);
+  const toStart = world.tasks('web').filter(({ desired }) => desired === TaskState.running);
+  expect(toStart.map(({ nodeId, spec }) => [nodeId, spec.ContainerSpec.Image])).toEqual([['n1', 'nginx:2']]);
+});
