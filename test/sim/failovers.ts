@@ -37,6 +37,8 @@ export class Failovers {
   readonly #lastInTouch = new Map<string, number>();
   /** When a node that was already down got the brake: a replacement may be under way then. */
   readonly #brakedLateAt = new Map<string, number>();
+  /** When each task's creation was committed, by the leader's clock. */
+  readonly #committedAt = new Map<string, number>();
   #releasedAt = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
@@ -154,6 +156,7 @@ export class Failovers {
   }
 
   #created(task: Task): void {
+    this.#committedAt.set(task.id, this.#world.leader()?.clock?.now() ?? 0);
     const service = this.#services.get(task.serviceId);
     if (service === undefined || service.specVersion !== task.specVersion) return;
     const at = task.meta.createdAt;
@@ -172,7 +175,9 @@ export class Failovers {
     if (old === undefined || !runs(old) || old.specVersion !== task.specVersion || task.handover !== undefined) return;
     if (node?.status.braked !== true || node.spec.Availability === 'drain') return;
     if (this.#world.clock.monotonic() - (this.#brakedLateAt.get(node.id) ?? -skewMs) < skewMs) return;
-    const reachable = others.find(({ nodeId }) => nodeId === '' || this.#wasReady(nodeId, at));
+    // The leader decides on what is committed, which stalled disks delay.
+    const known = others.filter(({ id }) => (this.#committedAt.get(id) ?? 0) <= at);
+    const reachable = known.find(({ nodeId }) => nodeId === '' || this.#wasReady(nodeId, at));
     if (reachable !== undefined) this.#world.fail(`${task.id} passes the brake, though ${reachable.id} is reachable`);
   }
 

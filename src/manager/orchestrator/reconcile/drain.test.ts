@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Task } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
@@ -43,6 +43,16 @@ describe('a drain', () => {
     await world.settle();
     expect(counts()).toEqual([0, 4]);
     await stays(world);
+  });
+
+  test('gives no turn to a write that the store builds again, once another task has taken it', async () => {
+    const { world, counts, drain } = await crowded({ UpdateConfig: { Parallelism: 1 } });
+    const batch = vi.spyOn(world.store, 'batch');
+    await drain();
+    const [[item], build] = batch.mock.calls.find(([[first]]) => first.turn === 'drain');
+    await world.store.batch([{ ...item, slot: (item.slot % 4) + 1 }], build);
+    await world.settle();
+    expect(counts()).toEqual([4, 1]);
   });
 
   test('goes on when the constraint is removed that kept the successor from every other node', async () => {

@@ -23,7 +23,7 @@ import type { SlotItem } from './apply.ts';
 import { applySlot } from './apply.ts';
 import { JobProgress, jobSlotOf } from './job.ts';
 import { decideService, intentAt } from './mode.ts';
-import { Queues } from './queues.ts';
+import { confirmTurn, Queues } from './queues.ts';
 import type { Intent } from './slot.ts';
 import { decideSlot } from './slot.ts';
 
@@ -45,7 +45,7 @@ export class ReconcileLoop extends CommitLoop {
 
   constructor(options: OrchestratorOptions) {
     const writer: Writer<SlotItem> = {
-      write: (tx, item) => applySlot(tx, item, options.random),
+      write: (tx, item) => applySlot(tx, confirmTurn(tx, item), options.random),
       again: ({ serviceId, slot }) => this.#mark(serviceId, slot),
     };
     super({

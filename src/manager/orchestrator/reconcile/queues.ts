@@ -12,6 +12,7 @@ import type { ClusterView } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
 import { Alarms } from '../../store/alarms.ts';
+import type { Transaction } from '../../store/port.ts';
 import type { Queue } from './action.ts';
 import type { SlotItem } from './apply.ts';
 import { isStuck, moveDeadline } from './handover.ts';
@@ -61,6 +62,19 @@ export class Queues {
   clear(): void {
     this.#alarms.clear();
   }
+}
+
+/**
+ * Takes the item's turn away if it is no longer free. The store builds an item again after a
+ * conflict, and the write that has won may have given the service another task.
+ */
+export function confirmTurn(tx: Transaction, item: SlotItem): SlotItem {
+  const { turn, ...withoutTurn } = item;
+  const service = turn && tx.get('service', item.serviceId);
+  if (turn === undefined || service === undefined) return item;
+  // All slots of such a drain go at once, and each would count all the others.
+  if (turn === 'drain' && effectiveUpdateConfig(service.spec.UpdateConfig).parallelism === 0) return item;
+  return turnsOf(service, tx, tx.now).free[turn] > 0 ? item : withoutTurn;
 }
 
 interface Turns {
