@@ -107,11 +107,18 @@ export class Updates {
    * until its change is sent.
    */
   async #send(): Promise<void> {
-    const { clock, networks } = this.#options;
     if (this.#managersChanged) this.#sendManagers();
-    if (this.#networksChanged) networks.push();
+    this.#sendNetworks();
+    const sendTo = (nodeId: string) => {
+      this.#sendNetworks(); // a commit may have come during a pause of this round
+      this.#sendTo(nodeId);
+    };
+    await new Pace(this.#options.clock).each(this.#changedNodes, sendTo, stepsPerNode);
+  }
+
+  #sendNetworks(): void {
+    if (this.#networksChanged) this.#options.networks.push();
     this.#networksChanged = false;
-    await new Pace(clock).each(this.#changedNodes, (nodeId) => this.#sendTo(nodeId), stepsPerNode);
   }
 
   /** A node that misses a change starts a new session, and gets everything. */
@@ -133,7 +140,6 @@ export class Updates {
     const { store, networks } = this.#options;
     const { nodeId } = node.session;
     if (store.view.get('node', nodeId)?.description?.halting !== true) return;
-    networks.push(); // the commit may have come after this round's push
     if ([...store.view.tasksOfNode(nodeId)].some(({ id }) => networks.delaysStop(id))) return;
     node.halt = 'answered';
     node.session.send({ kind: 'withdrawn' });

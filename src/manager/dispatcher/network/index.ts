@@ -19,7 +19,7 @@ import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import type { NetworkAck } from '../session.ts';
 import { NetworkFeed } from './feed.ts';
 import { OpenRequests } from './open-requests.ts';
-import { StopGate } from './stop-gate.ts';
+import { type DelayStart, StopGate } from './stop-gate.ts';
 
 export interface NetworksOptions {
   readonly view: ClusterView;
@@ -60,6 +60,8 @@ export class Networks {
   readonly #problems = new Map<string, Problems>();
   /** Running tasks whose desired state became shutdown since the last push. */
   readonly #stopping = new Set<string>();
+  /** Nodes that have returned since the last push. The feed still has their tasks as inactive. */
+  readonly #returned = new Set<string>();
 
   constructor(options: NetworksOptions) {
     this.#options = options;
@@ -82,7 +84,8 @@ export class Networks {
     this.#feed.push(); // no node is connected yet
     const ready = [...view.list('node')].filter(({ status }) => status.state === 'ready');
     this.#gate.expect(ready.map(({ id }) => id));
-    for (const task of view.list('task')) if (!isWanted(task) && this.#mayBeRouted(task)) this.#delay(task);
+    for (const task of view.list('task'))
+      if (!isWanted(task) && this.#mayBeRouted(task)) this.#delay(task, { wasActive: false });
   }
 
   stop(): void {
@@ -98,6 +101,8 @@ export class Networks {
       // It may have registered again before its `down` was committed.
       if (this.#feed.versionOf(event.before.id) === 0) this.#lost(event.before.id);
       if (event.after === undefined) this.#forgetProblems(event.before.id);
+    } else if (event.table === 'node' && event.before !== undefined && isAway(event.before)) {
+      this.#returned.add(event.before.id);
     } else if (event.table === 'task' && (event.after === undefined || isTerminal(event.after.status.state))) {
       this.#gate.release(event.after?.id ?? event.before?.id ?? '');
     } else if (event.table === 'task' && isStopped(event.before, event.after)) {
@@ -113,7 +118,7 @@ export class Networks {
     for (const withdrawal of withdrawals) this.#gate.withdrawn(withdrawal);
     for (const taskId of deactivated) {
       const task = this.#options.view.get('task', taskId);
-      if (task !== undefined && isOnNode(task)) this.#delay(task);
+      if (task !== undefined && isOnNode(task)) this.#delay(task, { wasActive: true });
       else this.#gate.release(taskId);
     }
     this.#delayOnLostNodes();
@@ -134,10 +139,11 @@ export class Networks {
       const task = this.#options.view.get('task', taskId);
       if (task === undefined || this.#gate.delays(taskId) || !this.#mayBeRouted(task)) continue;
       // A node has its session a moment before the store says that it is back.
-      if (this.#feed.versionOf(task.nodeId) === 0 || isAway(this.#options.view.get('node', task.nodeId)))
-        this.#delay(task);
+      const wasAway = this.#returned.has(task.nodeId) || isAway(this.#options.view.get('node', task.nodeId));
+      if (this.#feed.versionOf(task.nodeId) === 0 || wasAway) this.#delay(task, { wasActive: false });
     }
     this.#stopping.clear();
+    this.#returned.clear();
   }
 
   /** A node has registered: returns everything that it needs. */
@@ -169,11 +175,12 @@ export class Networks {
     return this.#gate.delays(taskId);
   }
 
-  #delay(task: Task): void {
+  #delay(task: Task, { wasActive }: Pick<DelayStart, 'wasActive'>): void {
     const { id: taskId, nodeId, serviceLabels } = task;
     const connected = this.#feed.versionOf(nodeId) > 0;
     const requestsMs = ownLabels.drainTimeout.read(serviceLabels);
-    this.#gate.delay({ taskId, nodeId, drainMs: ownLabels.drainDelay.read(serviceLabels), requestsMs }, { connected });
+    const drainMs = ownLabels.drainDelay.read(serviceLabels);
+    this.#gate.delay({ taskId, nodeId, drainMs, requestsMs }, { connected, wasActive });
   }
 
   /** The store no longer says whether a removed service had published ports. */

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Pace } from '../../../lib/pace.ts';
 import type { ManagerMessage } from '../../../model/messages/assignment.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
@@ -262,6 +262,48 @@ describe('a task that is to stop', () => {
     await stop(cluster);
     await cluster.clock.advance(500);
     expect(sentState(sessions[0])).toBe(TaskState.running);
+  });
+
+  test('is held if its node returns in the same commit, until each node has its first records', async () => {
+    const cluster = await twoTasks({ serviceLabels: { 'tscluster.drain-delay': '0s' } });
+    const setState = (tx, state) => tx.update('node', { ...tx.get('node', 'n1'), status: { ...ready, state } });
+    const [n1, n2, n3] = await connected(cluster);
+    await cluster.change((tx) => {
+      tx.create('task', running('second', 'n2'));
+      setState(tx, 'down');
+    });
+    await pass(cluster, 12, [n1, n2, n3]);
+    n2.cut();
+    const again = rawSession(cluster, 'n2');
+    await again.hello();
+    await cluster.change((tx) => {
+      setState(tx, 'ready');
+      tx.update('task', { ...tx.get('task', 'web'), desired: TaskState.shutdown });
+    });
+    await cluster.clock.advance(500);
+    expect(sentState(n1)).toBe(TaskState.running);
+    for (const session of [n1, again, n3]) acknowledge(session);
+    await cluster.clock.advance(10);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
+  });
+
+  test('is held if that is decided while the leader pauses between two nodes', async () => {
+    const cluster = await twoTasks();
+    const [n1] = await connected(cluster);
+    const each = vi.spyOn(Pace.prototype, 'each').mockImplementationOnce(async (nodeIds, visit) => {
+      const round = [...nodeIds];
+      await cluster.store.transact((tx) =>
+        tx.update('task', { ...tx.get('task', 'web'), desired: TaskState.shutdown }),
+      );
+      for (const nodeId of round) visit(nodeId);
+    });
+    onTestFinished(() => each.mockRestore());
+    await cluster.change((tx) => tx.create('task', taskDraft('second', 'n1')));
+    await cluster.clock.advance(500);
+    expect(cluster.store.view.get('task', 'web').desired).toBe(TaskState.shutdown);
+    const sent = n1.sets().flatMap(({ tasks }) => tasks.map(({ id, desired }) => [id, desired]));
+    expect(sent).toContainEqual(['second', TaskState.running]);
+    expect(sent).not.toContainEqual(['web', TaskState.shutdown]);
   });
 
   test('waits for a node that returns during the drain, for the time that is left', async () => {

@@ -54,6 +54,16 @@ export interface StoppingTask {
   readonly requestsMs: number;
 }
 
+export interface DelayStart {
+  /** The task's node has a session. */
+  readonly connected: boolean;
+  /**
+   * The connected nodes were told that the task is a backend, and so got a withdrawal. Otherwise
+   * each that has yet to acknowledge its first records may have a route from an earlier session.
+   */
+  readonly wasActive: boolean;
+}
+
 export class StopGate {
   readonly #options: StopGateOptions;
   readonly #delays = new Map<string, Delay>();
@@ -123,12 +133,10 @@ export class StopGate {
     if (withdrawals.length > withdrawalsMax) this.#uncount(withdrawals.shift()?.taskIds ?? []);
   }
 
-  /**
-   * Starts the delay, after the withdrawals were sent. `connected`: the task's node has a session.
-   */
-  delay(task: StoppingTask, { connected }: { readonly connected: boolean }): void {
+  /** Starts the delay, after the withdrawals were sent. */
+  delay(task: StoppingTask, { connected, wasActive }: DelayStart): void {
     this.#delays.get(task.taskId)?.cancel();
-    const start = { after: this.#registrations, deadline: 0, isDrained: false, cancel: () => {} };
+    const start = { after: wasActive ? this.#registrations : 0, deadline: 0, isDrained: false, cancel: () => {} };
     const requestsDeadline = this.#options.clock.monotonic() + task.requestsMs;
     this.#busy.delete(task.taskId);
     const delay: Delay = { ...task, ...start, requestsDeadline, state: 'away' };
