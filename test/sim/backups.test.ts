@@ -343,6 +343,16 @@ describe('a restore', () => {
     ]);
   });
 
+  test('that no node can take names the nodes that run tasks before the drained ones', async () => {
+    const run = await withBackup();
+    await run.put(specOf('db', ['data'], ['node.hostname==a1']), 1_000);
+    await run.powerOff('a1');
+    for (const { id, meta, spec } of [...run.view.list('node')].filter((node) => node.id !== 'a2'))
+      await run.call('node.update', { id, version: meta.version, spec: { ...spec, Availability: 'drain' } });
+    const { Failures } = await run.restore('data');
+    expect(Failures).toEqual([expect.stringContaining('no node can take it: node a2 does not meet the constraints')]);
+  });
+
   test('does not replace the later files of a host that returns meanwhile', async () => {
     const run = await withBackup();
     await run.powerOff('a1');

@@ -131,9 +131,16 @@ function suggestSavedNames(view: ClusterView, runs: readonly Run[], volume: stri
 export function resolveTarget(view: ClusterView, saved: SavedClaim, reference: string | undefined, now: number): Node {
   const node = reference === undefined ? chooseRestoreTarget(view, saved, now) : lookUpNode(view, reference);
   if (node !== undefined && findRestoreRefusal(view, saved, node) === undefined) return node;
-  const asked = node === undefined ? [...view.list('node')].filter(({ status }) => status.state !== 'down') : [node];
+  const asked = node === undefined ? listCandidates(view) : [node];
   const reasons = asked.flatMap((one) => findRestoreRefusal(view, saved, one) ?? []).slice(0, 3);
   throw new ClusterError('failed_precondition', `${node ? '' : 'no node can take it: '}${reasons.join('; ')}`);
+}
+
+/** Lists the nodes that are not down. Those that run tasks come first: their refusal has a remedy. */
+function listCandidates(view: ClusterView): readonly Node[] {
+  const runsTasks = ({ status, spec }: Node) => status.state === 'ready' && spec.Availability === 'active';
+  const nodes = [...view.list('node')].filter(({ status }) => status.state !== 'down');
+  return [...nodes.filter(runsTasks), ...nodes.filter((node) => !runsTasks(node))];
 }
 
 /**
