@@ -7,6 +7,7 @@
  * - some disk has the last write, unless a command or a fault deleted it;
  * - no container starts beside a departing writer.
  */
+import { defined } from '../../src/lib/defined.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
 import { isTerminal } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
@@ -29,6 +30,8 @@ export interface Substitute {
 interface History {
   text: string | undefined;
   readonly host: string | undefined;
+  /** What that host had at the command. A move may take it elsewhere before its first use. */
+  readonly hostText?: string;
   /** Where it was last written or unpacked. */
   lastHost: string | undefined;
   readonly beganAt: number;
@@ -126,7 +129,9 @@ export class Files {
 
   /** Call before the command is sent. */
   giveUp(volume: string, substitute: Substitute): Consent {
-    const history = this.#newHistory(substitute);
+    const chosen = this.#world.agents.find(({ name }) => name === substitute.host);
+    const hostText = chosen && (chosen.volumes.disk.contents.get(volume) ?? '');
+    const history = { ...this.#newHistory(substitute), ...defined({ hostText }) };
     this.#of(volume).push(history);
     return {
       refused: () => {
@@ -227,9 +232,8 @@ export class Files {
     const { volume, host } = use;
     const found = textOf(use);
     const open = this.#of(volume).filter(({ endedAt }) => endedAt >= since);
-    const permitted = open.filter(
-      (one) => !one.isReal && (one.text ?? found) === found && (one.host ?? host.name) === host.name,
-    );
+    const isChosen = (one: History) => (one.host ?? host.name) === host.name || one.hostText === found;
+    const permitted = open.filter((one) => !one.isReal && (one.text ?? found) === found && isChosen(one));
     // A restore may unpack the very text that another host still has.
     const equal = open.filter(({ isReal, text }) => isReal && text === found);
     const isHere = ({ lastHost }: History) => lastHost === host.name;

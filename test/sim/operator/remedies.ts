@@ -57,7 +57,11 @@ export class Remedies {
       /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
       (words, service) => this.#move(words, service),
     ],
-    [/tscluster volume restore (\w[\w-]*)/i, ([volume = ''], service) => this.#restore(volume, service)],
+    // A run that was cut leaves the record of a backup. Only the repository can say that it is none.
+    [
+      /tscluster volume restore (\w[\w-]*)(?![^]*no backup has)/i,
+      ([volume = ''], service) => this.#restore(volume, service),
+    ],
     [/tscluster task move --without-data ([\w.-]+)/i, ([slot = ''], service) => this.#startEmpty(slot, service)],
     [/tscluster service start ([\w-]+)/i, ([name = '']) => this.#start(name)],
     [/tscluster service scale ([\w-]+)=(\d+)/i, ([name = '', count]) => this.#scale(name, Number(count))],
