@@ -136,7 +136,7 @@ export function resolveTarget(view: ClusterView, saved: SavedClaim, reference: s
   throw new ClusterError('failed_precondition', `${node ? '' : 'no node can take it: '}${reasons.join('; ')}`);
 }
 
-/** Lists the nodes that are not down. Those that run tasks come first: their refusal has a remedy. */
+/** Lists the nodes that are not down. Those that run tasks come first, as they have remedies. */
 function listCandidates(view: ClusterView): readonly Node[] {
   const runsTasks = ({ status, spec }: Node) => status.state === 'ready' && spec.Availability === 'active';
   const nodes = [...view.list('node')].filter(({ status }) => status.state !== 'down');

@@ -57,7 +57,7 @@ export class Remedies {
       /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
       (words, service) => this.#move(words, service),
     ],
-    // A run that was cut leaves the record of a backup. Only the repository can say that it is none.
+    // A run that was cut leaves the record of a backup, which the repository then does not have.
     [
       /tscluster volume restore (\w[\w-]*)(?![^]*no backup has)/i,
       ([volume = ''], service) => this.#restore(volume, service),
