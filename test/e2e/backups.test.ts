@@ -355,8 +355,7 @@ function restores() {
         await eventually(() => waitOf(service)).toMatch(/which no node has; to restore its backup from .* ago/);
       await ok('task move --without-data scratch.1');
       const output = await ok('volume restore --all');
-      for (const line of ['skipped data: node n2 has it', 'skipped scratch', 'restored first', 'restored second'])
-        expect(output).toContain(line);
+      expect(output).toMatch(/skipped data: node n2 has it[^]*skipped scratch[^]*restored second[^]*restored first/);
       const [first, second] = (await ok('exec pair.1 stat -c %s /first/ticks /second/ticks')).split('\n').map(Number);
       expect(Math.min(first, second)).toBeGreaterThan(100);
     });
