@@ -39,13 +39,17 @@ export function getConsumer(
   return original && buildConsumer(view, { ...task, ...origin, slot: Number(origin.slot) }, original.spec);
 }
 
-/** Returns a slot of the service, by default the first, whether or not it has a task. */
+/**
+ * Returns a slot of the service, by default the first, whether or not it has a task. Jobs count
+ * their slots from 0. A replicated service has no such slot, so its first one stands for it.
+ */
 export function imagineConsumer(
   view: ClusterView,
   service: Pick<Service, 'id' | 'spec'>,
   slot?: number,
 ): VolumeConsumer {
-  return buildConsumer(view, imaginedTask(service, slot), service.spec);
+  const isMissing = slot === 0 && service.spec.Mode.Replicated !== undefined;
+  return buildConsumer(view, imaginedTask(service, isMissing ? undefined : slot), service.spec);
 }
 
 function buildConsumer(view: ClusterView, task: Task, spec: ServiceSpec): VolumeConsumer {

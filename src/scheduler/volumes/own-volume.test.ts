@@ -472,6 +472,17 @@ describe('the users of one volume', () => {
     ]);
   });
 
+  test('do not include slot 0 of a replicated service, which only a job has', async () => {
+    const Source = 'shard-{{.Task.Slot}}';
+    const world = await running({ TaskTemplate: db(Source) }, []);
+    await world.spec('scan', { ...mounts({ ...reads, Source }), Mode: { ReplicatedJob: {} } });
+    await world.node('n2');
+    await world.node('n1', { state: 'down' });
+    expect(dataNotes(world.store.view, world.get('scan')).waits).toEqual([
+      expect.stringMatching(/"shard-0" \(it is down\); to start it empty instead: .* scan.0$/),
+    ]);
+  });
+
   test('give it up by the word of a reader, if only a job writes it', async () => {
     const world = await running(mounts(reads));
     await world.spec('fill', { ...mounts(writes), Mode: { ReplicatedJob: {} } });
