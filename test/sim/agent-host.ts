@@ -46,6 +46,8 @@ export class AgentHost {
   /** Absent: this host stores no images. */
   blobs: HostBlobs | undefined;
   #attempts = 0;
+  /** A power cut aborts it, which also ends the runtime's preparations. */
+  #power = new AbortController();
   #process: { readonly clock: ProcessClock; readonly agent: Agent; stopped?: Promise<unknown> } | undefined;
 
   constructor(world: World, number: number, name = `a${number}`) {
@@ -102,8 +104,9 @@ export class AgentHost {
     const { networks } = this.executor;
     const clock = new ProcessClock(worldClock, this.name, { skewMs: this.#world.skewOf(this.name) });
     network.boot(this.name);
-    const over = new AbortController();
-    void clock.killed.then(() => worldClock.timer(outlivesMs, () => over.abort()));
+    const abandoned = new AbortController();
+    void clock.killed.then(() => worldClock.timer(outlivesMs, () => abandoned.abort()));
+    const over = AbortSignal.any([abandoned.signal, this.#power.signal]);
     const agent: Agent = createAgent({
       nodeId: this.name,
       addr: this.#addr,
@@ -111,7 +114,7 @@ export class AgentHost {
       managers: this.#managers,
       executor: {
         ...this.volumes.addTo(
-          guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops, over.signal),
+          guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops, over),
           clock,
         ),
         watchdog: this.#watchdog,
@@ -149,6 +152,8 @@ export class AgentHost {
   powerOff(): void {
     if (!this.#world.agents.includes(this)) return;
     this.#end();
+    this.#power.abort();
+    this.#power = new AbortController();
     this.executor.reboot();
     this.#watchdog.powerOff();
     this.#world.network.powerOff(this.name);
