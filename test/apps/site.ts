@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { stringify } from 'yaml';
 import { pushTo } from '../e2e/backup-site.ts';
 import { beCalm, formCluster, nodeTable, running } from '../e2e/cluster.ts';
-import { execute, type Host, Hosts, type HostsOptions, type Result, tscluster, until } from '../e2e/hosts.ts';
+import { execute, type Host, Hosts, type HostsOptions, hangMs, type Result, tscluster, until } from '../e2e/hosts.ts';
 import { buildImages, pushImages } from './images.ts';
 import { type Edit, folderOf, readStack, type StackFile, type StackName } from './stacks.ts';
 
@@ -93,7 +93,9 @@ export class Site {
     const script = `mount --bind ${folder} ${hidden} && cd ${hidden} && exec "$@"`;
     const cli = [process.execPath, tscluster, 'stack', 'deploy', '--detach=false', ...flags, stack];
     const env = { ...process.env, DB_PASSWORD: "it's a \\ test", TSCLUSTER_HOST: `unix://${this.manager.socket}` };
-    const result = await execute('unshare', ['--mount', 'sh', '-c', script, 'sh', ...cli], { env });
+    // A deploy waits for its services one after the other, and each may be slow on a busy machine.
+    const options = { env, timeoutMs: 3 * hangMs };
+    const result = await execute('unshare', ['--mount', 'sh', '-c', script, 'sh', ...cli], options);
     this.#previous.set(stack, before);
     if (result.code === 0) this.#files.set(stack, file);
     return result;

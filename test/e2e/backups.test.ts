@@ -355,7 +355,9 @@ function restores() {
         await eventually(() => waitOf(service)).toMatch(/which no node has; to restore its backup from .* ago/);
       await ok('task move --without-data scratch.1');
       const output = await ok('volume restore --all');
-      expect(output).toMatch(/skipped data: node n2 has it[^]*skipped scratch[^]*restored second[^]*restored first/);
+      // Skipped volumes come in no order. Of the others, the one that was saved last is first.
+      for (const skipped of ['skipped data: node n2 has it', 'skipped scratch']) expect(output).toContain(skipped);
+      expect(output).toMatch(/restored second[^]*restored first/);
       const [first, second] = (await ok('exec pair.1 stat -c %s /first/ticks /second/ticks')).split('\n').map(Number);
       expect(Math.min(first, second)).toBeGreaterThan(100);
     });
