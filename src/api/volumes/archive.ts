@@ -168,11 +168,18 @@ async function adopt(
     const adoption = { name: pathId(request), node: node.id, holdId };
     return (await controlOf(context, request).call('volume.adopt', adoption)).warnings;
   } catch (cause) {
-    const advice = `"tscluster task move --node ${host}" starts a task on the import`;
-    const { kind, message } = toClusterError(cause);
-    if (kind === 'unimplemented')
-      return [`the leader runs an older version, so existing tasks keep their files: ${advice}`];
-    const text = `the files are imported on node ${host}, but no task uses them (${message}): ${advice}`;
-    throw new ClusterError(kind, text, { cause });
+    if (!isKind(cause, 'unimplemented')) throw explainFailedAdoption(host, cause);
+    return [`the leader runs an older version, so existing tasks keep their files: ${offerImport(host)}`];
   }
+}
+
+/** Returns the error of an import whose files are in place, but which the leader did not adopt. */
+export function explainFailedAdoption(host: string, cause: unknown): ClusterError {
+  const { kind, message } = toClusterError(cause);
+  const text = `the files are imported on node ${host}, but no task uses them (${message}): ${offerImport(host)}`;
+  return new ClusterError(kind, text, { cause });
+}
+
+function offerImport(host: string): string {
+  return `"tscluster task move --node ${host}" starts a task on the import`;
 }

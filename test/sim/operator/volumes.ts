@@ -1,4 +1,5 @@
 /** The operator's commands on volumes. Each tells the model of the files what it gives up. */
+import { explainFailedAdoption } from '../../../src/api/volumes/archive.ts';
 import { listPrunableCopies } from '../../../src/api/volumes/routes.ts';
 import { sleep } from '../../../src/lib/clock.ts';
 import { ClusterError } from '../../../src/lib/errors.ts';
@@ -54,7 +55,9 @@ export async function importVolume(terminal: Terminal, name: string): Promise<vo
     const consent = files.giveUp(name, { text });
     const isReported = () => backend.view.get('node', node)?.volumes?.some((copy) => copy.name === name);
     for (let checks = 0; checks < 30 && !isReported(); checks++) await sleep(clock, 100);
-    await backend.call('volume.adopt', { name, node, holdId });
+    await backend.call('volume.adopt', { name, node, holdId }).catch((error: unknown) => {
+      throw explainFailedAdoption(node, error);
+    });
     consent.replaced();
   };
   await terminal.about([name], async () => {
