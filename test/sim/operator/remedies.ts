@@ -9,6 +9,7 @@ import { isJobSpec } from '../../../src/model/job.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
+import { isKept } from '../../../src/tasks/task.ts';
 import { hasFiles, listCopies } from '../../../src/volumes/claims.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
@@ -181,7 +182,7 @@ export class Remedies {
     const lost = volumes.filter((volume) =>
       files.isGivenUp(volume) ? !this.#awaitsMove(volume) : !files.hostsWith(volume)?.length,
     );
-    if (lost.length === 0) return false;
+    if (lost.length === 0 || (isJobSpec(spec) && lost.some((volume) => this.#hasWaitingWriter(volume)))) return false;
     for (const volume of lost) {
       if (this.#commands.backups.newestOf(volume)) this.#loses(`an empty start, although "${volume}" has a backup`);
       files.giveUp(volume, { text: '' });
@@ -189,6 +190,16 @@ export class Remedies {
     return this.#terminal
       .attempt(`start ${slot} empty`, (backend) => backend.call('task.move', { task: slot, withoutData: true }))
       .then(({ said }) => this.#answers.set(id, said));
+  }
+
+  /** The job goes along with such a service, whose wait may still be behind a failed migration. */
+  #hasWaitingWriter(volume: string): boolean {
+    const { view, services } = this.#terminal;
+    return services
+      .filter(({ spec }) => !isJobSpec(spec))
+      .flatMap(({ id }) => [...(view?.tasksOfService(id) ?? [])])
+      .filter((task) => task.nodeId === '' && isKept(task))
+      .some((task) => mountsOf(task).some((mount) => mount.volume === volume && mount.writes));
   }
 
   /** A drained node has its files. An empty start would give the name a second folder. */
