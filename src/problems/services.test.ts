@@ -84,6 +84,19 @@ test('a migration with a port, and a site without replicas, are not down', async
   expect(codes(world)).toEqual([]);
 });
 
+test('a service that has never run is down while its migration is, and not while that runs', async () => {
+  const world = await worldOf(1);
+  const TaskTemplate = nginx({ RestartPolicy: { Condition: 'none' } });
+  await world.spec('migrate', { TaskTemplate, Mode: { ReplicatedJob: {} } });
+  await world.spec('web', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
+  await world.advance(3_600_000);
+  expect(codes(world)).toEqual([]);
+  await world.node('n1', { state: 'down' });
+  expect(problems(world)).toMatchObject([
+    { code: 'not-starting', level: 'critical', remedy: [{ run: 'tscluster service explain migrate' }] },
+  ]);
+});
+
 test('a site that keeps ending with 0 at once is down also while it runs, and one that renews itself is not', async () => {
   const world = await worldOf(1);
   await world.spec('web', routed);

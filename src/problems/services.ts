@@ -43,25 +43,51 @@ export function serviceProblems(view: ClusterView, now: number): (service: Servi
     .filter(({ status }) => status.state !== 'down')
     .flatMap((node) => reportsOf(node).map((report) => ({ ...report, host: hostnameOf(node) })));
   const byObject = groupBy(all, ({ serviceId, networkId }) => serviceId ?? networkId ?? '');
-  return (service) => {
-    const { id, spec } = service;
+  const factsOf: FactsOf = (service) => {
     const slots = currentSlots(view, service);
-    const reports = [id, ...networksOf(spec.TaskTemplate)].flatMap((key) => byObject.get(key) ?? []);
-    const facts = { view, now, service, slots, reports, isDown: !slots.some(({ running }) => running) };
-    const finders = isStopped(service)
-      ? [stopped, ofVolumes, routeProblems]
-      : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement, uncoveredProblems];
-    const found = finders.flatMap((find) => [...find(facts)]);
-    return worstFirst(about({ kind: 'service', id, name: spec.Name }, withOutage(found, facts)));
+    const reports = [service.id, ...networksOf(service.spec.TaskTemplate)].flatMap((key) => byObject.get(key) ?? []);
+    return { view, now, service, slots, reports, isDown: !slots.some(({ running }) => running) };
   };
+  return (service) =>
+    worstFirst(about({ kind: 'service', id: service.id, name: service.spec.Name }, withOutage(service, factsOf)));
 }
 
-/** A site that is down has a critical problem, also where no cause of it is one. */
-function withOutage(found: readonly Found[], facts: ServiceFacts): readonly Found[] {
-  if (isStopped(facts.service) || found.some(({ level }) => level === 'critical')) return found;
-  const outage = outageOf(facts);
+type FactsOf = (service: Service) => ServiceFacts;
+
+const isCritical = ({ level }: Found): boolean => level === 'critical';
+
+function findProblems(facts: ServiceFacts): readonly Found[] {
+  const finders = isStopped(facts.service)
+    ? [stopped, ofVolumes, routeProblems]
+    : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement, uncoveredProblems];
+  return finders.flatMap((find) => [...find(facts)]);
+}
+
+/** A service that is down has a critical problem, also where no cause of its own is one. */
+function withOutage(service: Service, factsOf: FactsOf): readonly Found[] {
+  const facts = factsOf(service);
+  const found = findProblems(facts);
+  if (isStopped(service) || found.some(isCritical)) return found;
+  const outage = outageOf(facts) ?? ofStuckMigration(facts, factsOf);
   // The advice to make a job of it would be wrong.
   return outage === undefined ? found : [outage, ...found.filter(({ code }) => code !== 'keeps-ending')];
+}
+
+/** A migration may run for any time, so its dependant has a problem only while it has one. */
+function ofStuckMigration({ view, service, slots, isDown }: ServiceFacts, factsOf: FactsOf): Found | undefined {
+  if (!isDown || !slots.some(({ tasks }) => tasks.some(isWanted)) || holdOf(view, service) === undefined)
+    return undefined;
+  const migrations = migrationsOf(service.spec.Labels).flatMap((name) => view.serviceByName(name) ?? []);
+  const stuck = migrations.find((migration) => findProblems(factsOf(migration)).some(isCritical));
+  if (stuck === undefined) return undefined;
+  const text = `service ${service.spec.Name} does not start: service ${stuck.spec.Name} has to complete first, but is down`;
+  return {
+    code: 'not-starting',
+    level: 'critical',
+    check: 'services',
+    text,
+    remedy: serviceCommands(stuck, 'explain'),
+  };
 }
 
 export function currentSlots(view: ClusterView, { id, jobStatus }: Service): readonly SlotTasks[] {
