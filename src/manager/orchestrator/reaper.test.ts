@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { retryMs } from '../store/commit-loop.ts';
+import { decideReap } from './reaper.ts';
 import { nginx, obedient, stays, World } from './testing/world.ts';
 
 const ms = 1_000_000;
@@ -111,4 +112,13 @@ test('a deletion that was refused is made again', async () => {
   store.batch = batch;
   await world.advance(retryMs);
   expect(world.tasks()).toEqual([]);
+});
+
+test('a pending task of a removed service stays until it has ended, if it has addresses', async () => {
+  const world = await worldOf(5, 0);
+  await world.service('web', 1);
+  const [bare] = world.tasks('web');
+  const attached = { ...bare, attachments: [{ networkId: 'net', addresses: ['10.0.0.3/24'] }] };
+  const ended = { ...attached, desired: TaskState.remove, status: { ...bare.status, state: TaskState.shutdown } };
+  expect(decideReap([bare, attached, ended], undefined, 5)).toEqual([bare, ended]);
 });

@@ -15,7 +15,7 @@ import { isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { hasRun, migrationsOf } from '../../tasks/migration.ts';
 import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
-import { endedByItself, isHistory, isKept, isOnNode } from '../../tasks/task.ts';
+import { endedByItself, isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { OrchestratorOptions } from './options.ts';
@@ -29,7 +29,8 @@ const historyDefault = 5;
  */
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
   const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isKept(task)));
-  if (service === undefined) return unwanted;
+  // A pending task's addresses rest from its end on, which the reconciler has yet to write.
+  if (service === undefined) return unwanted.filter((task) => !isWanted(task) || !task.attachments?.length);
   // The reconciler removes the earlier runs of a scheduled job.
   const isEarlierRun = ({ jobIteration }: Task) =>
     service.jobStatus?.schedule !== undefined && jobIteration !== service.jobStatus.iteration;
