@@ -97,6 +97,20 @@ test('a service that has never run is down while its migration is, and not while
   ]);
 });
 
+test('a task that waits for a migration is not said to be restarted', async () => {
+  const world = await worldOf(1);
+  const migrate = (Image: string) => ({ TaskTemplate: nginx({}, Image), Mode: { ReplicatedJob: {} } });
+  await world.spec('migrate', migrate('migrate:1'));
+  await world.report(world.tasks('migrate')[0].id, TaskState.complete);
+  world.agent = () => undefined;
+  await world.spec('web', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
+  await world.advance(60_000);
+  await world.spec('migrate', migrate('migrate:2'));
+  await world.report(world.tasks('web')[0].id, TaskState.rejected);
+  await world.advance(60_000);
+  expect([world.tasks('web').at(-1).status.err, codes(world)]).toEqual(['service migrate has to complete first', []]);
+});
+
 test('a site that keeps ending with 0 at once is down also while it runs, and one that renews itself is not', async () => {
   const world = await worldOf(1);
   await world.spec('web', routed);

@@ -87,6 +87,8 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   // Nothing changes until the user or another task makes room.
   if (wait === 'node' || wait === 'addresses')
     return { code: 'no-node', text: `is pending: ${task.status.err}`, verb: 'explain' };
+  // It is not restarted before its migration has succeeded, whose problems tell why that waits.
+  if (task.nodeId === '' && holdOf(view, facts.service, now, task.spec) !== undefined) return undefined;
   const ended = tasks.findLast(endedByItself);
   const verb = ended?.status.state === TaskState.rejected ? 'explain' : 'logs';
   // It may be running at this moment, and look well in every count.
