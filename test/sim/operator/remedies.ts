@@ -60,7 +60,7 @@ export class Remedies {
     ],
     // A run that was cut leaves the record of a backup, which the repository then does not have.
     [
-      /tscluster volume restore (\w[\w-]*)(?![^]*no backup has)/i,
+      /tscluster volume restore (\w[\w-]*)(?![^]*(?:no backup has|does not have) a volume)/i,
       ([volume = ''], service) => this.#restore(volume, service),
     ],
     [/tscluster task move --without-data ([\w.-]+)/i, ([slot = ''], service) => this.#startEmpty(slot, service)],
