@@ -10,7 +10,7 @@ import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
 import { isKept } from '../../../src/tasks/task.ts';
-import { hasFiles, listCopies } from '../../../src/volumes/claims.ts';
+import { findDefect, hasFiles, listCopies } from '../../../src/volumes/claims.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
 import type { HostCommands } from './hosts.ts';
@@ -209,9 +209,9 @@ export class Remedies {
     const isUp = (id: string) => this.#terminal.world.agents.some(({ name }) => name === id);
     const folders = listCopies(view, volume);
     if (folders.some(({ claim, node }) => claim !== undefined && !isUp(node.id))) return false;
-    return folders.some(
-      (folder) => hasFiles(view, folder) && folder.node.spec.Availability === 'drain' && isUp(folder.node.id),
-    );
+    return folders
+      .filter((folder) => hasFiles(view, folder) && findDefect(view, folder) === undefined)
+      .some(({ node }) => node.spec.Availability === 'drain' && isUp(node.id));
   }
 
   /** The operator looks into the copy first, and keeps the one with the last write. */
