@@ -30,7 +30,10 @@ export class Stops {
   readonly #unpublished = new Map<string, number>();
   /** When each host announced its shutdown, which withdrew its tasks. */
   readonly #halting = new Map<string, number>();
-  /** The same by halted task. It stays withdrawn after its host is back, until it reports a start. */
+  /**
+   * The same by halted task. It stays withdrawn after its host is back, until it reports a start
+   * before its stop is decided.
+   */
   readonly #withdrawn = new Map<string, number>();
   /** Tasks whose stop was sent. It is sent again whenever their node opens a session. */
   readonly #letGo = new Set<string>();
@@ -51,8 +54,9 @@ export class Stops {
       if (event.table !== 'task') continue;
       const { before, after } = event;
       const haltingAt = this.#halting.get(after?.nodeId ?? '');
-      if (after?.status.halted !== true) this.#withdrawn.delete(before?.id ?? '');
-      else if (haltingAt !== undefined) this.#withdrawn.set(after.id, haltingAt);
+      if (after?.status.halted === true) {
+        if (haltingAt !== undefined) this.#withdrawn.set(after.id, haltingAt);
+      } else if (!this.#decided.has(after?.id ?? '')) this.#withdrawn.delete(before?.id ?? '');
       if (after === undefined) this.#decided.delete(before?.id ?? '');
       else if (after.desired > TaskState.complete && !this.#decided.has(after.id))
         this.#decided.set(after.id, this.#world.clock.monotonic());
