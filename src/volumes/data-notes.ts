@@ -26,6 +26,12 @@ export function offerEmptyStart(slot: string): string {
   return `to start it empty instead: tscluster task move --without-data ${slot}`;
 }
 
+/** Says, as the end of a sentence, how an old copy becomes usable. A partial one never does. */
+export function offerOldCopy({ volume, reported }: VolumeCopy): string {
+  if (reported?.mark?.state !== 'old') return '';
+  return `; to use that copy, which lacks what was written since, delete worker/volumes/${volume}/mark.json in that node's data directory`;
+}
+
 /** Says, as the end of a sentence, how the slot can start without its home. */
 export function adviseOnWait(view: ClusterView, consumer: VolumeConsumer, home: VolumeCopy, now: number): string {
   const backup = isOutOfReach(view, home) ? findBackupRecord(view, home) : undefined;

@@ -366,7 +366,9 @@ test('no task starts on the old copy, even when the real one is gone', async () 
   await run.call('node.remove', { id: 'a2', force: true });
   await run.world.pass(20_000);
   expect(run.at()).toBeUndefined();
-  expect(run.waits()).toContain('only as a copy that a move left');
+  expect(run.waits()).toMatch(
+    /only as a copy that a move left\); to use that copy, .* worker\/volumes\/data\/mark.json/,
+  );
 });
 
 test('an exclusive database keeps its lease when its agent has lost its tasks', async () => {

@@ -28,7 +28,7 @@ import {
 } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer, getFailoverDelayMs, mayLiveOn } from '../../volumes/consumers.ts';
-import { adviseOnWait, describeWait, offerEmptyStart } from '../../volumes/data-notes.ts';
+import { adviseOnWait, describeWait, offerEmptyStart, offerOldCopy } from '../../volumes/data-notes.ts';
 import { findHome, findHomes, findPreferredCopy, mayPartFrom } from '../../volumes/home.ts';
 import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesAny } from '../../volumes/moves.ts';
 import { listHolds, listOperations, toHoldOperation } from '../../volumes/operations.ts';
@@ -254,7 +254,7 @@ function waitForFiles(request: PlacementRequest, home: VolumeCopy): VolumeWait |
   // A move explains a mark. For a node that is down, `placeOnVolumeNode` has the better reason.
   if (moving !== undefined || defect === undefined || home.node.status.state === 'down') return moving;
   const text = {
-    marked: describeWait(home, 'but only as a copy that a move left'),
+    marked: `${describeWait(home, 'but only as a copy that a move left')}${offerOldCopy(home)}`,
     superseded: describeWait(home, 'but a later copy is on a node that has not reported it'),
     missing: `waiting for its volume "${home.volume}", whose folder is missing on node ${hostnameOf(home.node)}: mount its disk, put the files back, or import them`,
   }[defect];

@@ -52,6 +52,7 @@ export class Remedies {
   readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
     [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
+    [/node (\S+), which has .* delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
     [/node (\S+) has other files in a volume "(\S+)"/i, (words) => this.#removeCopy(words)],
     [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words) => this.#removeCopy(words)],
     [
@@ -212,6 +213,19 @@ export class Remedies {
     return folders
       .filter((folder) => hasFiles(view, folder) && findDefect(view, folder) === undefined)
       .some(({ node }) => node.spec.Availability === 'drain' && isUp(node.id));
+  }
+
+  /**
+   * Only where the cluster cannot know that the copy has the last write: it was recovered, and the
+   * move's target is gone. Any other mark that stays is a fault.
+   */
+  #useOldCopy([node = '', name = '']: readonly string[]): Promise<unknown> | false {
+    const { view, world } = this.#terminal;
+    const host = world.files.hostsWith(name)?.find((one) => one.name === node);
+    const mark = view?.get('node', node)?.volumes?.find((one) => one.name === name)?.mark;
+    const move = view?.get('move', mark?.moveId ?? '');
+    if (host === undefined || move === undefined || view?.get('node', move.to) !== undefined) return false;
+    return Number.isFinite(world.msSinceRecovery) && host.volumes.disk.moves.mark(name, undefined);
   }
 
   /** The operator looks into the copy first, and keeps the one with the last write. */
