@@ -19,6 +19,7 @@ import type { ClusterView } from '../../src/model/view.ts';
 import type { Authority } from '../../src/pki/issue.ts';
 import type { ManagerService } from '../../src/rpc/port.ts';
 import { slotOf } from '../../src/tasks/slot.ts';
+import { listHolds } from '../../src/volumes/operations.ts';
 import type { Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
 import { AgentHost } from './agent-host.ts';
@@ -358,6 +359,8 @@ export class World {
     }
     const move = [...view.list('move')].find(({ phase }) => !hasEnded(phase));
     if (move !== undefined) return `the move of ${move.volumes.join()} is ${move.phase}`;
+    const [hold] = listHolds(view);
+    if (hold !== undefined) return `${hold.volume} is held for ${hold.id}`;
     const next = [...view.list('task')].find(
       ({ replaces, desired, status }) =>
         replaces !== undefined && desired <= TaskState.running && status.state < TaskState.running,
