@@ -26,8 +26,14 @@ export function offerEmptyStart(slot: string): string {
   return `to start it empty instead: tscluster task move --without-data ${slot}`;
 }
 
-/** Says, as the end of a sentence, how an old copy becomes usable. A partial one never does. */
-export function offerOldCopy({ volume, reported }: VolumeCopy): string {
+/**
+ * Says, as the end of a sentence, how to go on from an outdated copy. After a recovery, a node that
+ * has not reported may have the current one, and then nothing need be lost.
+ */
+export function adviseOnOutdatedCopy(view: ClusterView, { volume, reported }: VolumeCopy): string {
+  const silent = view.unreportedNodes().map(hostnameOf);
+  if (silent.length > 0)
+    return `; the later files may be on node ${listed(silent.slice(0, 3))}: start it, or remove a node that is gone for good with "tscluster node rm"`;
   if (reported?.mark?.state !== 'old') return '';
   return `; to use that copy, which lacks what was written since, delete worker/volumes/${volume}/mark.json in that node's data directory`;
 }

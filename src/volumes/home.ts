@@ -55,7 +55,7 @@ export function findHome(
 
   const joinable = rankCopies(view, listJoinableCopies(view, consumer, all));
   // With `x-one-node` all consumers get the same copy, whichever each has used before.
-  if (needsOneCopy) return joinable[0] ?? all.find(isOldCopy);
+  if (needsOneCopy) return joinable[0] ?? findNewestOldCopy(all);
   if (!writes) {
     const written = joinable.filter((copy) => listOtherWriters(view, consumer, copy).length > 0);
     const hasWriter =
@@ -69,7 +69,7 @@ export function findHome(
     // The files that exist are not for joining: each node has its own, or they were replaced.
     if (all.some((copy) => hasFiles(view, copy))) return undefined;
     // If only an old copy is left, the task waits there for a user's decision.
-    return all.find(isOldCopy);
+    return findNewestOldCopy(all);
   }
   // The slot joins a copy, unless its constraints keep it from the writers of each.
   const shareable = joinable.filter((copy) => !isPinnedApart(view, consumer, listOtherWriters(view, consumer, copy)));
@@ -153,6 +153,12 @@ function chooseNearest(
   const hasAll = ({ node }: VolumeCopy) =>
     consumer.own.every((volume) => getCopy(view, node, volume).claim !== undefined);
   return fitting.find(hasAll) ?? fitting[0] ?? copies[0];
+}
+
+/** Each move leaves an old copy, and the last one lacks the fewest writes. */
+function findNewestOldCopy(copies: readonly VolumeCopy[]): VolumeCopy | undefined {
+  const generationOf = (copy: VolumeCopy) => getStamp(copy)?.generation ?? 0;
+  return copies.filter(isOldCopy).sort((one, other) => generationOf(other) - generationOf(one))[0];
 }
 
 function isOldCopy({ reported }: VolumeCopy): boolean {

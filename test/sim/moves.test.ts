@@ -371,6 +371,21 @@ test('no task starts on the old copy, even when the real one is gone', async () 
   );
 });
 
+test.each([
+  ['a2', 'a3'],
+  ['a3', 'a2'],
+])('of the old copies that moves to %s and %s left, a task waits on the newer one', async (second, third) => {
+  const run = await withDb();
+  for (const node of [second, third, 'a4']) {
+    await run.move(node);
+    await run.until('it runs', () => run.at() === node);
+  }
+  run.host('a4').powerOff();
+  await run.call('node.remove', { id: 'a4', force: true });
+  await run.world.pass(20_000);
+  expect(run.waits()).toContain(`waiting for node ${third}, which has its volume "data" (but only as a copy`);
+});
+
 test('an exclusive database keeps its lease when its agent has lost its tasks', async () => {
   const run = await withDb({ more: { Labels: { 'tscluster.exclusive': 'true' } } });
   await run.until('it runs', () => run.world.wrongService() === undefined);

@@ -28,7 +28,7 @@ import {
 } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer, getFailoverDelayMs, mayLiveOn } from '../../volumes/consumers.ts';
-import { adviseOnWait, describeWait, offerEmptyStart, offerOldCopy } from '../../volumes/data-notes.ts';
+import { adviseOnOutdatedCopy, adviseOnWait, describeWait, offerEmptyStart } from '../../volumes/data-notes.ts';
 import { findHome, findHomes, findPreferredCopy, mayPartFrom } from '../../volumes/home.ts';
 import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesAny } from '../../volumes/moves.ts';
 import { listHolds, listOperations, toHoldOperation } from '../../volumes/operations.ts';
@@ -254,11 +254,12 @@ function waitForFiles(request: PlacementRequest, home: VolumeCopy): VolumeWait |
   // A move explains a mark. For a node that is down, `placeOnVolumeNode` has the better reason.
   if (moving !== undefined || defect === undefined || home.node.status.state === 'down') return moving;
   const text = {
-    marked: `${describeWait(home, 'but only as a copy that a move left')}${offerOldCopy(home)}`,
+    marked: describeWait(home, 'but only as a copy that a move left'),
     superseded: describeWait(home, 'but a later copy is on a node that has not reported it'),
     missing: `waiting for its volume "${home.volume}", whose folder is missing on node ${hostnameOf(home.node)}: mount its disk, put the files back, or import them`,
   }[defect];
-  return waitForCopy(home, `${text}${adviseOnWait(request.view, request.consumer, home, request.now)}`);
+  const later = defect === 'missing' ? '' : adviseOnOutdatedCopy(request.view, home);
+  return waitForCopy(home, `${text}${later}${adviseOnWait(request.view, request.consumer, home, request.now)}`);
 }
 
 /**
