@@ -30,6 +30,8 @@ export class Doubles {
   readonly #tasks = new Map<string, Known>();
   /** Nodes that are down and tasks that are halted, or were, and until when by the world's clock. */
   readonly #downUntil = new Map<string, number>();
+  /** Of those, the ones that are back, with the version that says so, until the leader has it. */
+  readonly #backAt = new Map<string, number>();
   #hasBegun = false;
 
   constructor(world: World) {
@@ -40,7 +42,11 @@ export class Doubles {
   committed(events: readonly ChangeEvent[]): void {
     for (const { table, before, after } of events) {
       if (table !== 'node') continue;
-      this.#setDown((after ?? before)?.id ?? '', after === undefined || after.status.state === 'down');
+      this.#setDown(
+        (after ?? before)?.id ?? '',
+        after === undefined || after.status.state === 'down',
+        after?.meta.version,
+      );
     }
     const tasks = events.flatMap(({ table, after }) => (table === 'task' && after) || []);
     // The first commit is a backup or has no tasks. The earlier managers' checker has judged them.
@@ -49,14 +55,27 @@ export class Doubles {
     for (const task of tasks) this.#note(task, judged);
   }
 
-  #setDown(id: string, isDown: boolean): void {
-    if (isDown) this.#downUntil.set(id, Number.POSITIVE_INFINITY);
-    else if (this.#downUntil.get(id) === Number.POSITIVE_INFINITY)
+  #setDown(id: string, isDown: boolean, version = 0): void {
+    if (isDown) {
+      this.#downUntil.set(id, Number.POSITIVE_INFINITY);
+      this.#backAt.delete(id);
+    } else if (this.#downUntil.get(id) === Number.POSITIVE_INFINITY) {
       this.#downUntil.set(id, this.#world.clock.monotonic());
+      this.#backAt.set(id, version);
+    }
+  }
+
+  /** A leader whose disk hangs applies a return later than its followers do. */
+  #followLeader(): void {
+    const applied = this.#world.leader()?.process?.store.view.version ?? Number.POSITIVE_INFINITY;
+    for (const [id, version] of this.#backAt) {
+      if (applied < version) this.#downUntil.set(id, this.#world.clock.monotonic());
+      else this.#backAt.delete(id);
+    }
   }
 
   #note(task: Task, judged: ReadonlySet<string> | undefined): void {
-    this.#setDown(task.id, task.status.halted === true);
+    this.#setDown(task.id, task.status.halted === true, task.meta.version);
     const { id, nodeId, serviceId, desired, handover } = task;
     const known = this.#tasks.get(id);
     const slot = `${serviceId} ${slotOf(task)}`;
@@ -81,6 +100,7 @@ export class Doubles {
 
   /** After every step. */
   step(): void {
+    this.#followLeader();
     const running = new Map<string, Known>();
     for (const { name, executor } of this.#world.agents) {
       for (const taskId of executor.running()) {
