@@ -39,6 +39,8 @@ export class Failovers {
   readonly #brakedLateAt = new Map<string, number>();
   /** When each task's creation was committed, by the leader's clock. */
   readonly #committedAt = new Map<string, number>();
+  /** The leader knows of these before they are committed, since it has given them their turn. */
+  readonly #passedBrake = new Set<string>();
   #releasedAt = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
@@ -176,7 +178,8 @@ export class Failovers {
     if (node?.status.braked !== true || node.spec.Availability === 'drain') return;
     if (this.#world.clock.monotonic() - (this.#brakedLateAt.get(node.id) ?? -skewMs) < skewMs) return;
     // The leader decides on what is committed, which stalled disks delay.
-    const known = others.filter(({ id }) => (this.#committedAt.get(id) ?? 0) <= at);
+    const known = others.filter(({ id }) => (this.#committedAt.get(id) ?? 0) <= at || this.#passedBrake.has(id));
+    this.#passedBrake.add(task.id);
     const reachable = known.find(({ nodeId }) => nodeId === '' || this.#wasReady(nodeId, at));
     if (reachable !== undefined) this.#world.fail(`${task.id} passes the brake, though ${reachable.id} is reachable`);
   }

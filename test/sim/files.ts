@@ -22,6 +22,8 @@ export const databaseFolder = '/var/lib/postgresql/data';
 export interface Substitute {
   readonly text?: string;
   readonly host?: string;
+  /** That host need not have any files. */
+  readonly mayBeEmpty?: boolean;
   /** Where the files are now. Unlike `host`, they may move before their first use. */
   readonly lastHost?: string;
 }
@@ -130,7 +132,7 @@ export class Files {
   /** Call before the command is sent. */
   giveUp(volume: string, substitute: Substitute): Consent {
     const chosen = this.#world.agents.find(({ name }) => name === substitute.host);
-    const hostText = chosen && (chosen.volumes.disk.contents.get(volume) ?? '');
+    const hostText = chosen && (chosen.volumes.disk.contents.get(volume) ?? (substitute.mayBeEmpty ? '' : undefined));
     const history = { ...this.#newHistory(substitute), ...defined({ hostText }) };
     this.#of(volume).push(history);
     return {

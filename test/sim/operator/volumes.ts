@@ -90,7 +90,7 @@ export async function moveTask(terminal: Terminal): Promise<void> {
   if (task === undefined || wouldSplit(terminal, task)) return;
   const node = terminal.oneIn(2) ? terminal.anyHost() : undefined;
   const withoutData = node === undefined || terminal.oneIn(5);
-  const substitute = node === undefined ? { text: '' } : { host: node };
+  const substitute = node === undefined ? { text: '' } : { host: node, mayBeEmpty: withoutData };
   const consents = mountsOf(task).map(({ volume }) => terminal.world.files.giveUp(volume, substitute));
   const what = `send ${task.serviceName}.${task.slot} to ${node ?? 'any node'}${withoutData ? ' without data' : ''}`;
   const request = { task: task.id, withoutData, ...(node !== undefined && { node }) };
