@@ -17,6 +17,8 @@ interface Arrival {
   readonly text: string;
   readonly hasReplaced: boolean;
   readonly consent: Consent | undefined;
+  /** An earlier command has failed while it restored to that host, which may have been frozen since. */
+  readonly mayBeLate: boolean;
 }
 
 interface Command {
@@ -31,6 +33,8 @@ export class Restores {
   readonly #world: World;
   #commands: readonly Command[] = [];
   readonly #lastTexts = new Map<string, string>();
+  /** By `restoringLine`: the restores that were begun on a host, and have not arrived there. */
+  readonly #unfinished = new Set<string>();
 
   constructor(world: World) {
     this.#world = world;
@@ -57,6 +61,11 @@ export class Restores {
     return (job) => {
       const mayGoOn = job === undefined || (job.Failures.length > 0 && job.Lines.length > 0);
       command.endsAt = this.#world.clock.monotonic() + (mayGoOn ? lateMs : 0);
+      for (const line of job?.Lines ?? []) {
+        const begun = /^restoring [^:]+:/.exec(line.toLowerCase())?.[0];
+        const hasArrived = command.arrivals.some(({ volume, host }) => restoringLine(volume, host) === begun);
+        if (begun !== undefined && !hasArrived) this.#unfinished.add(begun);
+      }
       if (job !== undefined) for (const arrival of command.arrivals) this.#judge(arrival, job);
     };
   }
@@ -82,16 +91,19 @@ export class Restores {
     this.#lastTexts.set(volume, text);
     this.#world.trace(`${host} has restored "${volume}": ${text}`);
     // The leader refuses a second restore, so the oldest that has not ended is the one at work.
-    commands.find(({ endsAt }) => endsAt === Infinity)?.arrivals.push({ volume, host, text, hasReplaced, consent });
+    const mayBeLate = this.#unfinished.delete(restoringLine(volume, host));
+    const arrival = { volume, host, text, hasReplaced, consent, mayBeLate };
+    commands.find(({ endsAt }) => endsAt === Infinity)?.arrivals.push(arrival);
   }
 
-  #judge({ volume, host, text, hasReplaced, consent }: Arrival, { Lines, Failures }: BackupJob): void {
+  #judge({ volume, host, text, hasReplaced, consent, mayBeLate }: Arrival, { Lines, Failures }: BackupJob): void {
     if (Lines.some((line) => line.toLowerCase() === `restored ${volume} on node ${host}`)) {
       // A container that has written since may have been credited to an earlier restore of this archive.
       const disk = this.#world.agents.find(({ name }) => name === host)?.volumes.disk;
       if ((disk?.contents.get(volume) ?? text) === text) consent?.replaced();
       return;
     }
+    if (mayBeLate && !Lines.some((line) => line.toLowerCase().startsWith(restoringLine(volume, host)))) return;
     const said = Failures.find((line) => line.toLowerCase().startsWith(`cannot restore ${volume}:`));
     if (hasReplaced && said !== undefined) checkFailure(this.#world, { volume, host, said });
   }
@@ -103,4 +115,8 @@ export class Restores {
     const isDown = ({ name }: AgentHost) => (view.get('node', name)?.status.state ?? 'down') === 'down';
     return files.isGivenUp(volume) || files.holdersOf(volume).every(isDown);
   }
+}
+
+function restoringLine(volume: string, host: string): string {
+  return `restoring ${volume} on node ${host}:`;
 }
