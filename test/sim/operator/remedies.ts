@@ -222,9 +222,12 @@ export class Remedies {
   #useOldCopy([node = '', name = '']: readonly string[]): Promise<unknown> | false {
     const { view, world } = this.#terminal;
     const host = world.files.hostsWith(name)?.find((one) => one.name === node);
-    const mark = view?.get('node', node)?.volumes?.find((one) => one.name === name)?.mark;
-    const move = view?.get('move', mark?.moveId ?? '');
-    if (host === undefined || move === undefined || view?.get('node', move.to) !== undefined) return false;
+    if (host === undefined || view === undefined) return false;
+    const copies = listCopies(view, name);
+    const moveId = copies.find((copy) => copy.node.id === node)?.reported?.mark?.moveId;
+    // The recovered store may be older than the move.
+    const hasTarget = copies.some((copy) => copy.node.id !== node && copy.reported?.mark?.moveId === moveId);
+    if (hasTarget || view.get('node', view.get('move', moveId ?? '')?.to ?? '') !== undefined) return false;
     return Number.isFinite(world.msSinceRecovery) && host.volumes.disk.moves.mark(name, undefined);
   }
 
