@@ -95,6 +95,8 @@ test('a service that has never run is down while its migration is, and not while
   expect(problems(world)).toMatchObject([
     { code: 'not-starting', level: 'critical', remedy: [{ run: 'tscluster service explain migrate' }] },
   ]);
+  const [own] = serviceProblems(world.store.view, world.clock.time)(world.get('migrate'));
+  expect(own.text).toMatch(/allows no other task, .*: tscluster node rm n1$/);
 });
 
 test('a task that waits for a migration is not said to be restarted', async () => {

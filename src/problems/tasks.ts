@@ -14,7 +14,7 @@ import { holdOf } from '../tasks/migration.ts';
 import { displayName, getHostname } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
-import { crashLoopRestarts, keepsCrashing, restartPolicyOf } from '../tasks/restarts.ts';
+import { crashLoopRestarts, keepsCrashing, mayMove, restartPolicyOf } from '../tasks/restarts.ts';
 import { currentTask, slotOf } from '../tasks/slot.ts';
 import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task.ts';
 import { getConsumer } from '../volumes/consumers.ts';
@@ -113,7 +113,11 @@ function ofLost(task: Task, { view, now }: ServiceFacts): SlotProblem | undefine
   // The node's own problem says it all for a global task, and that of the volume says more.
   if (task.pinned === true || (consumer !== undefined && findDataWait(view, consumer, now) !== undefined))
     return undefined;
-  return { code: 'node-lost', text: `is on node ${getHostname(view, task.nodeId)}, which is down`, verb: 'explain' };
+  const host = getHostname(view, task.nodeId);
+  const stays = mayMove(task)
+    ? ''
+    : `; its restart policy (none) allows no other task, so start that node, or if it is gone for good: tscluster node rm ${host}`;
+  return { code: 'node-lost', text: `is on node ${host}, which is down${stays}`, verb: 'explain' };
 }
 
 function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProblem | undefined {

@@ -132,7 +132,7 @@ export class Remedies {
     const services = [...view.list('service')].sort((one, other) => +isJobSpec(one.spec) - +isJobSpec(other.spec));
     return services.flatMap((service) =>
       problemsOf(service)
-        .filter(({ code }) => blocking.includes(code))
+        .filter(({ code, text }) => blocking.includes(code) || (code === 'node-lost' && /node rm/i.test(text)))
         // The age of a backup changes while the problem stays.
         .map((problem) => [service, printed(problem).replace(/ from [\w ]+ ago/i, '')] as const),
     );
