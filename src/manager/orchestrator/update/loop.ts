@@ -86,7 +86,7 @@ export class UpdateLoop extends CommitLoop {
   #record(events: readonly ChangeEvent[]): boolean {
     for (const event of events) {
       if (event.table === 'service') this.#recordService(event.before, event.after);
-      else if (event.table === 'task') this.#recordTask(event.after ?? event.before);
+      else if (event.table === 'task') this.#recordTask(event.before, event.after);
       else if (event.table === 'node') this.#recordNode(event.before, event.after);
     }
     return this.#services.size > 0 || this.#slots.size > 0;
@@ -123,10 +123,15 @@ export class UpdateLoop extends CommitLoop {
     for (const [serviceId, names] of this.#held) if (names.includes(name)) slotsIn(this.#slots, serviceId);
   }
 
-  #recordTask(task: Task | undefined): void {
-    if (task !== undefined) this.#recordMigration(task.serviceName);
-    if (task !== undefined && this.#rollouts.has(task.serviceId))
-      slotsIn(this.#slots, task.serviceId).add(slotOf(task));
+  #recordTask(before: Task | undefined, after: Task | undefined): void {
+    const task = after ?? before;
+    if (task === undefined) return;
+    const { serviceId, serviceName, specVersion } = task;
+    this.#recordMigration(serviceName);
+    if (this.#rollouts.has(serviceId)) slotsIn(this.#slots, serviceId).add(slotOf(task));
+    // A task that was decided before a change of its service may be committed after it.
+    else if (before === undefined && specVersion !== this.#options.store.view.get('service', serviceId)?.specVersion)
+      this.#services.add(serviceId);
   }
 
   /**

@@ -954,3 +954,19 @@ test('a host that shuts down during an update boots with only one task of the sl
   const toStart = world.tasks('web').filter(({ desired }) => desired === TaskState.running);
   expect(toStart.map(({ nodeId, spec }) => [nodeId, spec.ContainerSpec.Image])).toEqual([['n1', 'nginx:2']]);
 });
+
+test('a task of the old spec that is committed after the change of its service is updated', async () => {
+  const world = await worldOf(1);
+  await world.service('web', 1);
+  const [{ meta: _, ...first }] = world.tasks('web');
+  await world.service('web', 0);
+  await world.service('web', 1, nginx({}, 'nginx:2'));
+  await world.advance(60_000);
+  expect(world.get('web').updateStatus).toBeUndefined();
+  await world.store.transact((tx) => {
+    for (const { id } of world.tasks('web')) tx.remove('task', id);
+    tx.create('task', { ...first, id: 'late' });
+  });
+  await world.advance(60_000);
+  expect(world.running('web').map(({ spec }) => spec.ContainerSpec.Image)).toEqual(['nginx:2']);
+});
