@@ -314,7 +314,10 @@ test('services that share a volume move together with all their volumes, or are 
 
 test('a service without tasks finds all its volumes after a move', async () => {
   const run = await withDb({ volumes: ['data', 'log'] });
-  await run.put(specOf('db', ['data', 'log'], [], { Mode: { Replicated: { Replicas: 0 } } }));
+  const Mode = { Replicated: { Replicas: 0 } };
+  await run.put(specOf('db', ['data'], [], { Mode }));
+  await run.world.pass(10_000);
+  await run.put(specOf('db', ['data', 'log'], [], { Mode }));
   await run.move('a2');
   await run.reaches('done');
   await run.put(specOf('db', ['data', 'log']));
@@ -354,6 +357,21 @@ test('two volumes meet on a third node if one node is drained and the other has 
   await run.put(specOf('db', ['data', 'log']));
   await run.until('it runs', () => run.world.wrongService() === undefined);
   expect(['a3', 'a4', 'a5']).toContain(run.at());
+});
+
+test('a one-off command does not give its service a new copy of a volume that is on another node', async () => {
+  const run = await withDb();
+  await run.put(specOf('logger', ['log'], ['node.hostname==a2']));
+  await run.until('both run', () => run.world.wrongService() === undefined);
+  const Mode = { Replicated: { Replicas: 0 } };
+  await run.put(specOf('db', ['data'], [], { Mode }));
+  await run.world.pass(10_000);
+  await run.put(specOf('db', ['data', 'log'], [], { Mode }));
+  const command = { Args: ['true'], Tty: false, OpenStdin: false };
+  expect(await run.call('service.oneOff', { service: run.view.serviceByName('db').id, command })).toBe('');
+  await run.world.pass(5_000);
+  const holders = [...run.view.list('node')].filter(({ claims }) => claims?.some(({ volume }) => volume === 'log'));
+  expect(holders.map(({ id }) => id)).toEqual(['a2']);
 });
 
 test('no task starts on the old copy, even when the real one is gone', async () => {
