@@ -154,3 +154,23 @@ describe('a leader whose clock was ahead by an hour or by a hundred days', () =>
     world.judge();
   });
 });
+
+test('a new manager that is removed before it votes, and does not hear of it, joins again', async () => {
+  const world = new World(1);
+  await world.setUp();
+  const leader = world.leader();
+  const host = world.managers.find((one) => one !== leader);
+  host.crash();
+  host.loseLog();
+  world.run(host.start());
+  const isLearner = () => host.process?.raft.isMember() && !host.process.raft.isVoter();
+  await world.until(() => (isLearner() ? undefined : 'it does not learn'), 20_000);
+  const { raftId } = host;
+  world.network.cut(host.name);
+  await world.pass(500);
+  world.run(leader.process.raft.removeMember(host.name));
+  await world.pass(5_000);
+  world.network.heal(host.name);
+  await world.until(() => world.unfinished(), 60_000);
+  expect(host.raftId).not.toBe(raftId);
+});

@@ -18,7 +18,7 @@ import type { Member } from './members.ts';
 export interface MembershipGuardOptions {
   readonly raft: Pick<
     RaftMember,
-    'leader' | 'isMember' | 'members' | 'learnAddresses' | 'onLeadership' | 'onRemoved' | 'health'
+    'leader' | 'isVoter' | 'members' | 'learnAddresses' | 'onLeadership' | 'onRemoved' | 'health'
   >;
   readonly self: Member;
   /** The managers that are known before the log names them. */
@@ -88,12 +88,12 @@ export class MembershipGuard {
   }
 
   /**
-   * Also true if the local log does not list this member: one that was removed right after joining
-   * never receives that entry.
+   * Also true until the local log lists this member as a voter. One that was removed before that
+   * may never receive the entry, and keeps its last leader, since only voters time out.
    */
   #isUncertain(): boolean {
     const { raft } = this.#options;
-    return raft.leader() === undefined || !raft.isMember();
+    return raft.leader() === undefined || !raft.isVoter();
   }
 
   async #ask(): Promise<void> {

@@ -203,6 +203,11 @@ export class RaftMember implements Proposer, Consensus {
     return isIn(this.#members.conf, this.#options.self.raftId);
   }
 
+  /** By the same entry as `isMember`. */
+  isVoter(): boolean {
+    return this.#members.conf.voters.includes(this.#options.self.raftId);
+  }
+
   async readBarrier(): Promise<void> {
     const node = this.#running();
     await node.readBarrier().catch((error: unknown) => Promise.reject(fromRaft(error)));
