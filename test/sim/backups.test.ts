@@ -3,10 +3,11 @@
  * empty fails a test by itself. `SimRepository` checks what runs offer and retention removes.
  */
 
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
+import * as volumeRestore from '../../src/manager/backups/volume-restore.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
@@ -263,6 +264,21 @@ describe('after node rm', () => {
     expect(run.at()).toBeDefined();
   });
 
+  test('a task starts empty on request, although another node has a replaced copy', async () => {
+    const run = await withBackup();
+    await run.powerOff('a1');
+    await run.restore('data', { node: 'a2' });
+    await run.until('it runs', () => run.at() === 'a2');
+    run.host('a1').start();
+    await run.world.pass(8_000);
+    await run.save();
+    await run.remove('a2');
+    run.world.files.giveUp('data', { text: '' });
+    expect(await run.call('task.move', { task: 'db.1', withoutData: true })).toBe('');
+    await run.until('it runs', () => run.at());
+    expect(run.at()).not.toBe('a1');
+  });
+
   test('a task starts empty on request, and the backup from before stays for --at', async () => {
     const run = await withBackup();
     const [{ id }] = run.repository.runs;
@@ -378,6 +394,22 @@ describe('a restore', () => {
     const run = await withBackup();
     const blind = vi.spyOn(restorePlan, 'findLiveCopy').mockReturnValue(undefined);
     await expect(run.restore('data').finally(() => blind.mockRestore())).rejects.toThrow(invariants.overwrites);
+  });
+
+  test('that hides a replacement is noticed by the checks, also after one that has never arrived', async () => {
+    const run = await withBackup();
+    const { VolumeRestore } = volumeRestore;
+    let calls = 0;
+    const mutant = vi.spyOn(volumeRestore, 'VolumeRestore').mockImplementation(function (context, ...rest) {
+      this.run = async () => {
+        if (calls++ > 0) await new VolumeRestore(context, ...rest).run();
+        context.progress.lines.length = 1;
+        throw new Error('it went wrong');
+      };
+    });
+    onTestFinished(() => mutant.mockRestore());
+    expect((await run.restore('data', { force: true })).Failures).toEqual(['cannot restore data: it went wrong']);
+    await expect(run.restore('data', { force: true })).rejects.toThrow(invariants.hides);
   });
 
   test('ends a run that is busy with its volume, and then succeeds', async () => {

@@ -109,15 +109,19 @@ function listEmptyNodes(
   // The command may be run after the node has returned.
   if (findDataWait(view, consumer, view.now) === undefined)
     throw refused(`${consumer.slot} does not wait for its data: to leave the data all the same, add --node`);
-  const gone = homes.filter((home) => isOutOfReach(view, home));
+  // A leftover is no substitute for an awaited backup.
+  const gone = homes.filter((home) => isOutOfReach(view, home) || (lost.includes(home.volume) && !home.claim));
   // It keeps the volumes that it can reach.
   const kept = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
   const left = kept === undefined ? homes : gone;
-  const open = (kept === undefined ? [...view.list('node')] : [kept.node]).filter(
+  const candidates = kept === undefined ? [...view.list('node')] : [kept.node];
+  const open = candidates.filter(
     (node) =>
       findMarkedVolume(consumer.task, node) === undefined &&
       ![...left.map(({ volume }) => volume), ...lost].some((volume) => hasCopy(view, getCopy(view, node, volume))),
   );
+  // The copies are the obstacle then, and not the nodes that are down or drained.
+  if (candidates.some(isReady) && !open.some(isReady)) return [];
   // A disk that is mounted again would hide the new files.
   const others = open.filter(
     (node) => isReady(node) && mayLiveOn(consumer, node) && !left.some((home) => home.node.id === node.id),
@@ -151,9 +155,9 @@ function chooseNode(view: ClusterView, nodes: readonly Node[], task: Task, now: 
   throw refused(`${displayName(task, undefined)} cannot move: ${why}`);
 }
 
-/** Says what to do if each node has a copy. One that a move left cannot be chosen. */
+/** Says what to do if each available node has a copy. One that a move left cannot be chosen. */
 function describeCopies(view: ClusterView, task: Task): string {
-  const choose = 'no node is without a copy of its volume: choose one with --node';
+  const choose = 'no available node is without a copy of its volume: choose one with --node';
   for (const node of view.list('node')) {
     const marked = isReady(node) ? findMarkedVolume(task, node) : undefined;
     if (marked !== undefined)

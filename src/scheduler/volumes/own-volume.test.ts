@@ -167,6 +167,8 @@ describe('a task with its own volume', () => {
     await reports(world, 'n2', [{ name: 'data', mark: { state: 'old', moveId: 'm' } }]);
     await world.node('n1', { state: 'down' });
     await expect(move(world, { withoutData: true })).rejects.toThrow('tscluster volume rm --node n2 data');
+    await world.node('n3', { Availability: 'drain' });
+    await expect(move(world, { withoutData: true })).rejects.toThrow('tscluster volume rm --node n2 data');
   });
 
   test.each([

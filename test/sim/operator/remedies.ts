@@ -53,8 +53,8 @@ export class Remedies {
     [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
     [/node (\S+), which has .* delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
-    [/node (\S+) has other files in a volume "(\S+)"/i, (words) => this.#removeCopy(words)],
-    [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words) => this.#removeCopy(words)],
+    [/node (\S+) has other files in a volume "(\S+)"/i, (words, service) => this.#removeCopy(words, service)],
+    [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words, service) => this.#removeCopy(words, service)],
     [
       /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
       (words, service) => this.#move(words, service),
@@ -64,6 +64,7 @@ export class Remedies {
       /tscluster volume restore (\w[\w-]*)(?![^]*(?:no backup has|does not have) a volume)/i,
       ([volume = ''], service) => this.#restore(volume, service),
     ],
+    [/(\S+) is waiting for its volume "(\S+)", which no node has/i, (words, service) => this.#rejoin(words, service)],
     [/tscluster task move --without-data ([\w.-]+)/i, ([slot = ''], service) => this.#startEmpty(slot, service)],
     [/tscluster service start ([\w-]+)/i, ([name = '']) => this.#start(name)],
     [/tscluster service scale ([\w-]+)=(\d+)/i, ([name = '', count]) => this.#scale(name, Number(count))],
@@ -175,8 +176,17 @@ export class Remedies {
       this.#loses(`"${volume}" gets ${world.restores.lastText(volume)}, and a backup has ${newest.text}`);
   }
 
+  /** The operator has started a sharer empty. A second empty start would give the name two folders. */
+  #rejoin([slot = '', volume = '']: readonly string[], service: Service): Promise<unknown> | false {
+    const { files } = this.#terminal.world;
+    const node = files.hasOneHistory(volume) || files.isGivenUp(volume) ? undefined : files.holdersOf(volume)[0]?.name;
+    if (node === undefined) return false;
+    const request = { task: slot, node, withoutData: false };
+    return this.#startEmpty(slot, service, node) || this.#terminal.call(`${slot} to ${node}`, 'task.move', request);
+  }
+
   /** The operator gives up only what no disk has. */
-  #startEmpty(slot: string, { id, spec }: Service): Promise<unknown> | false {
+  #startEmpty(slot: string, { id, spec }: Service, node?: string): Promise<unknown> | false {
     const { files } = this.#terminal.world;
     const task = { spec: spec.TaskTemplate, slot: Number(slot.split('.')[1]), serviceLabels: spec.Labels };
     const volumes = mountsOf(task).map(({ volume }) => volume);
@@ -188,8 +198,9 @@ export class Remedies {
       if (this.#commands.backups.newestOf(volume)) this.#loses(`an empty start, although "${volume}" has a backup`);
       files.giveUp(volume, { text: '' });
     }
+    const request = { task: slot, withoutData: true, ...(node !== undefined && { node }) };
     return this.#terminal
-      .attempt(`start ${slot} empty`, (backend) => backend.call('task.move', { task: slot, withoutData: true }))
+      .attempt(`start ${slot} empty`, (backend) => backend.call('task.move', request))
       .then(({ said }) => this.#answers.set(id, said));
   }
 
@@ -232,14 +243,16 @@ export class Remedies {
   }
 
   /** The operator looks into the copy first, and keeps the one with the last write. */
-  #removeCopy([node = '', name = '']: readonly string[]): Promise<unknown> | false {
+  #removeCopy([node = '', name = '']: readonly string[], { id }: Service): Promise<unknown> | false {
     const { files, agents } = this.#terminal.world;
     const host = agents.find((one) => one.name === node);
     if (host === undefined || (files.holdersOf(name).includes(host) && files.holdersOf(name).length === 1))
       return false;
     const moveId = this.#terminal.view?.get('node', node)?.volumes?.find((one) => one.name === name)?.mark?.moveId;
     const request = { name, node, force: false, ...(moveId !== undefined && { moveId }) };
-    return this.#terminal.call(`delete ${name} on ${node}`, 'volume.remove', request);
+    return this.#terminal
+      .attempt(`delete ${name} on ${node}`, (backend) => backend.call('volume.remove', request))
+      .then(({ said }) => this.#answers.set(id, said));
   }
 
   #move([node = '', name = '']: readonly string[], { id }: Service): Promise<unknown> {
