@@ -31,6 +31,23 @@ const web = (version: number, Order: 'stop-first' | 'start-first' = 'stop-first'
   EndpointSpec: { Ports },
 });
 
+/** It has a volume, so its task waits for a host that shuts down. */
+function published(version: number) {
+  const spec = specOf('db', ['data'], ['node.hostname==a1'], {
+    EndpointSpec: { Ports: [{ ...Ports[0], PublishedPort: 7001 }] },
+  });
+  spec.TaskTemplate.ContainerSpec.Image = `registry.example/db:${version}`;
+  return spec;
+}
+
+const workerStates = (run: Run) => run.world.agents.map(({ name }) => run.view.get('node', name)?.status.state);
+
+const overlookStoppingTasks = () =>
+  vi.spyOn(slots, 'decideSlot').mockImplementation((tasks, ...rest) => {
+    const wanted = tasks.filter(({ desired }) => desired <= TaskState.running);
+    return decideSlot(wanted, ...rest);
+  });
+
 async function restore(run: Run): Promise<void> {
   await (await run.backUp())();
   for (const manager of run.world.managers) run.world.run(manager.start());
@@ -39,6 +56,8 @@ async function restore(run: Run): Promise<void> {
 
 interface Mutant {
   readonly name: string;
+  /** What happens while the product is still whole. */
+  prepare?(run: Run): Promise<void>;
   mutate(): unknown;
   scenario(run: Run): Promise<void>;
   readonly complaint: RegExp;
@@ -119,13 +138,38 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: 'an update that does not wait for the old task to end',
-    mutate: () =>
-      vi.spyOn(slots, 'decideSlot').mockImplementation((tasks, ...rest) => {
-        const wanted = tasks.filter(({ desired }) => desired <= TaskState.running);
-        return decideSlot(wanted, ...rest);
-      }),
+    mutate: overlookStoppingTasks,
     scenario: (run) => run.put(web(2)),
     complaint: /before it in its slot/,
+  },
+  {
+    name: 'an update that does not wait for an old task whose node was down',
+    async prepare(run) {
+      await run.put({ ...web(1), Labels: { 'tscluster.failover-delay': '1h' } });
+      for (const host of run.world.agents) host.crash();
+      await run.until('all are down', () => workerStates(run).every((state) => state === 'down'));
+      for (const host of run.world.agents) host.start();
+      await run.until('all are back', () => workerStates(run).every((state) => state === 'ready'));
+      await run.world.pass(2_000);
+    },
+    mutate: overlookStoppingTasks,
+    scenario: (run) => run.put(web(2)),
+    complaint: /before it in its slot/,
+  },
+  {
+    name: 'a stop that does not wait for the routes to a task that was halted, and runs again',
+    async prepare(run) {
+      await run.put(published(1));
+      const host = run.host('a1');
+      run.world.run(host.shutDown());
+      await run.until('it is off', () => !host.alive);
+      host.start();
+      await run.until('it runs', () => run.at());
+      await run.world.pass(12_000);
+    },
+    mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(false),
+    scenario: (run) => run.put(published(2)),
+    complaint: /leads clients to it/,
   },
   {
     name: 'a start-first update whose old task never gets its stop',
@@ -190,6 +234,7 @@ test.each(mutants)('the checkers notice $name', async (mutant) => {
     const run = new Run(4);
     await run.world.setUp();
     await run.put(web(1), 12_000);
+    await mutant.prepare?.(run);
     change();
     await mutant.scenario(run);
   };
