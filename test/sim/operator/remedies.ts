@@ -53,7 +53,7 @@ export class Remedies {
     [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
     [/node (\S+), which has .* delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
-    [/node (\S+) has other files in a volume "(\S+)"/i, (words, service) => this.#removeCopy(words, service)],
+    [/node (\w+)(?:: it)? has other files in a volume "(\S+)"/i, (words, service) => this.#removeCopy(words, service)],
     [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words, service) => this.#removeCopy(words, service)],
     [
       /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
