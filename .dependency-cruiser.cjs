@@ -113,7 +113,17 @@ module.exports = {
     ),
     only(
       'manager/controlapi',
-      ['pki/site.ts', 'manager/store', 'scheduler', 'manager/volumes', 'volumes', 'tasks', 'model', 'lib'],
+      [
+        'pki/site.ts',
+        'manager/data-path/obstacles.ts',
+        'manager/store',
+        'scheduler',
+        'manager/volumes',
+        'volumes',
+        'tasks',
+        'model',
+        'lib',
+      ],
       'the only door for writes',
     ),
     only('manager/data-path', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),

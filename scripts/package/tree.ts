@@ -69,7 +69,7 @@ export function programFiles(bundles: readonly Bundle[]): Files {
 
 /** The manual, with the stacks that it deploys and the pages that it links to. */
 export function manual(): Files {
-  return copiesOf(['docs', 'stacks', 'CHANGELOG.md', 'LIMITS.md', 'design/threats.md']);
+  return copiesOf(['docs', 'stacks', 'CHANGELOG.md', 'LIMITS.md', 'design/threats.md', 'design/dashboard/dark.png']);
 }
 
 /** These files and folders of the checkout, by their paths in it. */

@@ -2,7 +2,7 @@
 import { defined } from '../lib/defined.ts';
 import type { Cluster, Service } from '../model/objects.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
-import { shownOptions } from '../model/values/volume-options.ts';
+import { redactOptions } from '../model/values/volume-options.ts';
 
 /** Only for clients that cannot update: the others post the spec back as they read it. */
 export function maskService(service: Service): Service {
@@ -41,5 +41,5 @@ function maskMount(mount: Mount): Mount {
 }
 
 function maskDriver<D extends { readonly Options?: Labels }>(driver: D): D {
-  return driver.Options === undefined ? driver : { ...driver, Options: shownOptions(driver.Options) };
+  return driver.Options === undefined ? driver : { ...driver, Options: redactOptions(driver.Options) };
 }

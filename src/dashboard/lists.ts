@@ -5,7 +5,7 @@ import type { Status } from '../live/health.ts';
 import { copiesText, originText } from '../live/images.ts';
 import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
-import { claimText, sizeText, usersText } from '../live/volumes.ts';
+import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
 import { routesOf } from '../model/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
@@ -47,8 +47,8 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
           Labels?.[anonymousLabel] === undefined,
         cells: {
           Node: copy?.NodeDown ? ({ text: copy.Node, level: 'critical' } as const) : (copy?.Node ?? ''),
-          Size: { text: sizeText(copy), order: copy?.Size ?? -1 },
-          'Used by': usersText(copy),
+          Size: { text: formatSize(copy), order: copy?.Size ?? -1 },
+          'Used by': formatConsumers(copy),
           'Home of': claimText(copy),
           'Last backup': copy?.LastBackup === undefined ? 'none' : age(copy.LastBackup),
           Driver,

@@ -3,11 +3,11 @@
 import { humanSize } from '../lib/text.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 
-export function sizeText(copy: ApiVolumeOnNode | undefined): string {
+export function formatSize(copy: ApiVolumeOnNode | undefined): string {
   return copy === undefined || copy.Size < 0 ? 'N/A' : humanSize(copy.Size);
 }
 
-export function usersText(copy: ApiVolumeOnNode | undefined): string {
+export function formatConsumers(copy: ApiVolumeOnNode | undefined): string {
   if (copy?.Mark) return `(${copy.Mark} copy)`;
   return copy?.NodeDown ? '(node is down)' : (copy?.UsedBy ?? []).join(', ');
 }

@@ -26,7 +26,7 @@ import type { ChangeEvent, ClusterView } from '../model/view.ts';
 import { sealBackup } from '../pki/backup.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
 import { type Consensus, type Leader, noLeaderMessage } from './consensus.ts';
-import { noBackups } from './controlapi/backups.ts';
+import { makeNoBackupsError } from './controlapi/backups.ts';
 import type { Leadership } from './leadership.ts';
 import type { LogBroker } from './logs/index.ts';
 import type { NodeStreams } from './node-streams.ts';
@@ -140,7 +140,7 @@ export class Backend implements ManagerBackend {
 
   get backups(): ClusterBackups {
     const { backups } = this.#options;
-    if (backups === undefined) throw noBackups();
+    if (backups === undefined) throw makeNoBackupsError();
     return backups;
   }
 

@@ -26,9 +26,9 @@
  *    copies. One transaction gives the new files the claim and ends the hold. If the operation
  *    fails, the claim stays as it was (`manager/backups/volume-restore.ts`).
  *
- * A slot owns a volume if it is its service's only one or has the name to itself, unless `x-sticky`
- * is false. With `x-one-node` every replica owns it. The claim of other replicas only says which
- * node they prefer, and global services need none.
+ * A slot owns a volume if its service has no other slot, or if no other slot mounts that name,
+ * unless `x-sticky` is false. With `x-one-node` every replica owns it. The claim of other replicas
+ * only says which node they prefer, and global services need none.
  *
  * A _failover delay_ (`--failover-delay`; by default never) lets a slot start empty elsewhere if
  * its node is down for that long, or refuses the task while the volume cannot move

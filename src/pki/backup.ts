@@ -41,7 +41,7 @@ export async function* sealBackup(
   now: number,
 ): AsyncGenerator<Uint8Array> {
   const key = randomBytes(keyLength);
-  const keys = secretsOf(cluster).map((secret) => Buffer.from(sealerOf(secret).seal(key)).toString('base64'));
+  const keys = listSecrets(cluster).map((secret) => Buffer.from(identifySealer(secret).seal(key)).toString('base64'));
   const head: Head = { tscluster: 'backup', format: formatVersion, clusterId: cluster.id, madeAt: now, keys };
   const line = Buffer.from(`${JSON.stringify(head)}\n`);
   const cipher = createCipheriv(algorithm, key, nonce);
@@ -59,9 +59,9 @@ export async function* sealBackup(
  */
 export function openBackup(file: Uint8Array, text: string): OpenedBackup {
   const { head, line, sealed } = parse(Buffer.from(file.buffer, file.byteOffset, file.byteLength));
-  const key = keyOf(head, text);
+  const key = unsealKey(head, text);
   const packed = decrypt(sealed, { key, line });
-  return { clusterId: head.clusterId, madeAt: head.madeAt, snapshot: () => slices(gunzipSync(packed)) };
+  return { clusterId: head.clusterId, madeAt: head.madeAt, snapshot: () => splitIntoSlices(gunzipSync(packed)) };
 }
 
 /** What can be checked without a secret. Errors: `invalid` for what is no backup. */
@@ -72,20 +72,20 @@ export function checkBackupFormat(file: Buffer): void {
 /** Whether each secret that `cluster` has now opens the backup that begins with these bytes. */
 export function hasCurrentKeys(start: Buffer, cluster: Cluster): boolean {
   try {
-    for (const secret of secretsOf(cluster)) keyOf(parse(start).head, secret);
+    for (const secret of listSecrets(cluster)) unsealKey(parse(start).head, secret);
     return true;
   } catch {
     return false;
   }
 }
 
-function secretsOf({ rootCa, unlockKey }: Cluster): readonly string[] {
+function listSecrets({ rootCa, unlockKey }: Cluster): readonly string[] {
   return [rootCa.joinTokens.manager, ...(unlockKey ? [unlockKey] : [])];
 }
 
 function parse(file: Buffer): { readonly head: Head; readonly line: Buffer; readonly sealed: Buffer } {
   const end = file.subarray(0, headBytesMax).indexOf('\n') + 1;
-  const head = headOf(file.toString('utf8', 0, end));
+  const head = parseHead(file.toString('utf8', 0, end));
   // A later format may have other fields.
   if (typeof head?.format === 'number' && head.format > formatVersion)
     throw invalid(
@@ -96,7 +96,7 @@ function parse(file: Buffer): { readonly head: Head; readonly line: Buffer; read
   return { head, line: file.subarray(0, end), sealed: file.subarray(end) };
 }
 
-function headOf(line: string): Head | undefined {
+function parseHead(line: string): Head | undefined {
   try {
     const head = JSON.parse(line) as Partial<Head> | null;
     return head?.tscluster === 'backup' ? (head as Head) : undefined;
@@ -111,8 +111,8 @@ function isTime(ms: unknown): boolean {
 
 const secretPattern = /SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}|SWMKEY-1-[A-Za-z0-9+/]{43}/g;
 
-function keyOf({ keys, madeAt }: Head, text: string): Uint8Array {
-  const sealers = (text.match(secretPattern) ?? []).map(sealerOf);
+function unsealKey({ keys, madeAt }: Head, text: string): Uint8Array {
+  const sealers = (text.match(secretPattern) ?? []).map(identifySealer);
   if (sealers.length === 0)
     throw invalid(
       'a backup opens with a join token (SWMTKN-1-…-…) or an unlock key (SWMKEY-1-…): was it copied whole?',
@@ -133,7 +133,7 @@ function keyOf({ keys, madeAt }: Head, text: string): Uint8Array {
   );
 }
 
-function sealerOf(secret: string): Sealer {
+function identifySealer(secret: string): Sealer {
   const key = Buffer.from(hkdfSync('sha256', secret, '', 'tscluster backup', keyLength));
   return createSealer([{ id: 0, key: key.toString('base64') }], { bytes: randomBytes });
 }
@@ -151,6 +151,6 @@ function decrypt(sealed: Buffer, { key, line }: { readonly key: Uint8Array; read
 }
 
 /** Short enough to become text. */
-async function* slices(bytes: Buffer): AsyncGenerator<Uint8Array> {
+async function* splitIntoSlices(bytes: Buffer): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += sliceBytes) yield bytes.subarray(at, at + sliceBytes);
 }

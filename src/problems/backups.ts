@@ -27,7 +27,7 @@ export function* backupProblems({ view, now }: ClusterFacts): Iterable<Found> {
   const cluster = view.cluster();
   if (cluster === undefined) return;
   if (cluster.rehearsalOf !== undefined) return yield* rehearsalProblems(view);
-  if (getBackupSecretName(view) === '') return yield* noBackups(view);
+  if (getBackupSecretName(view) === '') return yield* warnOfNoBackups(view);
   const { isHeld, running, last } = cluster.backups ?? {};
   if (isHeld) {
     const text =
@@ -87,7 +87,7 @@ export function* rehearsalProblems(view: ClusterView): Iterable<Found> {
   yield { code: 'rehearsal', level: 'advice', check: 'backups', text };
 }
 
-function* noBackups(view: ClusterView): Iterable<Found> {
+function* warnOfNoBackups(view: ClusterView): Iterable<Found> {
   const names = [...view.list('node')].flatMap((node) => listSavedVolumes(view, node));
   if (names.length === 0) return;
   const text = `no backups are set up, so ${plural(names.length, 'volume')} would be lost with a host: ${listed(names.sort())}; "tscluster update --backup-to" takes a secret with the lines RESTIC_REPOSITORY=… and RESTIC_PASSWORD=…`;

@@ -1,8 +1,8 @@
 /** Traffic that crosses public networks in clear, and a change that cannot go on. Pure. */
 import { dataPathOf, isChanging, isTrial, tunnelPort } from '../model/data-path.ts';
+import { lateNodes } from '../model/data-path-order.ts';
 import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
-import { lateNodes } from '../tasks/data-path.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import type { Found } from './facts.ts';
 

@@ -111,7 +111,7 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
   );
   const abandoned = [
     ...free.flatMap((task) => listLocalVolumes(view, task)),
-    ...placed.flatMap(({ abandons = [] }) => abandons),
+    ...placed.flatMap(({ leavesBehind = [] }) => leavesBehind),
   ];
   const left = [...new Set(abandoned), ...anonymous.map(({ Target }) => Target)];
   const stuck = `${listed(unplaced.map(nameOf))} will stay pending: ${explanation(refusals)}.`;

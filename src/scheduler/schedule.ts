@@ -22,7 +22,7 @@ export interface Placement {
   /** The generic resources that it gets. */
   readonly generic: readonly GenericResource[];
   /** The volumes that it may start without, because its failover delay is over. */
-  readonly abandons?: readonly string[];
+  readonly leavesBehind?: readonly string[];
 }
 
 /** The node is confirmed if `refusals` is absent. */

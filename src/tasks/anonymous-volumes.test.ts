@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Task } from '../model/objects.ts';
 import type { Mount } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
-import { hiddenVolumes, mountsOf } from './anonymous-volumes.ts';
+import { listAllMounts, listHiddenVolumes } from './anonymous-volumes.ts';
 
 const volume = (Source: string, Target: string): Mount => ({ Type: 'volume', Source, Target });
 const bind: Mount = { Type: 'bind', Source: '/srv', Target: '/pg' };
@@ -20,12 +20,12 @@ test.each([
   ['around a named one', [volume('db', '/pg/data/base')], 0],
   ['inside a bind mount', [bind], 0],
 ])('an anonymous volume %s has the right number of warnings', (_, mounts, count) => {
-  expect(hiddenVolumes(task(mounts))).toHaveLength(count);
-  expect(hiddenVolumes(task(mounts, TaskState.shutdown))).toEqual([]);
+  expect(listHiddenVolumes(task(mounts))).toHaveLength(count);
+  expect(listHiddenVolumes(task(mounts, TaskState.shutdown))).toEqual([]);
 });
 
 test('a mount without a source gets its name, and a volume of the image is added', () => {
   const own = { ...volume('', '/pg//data/'), ReadOnly: true };
-  expect(mountsOf(task([own]))).toEqual([{ ...own, Source: 't-0' }]);
-  expect(mountsOf(task([bind]))).toEqual([bind, volume('t-0', '/pg/data')]);
+  expect(listAllMounts(task([own]))).toEqual([{ ...own, Source: 't-0' }]);
+  expect(listAllMounts(task([bind]))).toEqual([bind, volume('t-0', '/pg/data')]);
 });

@@ -8,7 +8,7 @@ import type { Node, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/values/template.ts';
-import { volumePlugin } from '../model/values/volume-options.ts';
+import { findVolumePlugin } from '../model/values/volume-options.ts';
 import type { ClusterView } from '../model/view.ts';
 import { asksOneNode, isNamedVolume, oneNodeLabel } from '../model/volume.ts';
 import { imaginedTask } from './imagined.ts';
@@ -185,14 +185,14 @@ export function fillInDefinitions(view: Volumes, task: Task): TaskSpec {
 
 /** Lists the volume plugins that the mounts of a spec name. */
 export function listOwnDrivers({ ContainerSpec: { Mounts: mounts = [] } }: TaskSpec): readonly string[] {
-  return mounts.flatMap(({ VolumeOptions: options }) => volumePlugin(options)?.driver ?? []);
+  return mounts.flatMap(({ VolumeOptions: options }) => findVolumePlugin(options)?.driver ?? []);
 }
 
 /** Lists the plugins of the volumes that are defined outside the task's spec. */
 export function listInheritedDrivers(view: Volumes, task: Named): readonly string[] {
   return listTaskVolumes(task, undefined).flatMap(({ name, mount }) => {
     const driver = isDefined(mount) ? undefined : findDefinition(view, name)?.driver;
-    return volumePlugin({ DriverConfig: { Name: driver ?? '' } })?.driver ?? [];
+    return findVolumePlugin({ DriverConfig: { Name: driver ?? '' } })?.driver ?? [];
   });
 }
 

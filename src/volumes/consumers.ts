@@ -94,7 +94,7 @@ export function isPinnedApart(view: ClusterView, consumer: VolumeConsumer, other
   if (others.length === 0) return false;
   if (others.some((other) => avoids(consumer, other) || avoids(other, consumer))) return true;
   const theirs = [...view.list('node')].filter((node) => others.every((other) => mayLiveOn(other, node)));
-  const slot = withoutOneOff(view, consumer);
+  const slot = resolveOriginal(view, consumer);
   return theirs.length > 0 && !theirs.some((node) => mayLiveOn(slot, node));
 }
 
@@ -102,7 +102,7 @@ export function isPinnedApart(view: ClusterView, consumer: VolumeConsumer, other
  * Returns the slot as its service runs it. A one-off task is pinned to a node, which must not give
  * the slot a copy of its own there.
  */
-function withoutOneOff(view: ClusterView, consumer: VolumeConsumer): VolumeConsumer {
+function resolveOriginal(view: ClusterView, consumer: VolumeConsumer): VolumeConsumer {
   const { task, spec } = consumer;
   const labels = view.get('task', task.id)?.serviceLabels ?? {};
   return isOneOff(labels) ? imagineConsumer(view, { id: task.serviceId, spec }, task.slot) : consumer;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
 import type { VolumePlugin } from '../../src/model/values/volume-options.ts';
-import { mountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
+import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { Plugins } from '../../src/worker/storage/plugins.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
 import { lacks } from '../support/ability.ts';
@@ -21,7 +21,7 @@ describe.skipIf(lacks('rclone', 'fusermount'))('a volume of a plugin', () => {
   const request = { slot: 'web.1', at: 0, isAnonymous: false, labels: {}, target: '/data', copy: false, subpath: '' };
   const use = (name: string, taskId: string, plugin?: VolumePlugin) =>
     agent().use({ ...request, name, taskId, plugin }, async () => {});
-  const mounts = async () => mountsIn(directory, await mountTable());
+  const mounts = async () => listMountsIn(directory, await mountTable());
   const announce = () => writeFileSync(path('plugins/byspec.spec'), `unix://${path('plugins/rclone.sock')}\n`);
 
   beforeAll(async () => {

@@ -20,7 +20,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Clock } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
-import { mountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
+import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { type VolumeRequest, Volumes } from '../../src/worker/storage/volumes.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 
@@ -59,9 +59,9 @@ const noImage = async () => {};
 async function volumesMounted() {
   const own = Array.from({ length: number }, (_, at) => `/run/${memoryFolderName(join(directory, `${at + 1}`))}`);
   const table = await mountTable();
-  return own.flatMap((folder) => mountsIn(folder, table));
+  return own.flatMap((folder) => listMountsIn(folder, table));
 }
-const isMounted = async (path: string) => mountsIn(path, await mountTable()).length > 0;
+const isMounted = async (path: string) => listMountsIn(path, await mountTable()).length > 0;
 
 /** A folder with one file, as an image has it. */
 function imageWith(file: string) {

@@ -90,7 +90,7 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
   });
 
   test('carry the manual, and the stacks of its guides', () => {
-    for (const page of ['docs/README.md', 'docs/reference/commands.md', 'LIMITS.md'])
+    for (const page of ['docs/README.md', 'docs/reference/commands.md', 'LIMITS.md', 'design/dashboard/dark.png'])
       expect(readFileSync(`${dir}/usr/share/doc/tscluster/${page}`)).toEqual(readFileSync(installedPath(page)));
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/stacks/backup.yml`, 'utf8')).toContain('pg_basebackup');
   });

@@ -392,7 +392,7 @@ describe('a restore', () => {
 
   test('that replaces later files without force is noticed by the checks', async () => {
     const run = await withBackup();
-    const blind = vi.spyOn(restorePlan, 'findLiveCopy').mockReturnValue(undefined);
+    const blind = vi.spyOn(restorePlan, 'findUsableCopy').mockReturnValue(undefined);
     await expect(run.restore('data').finally(() => blind.mockRestore())).rejects.toThrow(invariants.overwrites);
   });
 

@@ -374,6 +374,19 @@ test('a one-off command does not give its service a new copy of a volume that is
   expect(holders.map(({ id }) => id)).toEqual(['a2']);
 });
 
+test('after a recovery, an old copy is not offered while a node that may have the later files is silent', async () => {
+  const run = await withDb();
+  await run.until('it runs', () => run.at() === 'a1');
+  const restore = await run.backUp();
+  await run.move('a2');
+  await run.until('it runs', () => run.at() === 'a2');
+  run.host('a2').powerOff();
+  await restore();
+  await run.world.pass(45_000);
+  expect(run.waits()).toContain('the later files may be on node a2: start it');
+  expect(run.waits()).not.toContain('mark.json');
+});
+
 test('no task starts on the old copy, even when the real one is gone', async () => {
   const run = await withDb();
   await run.move('a2');

@@ -10,7 +10,7 @@ import { humanDuration } from '../../model/values/duration.ts';
 import { macOf, withoutPrefix } from '../../model/values/ip.ts';
 import { expandTemplate } from '../../model/values/template.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { mountsOf } from '../../tasks/anonymous-volumes.ts';
+import { listAllMounts } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { containerLabels, hostnameOf, taskName, templateContext } from '../../tasks/name.ts';
 import { time } from '../common.ts';
@@ -41,7 +41,7 @@ export function listedContainer(view: ClusterView, task: Task, now: number) {
     Status: statusText(view, task, now),
     HostConfig: { NetworkMode: networkMode(task) },
     NetworkSettings: { Networks: networksOf(view, task) },
-    Mounts: mountsOf(task).map(convertMount),
+    Mounts: listAllMounts(task).map(convertMount),
   };
 }
 
@@ -59,7 +59,7 @@ export function inspectedContainer(view: ClusterView, task: Task, log?: HealthLo
     Name: `/${taskName(task)}`,
     RestartCount: 0,
     Platform: 'linux',
-    Mounts: mountsOf(task).map(convertMount),
+    Mounts: listAllMounts(task).map(convertMount),
     Config: convertConfig(view, task),
     HostConfig: {
       NetworkMode: networkMode(task),

@@ -6,10 +6,14 @@ import type { ApiContext } from '../context.ts';
 import { pathId } from '../query.ts';
 
 export function verbRoutes(app: FastifyInstance, context: ApiContext): void {
-  for (const of of ['service', 'stack'] as const) {
+  for (const noun of ['service', 'stack'] as const) {
     for (const verb of verbs) {
-      app.post(`/tscluster/${of}s/:id/${verb}`, async (request, reply) => {
-        const { services } = await controlOf(context, request).call('service.act', { verb, of, id: pathId(request) });
+      app.post(`/tscluster/${noun}s/:id/${verb}`, async (request, reply) => {
+        const { services } = await controlOf(context, request).call('service.act', {
+          verb,
+          of: noun,
+          id: pathId(request),
+        });
         return context.respond.json(reply, { Services: services });
       });
     }

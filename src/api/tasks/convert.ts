@@ -4,7 +4,7 @@ import { hasIngressPorts } from '../../model/network.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { hiddenVolumes } from '../../tasks/anonymous-volumes.ts';
+import { listHiddenVolumes } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
@@ -76,7 +76,7 @@ function convertStatus(task: Task, unknown: string) {
   const { id, shownContainerId = containerId(id), status, dataWarning = '' } = task;
   const container = status.container;
   const ports = status.ports ?? [];
-  const err = [unknown, status.err, dataWarning, ...hiddenVolumes(task)].filter((text) => text !== '').join('; ');
+  const err = [unknown, status.err, dataWarning, ...listHiddenVolumes(task)].filter((text) => text !== '').join('; ');
   return {
     Timestamp: time(status.timestamp),
     State: stateName(status.state),

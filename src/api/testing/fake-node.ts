@@ -9,7 +9,7 @@ import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { CertificateAuthority } from '../../manager/ca/ca.ts';
 import { changedRoot } from '../../manager/ca/rotation.ts';
-import { noBackups } from '../../manager/controlapi/backups.ts';
+import { makeNoBackupsError } from '../../manager/controlapi/backups.ts';
 import { createControlApi } from '../../manager/controlapi/index.ts';
 import { EventLog } from '../../manager/events/log.ts';
 import { MemoryFiles } from '../../manager/events/testing/memory-files.ts';
@@ -145,8 +145,8 @@ export class FakeNode implements NodeBackend {
     return { nodeId: selfId };
   }
 
-  restoreFrom: NodeBackend['restoreFrom'] = () => Promise.reject(noBackups());
-  rehearse: NodeBackend['rehearse'] = () => Promise.reject(noBackups());
+  restoreFrom: NodeBackend['restoreFrom'] = () => Promise.reject(makeNoBackupsError());
+  rehearse: NodeBackend['rehearse'] = () => Promise.reject(makeNoBackupsError());
 
   async resolveImage(reference: string) {
     if (!reference.startsWith('registry.test/')) throw new ClusterError('not_found', `No such image: ${reference}`);

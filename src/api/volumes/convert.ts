@@ -3,7 +3,7 @@
 import { groupBy } from '../../lib/group-by.ts';
 import type { ApiClaim } from '../../model/messages/api-types.ts';
 import type { Labels } from '../../model/spec.ts';
-import { shownOptions } from '../../model/values/volume-options.ts';
+import { redactOptions } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { CopyMark, VolumeList, VolumeOnNode } from '../../model/volume.ts';
 import { findBackupRecord } from '../../volumes/backups.ts';
@@ -60,7 +60,7 @@ export function toVolumeDocument(view: ClusterView, name: string, found: readonl
     Mountpoint: '',
     CreatedAt: formatTime(Math.min(...created)),
     Labels: cluster?.spec.Labels ?? labelled?.labels ?? {},
-    Options: cluster === undefined ? (first?.options ?? {}) : shownOptions(cluster.spec.DriverOpts ?? {}),
+    Options: cluster === undefined ? (first?.options ?? {}) : redactOptions(cluster.spec.DriverOpts ?? {}),
     Scope: cluster === undefined ? 'local' : 'global',
     Status: { Nodes: found.map((one) => toNodeDocument(view, one)) },
     UsageData: {

@@ -53,11 +53,11 @@ export async function backup(ctx: Context, file: string): Promise<void> {
   if (file === '-') return;
   const path = resolve(ctx.cwd, file);
   ctx.stdout.write(`Backup written to ${file} (${Math.ceil((await lstat(path)).size / 1024)} KiB).
-To restore it you need today's join token of managers (tscluster join-token manager)${await orUnlockKey(client)}: keep it with your passwords.
+To restore it you need today's join token of managers (tscluster join-token manager)${await offerUnlockKey(client)}: keep it with your passwords.
 `);
 }
 
-async function orUnlockKey(client: Client): Promise<string> {
+async function offerUnlockKey(client: Client): Promise<string> {
   return (await client.swarm.unlockKey()) === '' ? '' : ', or the unlock key';
 }
 
@@ -84,7 +84,7 @@ Cluster ${clusterId} as of ${new Date(madeAt).toISOString()}: ${counts}.
 
 /** Prompts for the secret only if the local cluster's secrets do not open the backup. */
 async function withSecret<T>(ctx: Context, open: (secret: string) => Promise<T>): Promise<T> {
-  const known = await ownSecrets(ctx);
+  const known = await fetchOwnSecrets(ctx);
   try {
     if (known !== '') return await open(known);
   } catch (error) {
@@ -93,7 +93,7 @@ async function withSecret<T>(ctx: Context, open: (secret: string) => Promise<T>)
   return open(await ctx.readLine(secretPrompt));
 }
 
-async function ownSecrets(ctx: Context): Promise<string> {
+async function fetchOwnSecrets(ctx: Context): Promise<string> {
   try {
     const client = await ctx.client();
     return `${(await client.swarm.inspect()).JoinTokens?.Manager ?? ''} ${await client.swarm.unlockKey()}`.trim();

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiVolume, ApiVolumeOnNode, Filters } from '../../client/index.ts';
-import { claimText, sizeText, usersText } from '../../live/volumes.ts';
+import { claimText, formatConsumers, formatSize } from '../../live/volumes.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
@@ -57,9 +57,9 @@ function columns(now: number, hasBackups: boolean): Column<Row>[] {
     column('Driver', 'DRIVER', ({ volume }) => volume.Driver ?? '', true),
     column('Name', 'VOLUME NAME', ({ volume }) => volume.Name, true),
     column('Node', 'NODE', ({ onNode }) => onNode?.Node ?? '', true),
-    column('Size', 'SIZE', ({ onNode }) => sizeText(onNode), true),
+    column('Size', 'SIZE', ({ onNode }) => formatSize(onNode), true),
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
-    column('UsedBy', 'USED BY', ({ onNode }) => usersText(onNode), true),
+    column('UsedBy', 'USED BY', ({ onNode }) => formatConsumers(onNode), true),
     column('HomeOf', 'HOME OF', ({ onNode }) => claimText(onNode), true),
     column(
       'LastBackup',

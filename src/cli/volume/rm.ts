@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiVolumeOnNode, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
-import { claimText, sizeText } from '../../live/volumes.ts';
+import { claimText, formatSize } from '../../live/volumes.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
@@ -39,7 +39,7 @@ async function describeLosses(client: Client, node: string, names: readonly stri
 }
 
 function describeKind(copy: ApiVolumeOnNode): string {
-  const size = sizeText(copy);
+  const size = formatSize(copy);
   if (copy.Mark !== undefined) return `the ${copy.Mark} copy (${size})`;
   return copy.Claim === undefined
     ? `a copy that is no task's own (${size})`

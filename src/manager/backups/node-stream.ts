@@ -29,6 +29,6 @@ export async function withNodeStream<T>(
   }
 }
 
-export function brokenStream(): ClusterError {
+export function makeStreamError(): ClusterError {
   return new ClusterError('unavailable', 'the connection to the node broke');
 }

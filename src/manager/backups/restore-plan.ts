@@ -37,9 +37,9 @@ export interface RestorePlan {
 
 /**
  * Finds the copy that the saved volume's tasks can use now. Undefined: there is none, its node is
- * down, or it has a defect. That is more than a `LostClaim`, whose node was removed.
+ * down, or it has a defect.
  */
-export function findLiveCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
+export function findUsableCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
   const present = findPresentCopy(view, saved);
   return present === undefined || isOutOfReach(view, present) ? undefined : present;
 }
@@ -54,14 +54,14 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
   const plan = { volumes: [] as SavedVolume[], skipped: [] as string[], failures: [] as string[] };
   for (const record of [...view.list('backup')].flatMap(({ folders }) => folders)) {
     const { volume, lineage } = record;
-    const live = findLiveCopy(view, record);
+    const usable = findUsableCopy(view, record);
     const saved = newest.find((one) => one.volume === volume && one.lineage === lineage);
     // A moving volume is marked on both nodes for a while, but it is not lost.
     const [operation] = listBlockingOperations(view, volume);
     if (operation?.deadNode !== undefined)
       plan.failures.push(`cannot restore ${volume}: the cluster is ${operation.text}`);
     else if (operation !== undefined) plan.skipped.push(`skipped ${volume}: the cluster is ${operation.text}`);
-    else if (live !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(live.node)} has it`);
+    else if (usable !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(usable.node)} has it`);
     else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: ${lacks}`);
     else plan.volumes.push({ ...saved, ...record });
   }
@@ -105,7 +105,7 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
   const preferences: readonly ((saved: SavedVolume) => boolean)[] = [
     (saved) => known.some(({ lineage }) => lineage === saved.lineage),
     (saved) => findPresentCopy(view, saved)?.node.id === node?.id && node !== undefined,
-    (saved) => findLiveCopy(view, saved) === undefined,
+    (saved) => findUsableCopy(view, saved) === undefined,
     (saved) => node !== undefined && listRestoredOwners(view, saved).every((consumer) => mayLiveOn(consumer, node)),
   ];
   const volumes = preferences.reduce((left, prefers) => (left.some(prefers) ? left.filter(prefers) : left), all);

@@ -22,7 +22,7 @@ import { type BackupContext, waitUntil } from './context.ts';
 import {
   chooseAll,
   chooseOne,
-  findLiveCopy,
+  findUsableCopy,
   listMissingVolumes,
   listTasksInTheWay,
   resolveTarget,
@@ -63,9 +63,9 @@ export async function restore(
       refuseDuring(listBlockingOperations(view, saved.volume));
       const node = resolveTarget(view, saved, request.node, clock.now());
       const backup = `backup ${saved.run.id} from ${formatAge(saved.run.at, clock.now())}`;
-      const isLive = findLiveCopy(view, saved) !== undefined;
+      const hasUsableCopy = findUsableCopy(view, saved) !== undefined;
       // Tasks can still use the present files, so the user has to confirm that they are replaced.
-      if (isLive && request.force !== true) {
+      if (hasUsableCopy && request.force !== true) {
         progress.refusal = describeEffects(view, saved, node, backup);
         return;
       }
@@ -75,7 +75,7 @@ export async function restore(
         `restoring ${saved.volume} on node ${hostnameOf(node)}: ${backup}, ${humanSize(saved.bytes)}`,
       );
       await new VolumeRestore(context, saved, node, request.force === true).run();
-      if (isLive) warnOfOtherVolumes(context, saved);
+      if (hasUsableCopy) warnOfOtherVolumes(context, saved);
     } catch (error) {
       signal.throwIfAborted();
       progress.failures.push(`cannot restore ${saved.volume}: ${messageOf(error)}`);
@@ -100,7 +100,7 @@ async function waitForEarlierRestore(context: BackupContext): Promise<void> {
 /** Says what the restore would do, for the question that a user gets before it. */
 function describeEffects(view: ClusterView, saved: SavedVolume, target: Node, backup: string): string {
   const { volume } = saved;
-  const from = findLiveCopy(view, saved)?.node ?? target;
+  const from = findUsableCopy(view, saved)?.node ?? target;
   const tasks = listTasksInTheWay(view, { volume, to: target.id, from: from.id });
   const names = [...new Set(tasks.map((task) => displayName(task, view.get('node', task.nodeId))))];
   const stops = names.length === 0 ? '' : ` stops ${listed(names)} meanwhile, and`;

@@ -16,7 +16,7 @@ import { listOperations, type VolumeOperation } from '../../volumes/operations.t
 import { noteUnlessDeleted } from '../volumes/backups.ts';
 import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
 import type { BackupContext } from './context.ts';
-import { brokenStream, withNodeStream } from './node-stream.ts';
+import { makeStreamError, withNodeStream } from './node-stream.ts';
 import type { Snapshot } from './repository.ts';
 import type { Obstacle, SaveGroup, SaveQueue } from './save-queue.ts';
 import { packState } from './state-archive.ts';
@@ -228,7 +228,7 @@ export class BackupSaver {
           return message.pausedMs;
         }
       }
-      throw brokenStream();
+      throw makeStreamError();
     });
   }
 
@@ -271,7 +271,7 @@ function listOperationsInTheWay(view: ClusterView, volume: string, nodeId: strin
 async function* readNextArchive(chunks: ReturnType<NodeStream['chunks']>): AsyncGenerator<Uint8Array> {
   for (;;) {
     const next = await chunks.next();
-    if (next.done === true) throw brokenStream();
+    if (next.done === true) throw makeStreamError();
     if (next.value.bytes.length === 0) return;
     yield next.value.bytes;
   }

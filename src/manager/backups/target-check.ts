@@ -1,6 +1,6 @@
 /** Asks a node whether a restore could work there, before a task is stopped for it. */
 
-import { ClusterError, isKind } from '../../lib/errors.ts';
+import { isKind, refused } from '../../lib/errors.ts';
 import { readTar } from '../../lib/tar.ts';
 import { humanSize } from '../../lib/text.ts';
 import type { Node } from '../../model/objects.ts';
@@ -14,15 +14,14 @@ import type { BackupContext } from './context.ts';
  */
 export async function refuseUnfitTarget(context: BackupContext, saved: SavedVolume, node: Node): Promise<void> {
   const { refusal, room } = (await context.ask(node.id, { kind: 'checkImport', name: saved.volume }))?.target ?? {};
-  const refused = (why: string) =>
-    new ClusterError('failed_precondition', `node ${hostnameOf(node)} cannot take it: ${why}`);
-  if (refusal !== undefined) throw refused(refusal);
+  const unfit = `node ${hostnameOf(node)} cannot take it`;
+  if (refusal !== undefined) throw refused(`${unfit}: ${refusal}`);
   if (room === undefined) return;
   const { path, freeBytes, reserveBytes, compresses } = room;
   const usableBytes = freeBytes - reserveBytes;
   if (usableBytes >= 0 && (compresses === true || !(await hasFilesOver(context, saved, usableBytes)))) return;
   throw refused(
-    `its disk is too full. The backup has ${humanSize(saved.bytes)}, and ${path} has ${humanSize(freeBytes)} free, of which ${humanSize(reserveBytes)} must stay free. Present files stay too, as an old copy. Free space there ("tscluster volume ls" shows earlier old copies), or choose another node with --node`,
+    `${unfit}: its disk is too full. The backup has ${humanSize(saved.bytes)}, and ${path} has ${humanSize(freeBytes)} free, of which ${humanSize(reserveBytes)} must stay free. Present files stay too, as an old copy. Free space there ("tscluster volume ls" shows earlier old copies), or choose another node with --node`,
   );
 }
 

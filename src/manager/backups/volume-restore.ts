@@ -40,14 +40,14 @@ import { adoptRestored } from '../volumes/backups.ts';
 import { abandonHolds, beginHold, endHold } from '../volumes/holds.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
-import { brokenStream, withNodeStream } from './node-stream.ts';
-import { collectLabels, findLiveCopy, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
+import { makeStreamError, withNodeStream } from './node-stream.ts';
+import { collectLabels, findUsableCopy, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
 
 const stopLimitMs = 15 * 60_000;
 const listedLimitMs = 30_000;
 /** After this, the command returns while its hold still waits for the node. */
 const releaseLimitMs = 10_000;
-/** A cancelled backup keeps the volume locked while the node deletes its snapshot, so retry. */
+/** A cancelled backup keeps the volume locked while the node deletes its local copy, so retry. */
 const busy = { tries: 20, afterMs: 3_000 };
 
 export class VolumeRestore {
@@ -66,7 +66,7 @@ export class VolumeRestore {
     this.#node = node;
     this.#isForced = isForced;
     const { volume } = saved;
-    const from = findLiveCopy(context.store.view, saved)?.node.id;
+    const from = findUsableCopy(context.store.view, saved)?.node.id;
     const id = `${context.progress.id} ${volume} ${saved.lineage}`;
     this.#hold = { id, by: 'restore', volume, to: node.id, ...defined({ from }) };
   }
@@ -75,7 +75,7 @@ export class VolumeRestore {
   async run(): Promise<void> {
     const { store, progress } = this.#context;
     const { volume } = this.#saved;
-    const live = findLiveCopy(store.view, this.#saved);
+    const usable = findUsableCopy(store.view, this.#saved);
     try {
       await this.#waitForJobs();
       await store.transact((tx) => this.#begin(tx));
@@ -91,8 +91,8 @@ export class VolumeRestore {
     progress.lines.push(`restored ${volume} on node ${host}`);
     if (this.#hadFiles)
       progress.lines.push(`the files that it had on node ${host} stay as an old copy: see "tscluster volume ls"`);
-    if (live === undefined || live.node.id === this.#node.id) return;
-    const other = hostnameOf(live.node);
+    if (usable === undefined || usable.node.id === this.#node.id) return;
+    const other = hostnameOf(usable.node);
     progress.lines.push(
       `its earlier files stay on node ${other}, until "tscluster volume rm --node ${other} ${volume}"`,
     );
@@ -129,10 +129,10 @@ export class VolumeRestore {
    * the backup.
    */
   #refuseReturned(view: ClusterView, advice = ''): void {
-    const live = this.#isForced ? undefined : findLiveCopy(view, this.#saved);
-    if (live === undefined) return;
+    const usable = this.#isForced ? undefined : findUsableCopy(view, this.#saved);
+    if (usable === undefined) return;
     throw refused(
-      `node ${hostnameOf(live.node)} has the volume by now, and its files stay in use: replace them with "tscluster volume restore --force ${live.volume}"${advice}`,
+      `node ${hostnameOf(usable.node)} has the volume by now, and its files stay in use: replace them with "tscluster volume restore --force ${usable.volume}"${advice}`,
     );
   }
 
@@ -195,7 +195,7 @@ export class VolumeRestore {
         await stream.write(channels.input, new Uint8Array());
       };
       feed().catch((error: unknown) => stream.close(error));
-      if ((await answer).value?.kind !== 'exit') throw brokenStream();
+      if ((await answer).value?.kind !== 'exit') throw makeStreamError();
     });
     this.#files = 'restored';
   }
@@ -213,7 +213,7 @@ export class VolumeRestore {
     // A move that had given way goes on when its node returns, with later files.
     refuseDuring(listBlockingOperations(tx, volume, this.#hold.id));
     const left = `, or delete the restored copy with "tscluster volume rm --node ${hostnameOf(target)} ${volume}"`;
-    if (findLiveCopy(tx, this.#saved)?.node.id !== target.id) this.#refuseReturned(tx, left);
+    if (findUsableCopy(tx, this.#saved)?.node.id !== target.id) this.#refuseReturned(tx, left);
     adoptRestored(tx, this.#saved, target);
     endHold(tx, this.#hold.id);
   }

@@ -41,10 +41,10 @@ function refuseRehearsal(view: ClusterView): void {
 
 function requireLoop({ backups }: ControlApiOptions): NonNullable<ControlApiOptions['backups']> {
   if (backups !== undefined) return backups;
-  throw noBackups();
+  throw makeNoBackupsError();
 }
 
-export function noBackups(): ClusterError {
+export function makeNoBackupsError(): ClusterError {
   return new ClusterError('failed_precondition', 'a cluster of "tscluster dev" makes no backups');
 }
 

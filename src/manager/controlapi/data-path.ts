@@ -1,7 +1,7 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { checkTunnelPort, dataPathModes, dataPathOf, isChanging, nextOrder } from '../../model/data-path.ts';
-import { knownObstacles, refusalText } from '../../tasks/data-path.ts';
+import { knownObstacles, refusalText } from '../data-path/obstacles.ts';
 import type { Handler } from './context.ts';
 
 /** Begins the change. `manager/data-path` does the rest. */

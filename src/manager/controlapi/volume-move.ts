@@ -1,6 +1,6 @@
 /** Begins, previews or cancels the move of a volume. `manager/mover` carries it out. */
 
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, refused } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { lookup, stackVolumeHint } from '../../model/lookup.ts';
 import type { Move, MoveDocument, MoveSpec } from '../../model/move.ts';
@@ -34,7 +34,7 @@ export const moveVolume: Handler<'volume.move'> = ({ store, random }, { name, no
     }
     const index = ClusterIndex.of(tx.list('node'), tx.list('task'), tx.now);
     const plan = planMove({ view: tx, index, now: tx.now }, [name], source, target);
-    if ('refusal' in plan) throw refused(name, plan.refusal);
+    if ('refusal' in plan) return refuseMove(name, plan.refusal);
     if (dryRun)
       return {
         ...toMoveDocument(tx, draftMove(plan, '')),
@@ -76,9 +76,9 @@ function findSource(view: ClusterView, name: string): Node {
     nodes.length === 1 ? nodes : nodes.filter((node) => listTasksUsing(view, node, [name]).length > 0);
   if (source !== undefined && other === undefined) return source;
   const hosts = nodes.map(hostnameOf).sort().join(', ');
-  throw refused(name, `the nodes ${hosts} each have their own files under this name`);
+  return refuseMove(name, `the nodes ${hosts} each have their own files under this name`);
 }
 
-function refused(name: string, why: string): ClusterError {
-  return new ClusterError('failed_precondition', `volume "${name}" cannot move: ${why}`);
+function refuseMove(name: string, why: string): never {
+  throw refused(`volume "${name}" cannot move: ${why}`);
 }

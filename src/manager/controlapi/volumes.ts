@@ -18,8 +18,8 @@ import {
   checkVolumeName,
   describeFileSystem,
   describePlugin,
-  volumeFileSystem,
-  volumePlugin,
+  findVolumeFileSystem,
+  findVolumePlugin,
 } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { ReportedVolume } from '../../model/volume.ts';
@@ -66,7 +66,7 @@ export const createVolume: Handler<'volume.create'> = async ({ store, random }, 
 };
 
 function requireDriver(view: ClusterView, name: string): void {
-  const driver = volumePlugin({ DriverConfig: { Name: name } })?.driver;
+  const driver = findVolumePlugin({ DriverConfig: { Name: name } })?.driver;
   if (driver === undefined || isDriverKnown(view, driver)) return;
   const text = `volume plugin "${driver}" not found on any node: start it with its socket in /run/docker/plugins`;
   throw new ClusterError('not_found', text);
@@ -80,9 +80,9 @@ const plain = 'a plain folder';
  */
 function describe({ driver, options }: Pick<VolumeDefinition, 'driver' | 'options'>): string {
   const volume = { DriverConfig: { Name: driver, Options: options } };
-  const plugin = volumePlugin(volume);
+  const plugin = findVolumePlugin(volume);
   if (plugin !== undefined) return describePlugin(plugin);
-  const fileSystem = volumeFileSystem(volume);
+  const fileSystem = findVolumeFileSystem(volume);
   return fileSystem === undefined ? plain : describeFileSystem(fileSystem);
 }
 

@@ -1,15 +1,9 @@
 /** The next step of a change of the data path. Pure. */
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { type DataPath, dataPathOf, isChanging, isTrial, nextOrder, otherMode } from '../../model/data-path.ts';
+import { hasCarriedOut, lateNodes } from '../../model/data-path-order.ts';
 import type { ClusterView } from '../../model/view.ts';
-import {
-  hasCarriedOut,
-  knownObstacles,
-  lateNodes,
-  refusalText,
-  reportedObstacles,
-  silences,
-} from '../../tasks/data-path.ts';
+import { knownObstacles, refusalText, reportedObstacles, silences } from './obstacles.ts';
 
 /**
  * Undefined: nothing changes now. Only a trial is ever taken back. After it, traffic has begun to

@@ -18,6 +18,7 @@ import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { nodeGraceLabel } from '../../model/cluster-labels.ts';
 import { assertKnowsTunnel } from '../../model/data-path.ts';
+import { keptEncryption } from '../../model/data-path-order.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { ImageCopy } from '../../model/image.ts';
 import type {
@@ -31,7 +32,6 @@ import type { Cluster, NodeDescription } from '../../model/objects.ts';
 import { address, within } from '../../model/values/parse.ts';
 import type { ReportedVolume } from '../../model/volume.ts';
 import type { Identity } from '../../rpc/port.ts';
-import { keptEncryption } from '../../tasks/data-path.ts';
 import { neededImages } from '../../tasks/images.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import { isReportKnown } from '../volumes/claims.ts';

@@ -4,9 +4,9 @@ import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import type { TunnelReport } from '../../model/data-path.ts';
+import { keptEncryption } from '../../model/data-path-order.ts';
 import type { NetworkProblem, Node, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
 import type { ReportedVolume } from '../../model/volume.ts';
-import { keptEncryption } from '../../tasks/data-path.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { applyReport } from '../volumes/claims.ts';
 

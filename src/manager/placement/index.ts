@@ -349,7 +349,7 @@ function write(tx: Transaction, item: Placement | Refused): void {
   const consumer = hasNamedVolume(task.spec) ? getConsumer(tx, task) : undefined;
   if (consumer === undefined) return tx.update('task', assigned);
   const elsewhere = findHomes(tx, consumer).filter((home) => home.node.id !== node.id);
-  if (elsewhere.some(({ volume }) => item.abandons?.includes(volume) !== true))
+  if (elsewhere.some(({ volume }) => item.leavesBehind?.includes(volume) !== true))
     throw new ClusterError('conflict', `a volume of ${consumer.slot} has got another node meanwhile`);
   tx.update('task', { ...assigned, ...defined({ dataWarning: warnOfDataLeftBehind(tx, consumer, node) }) });
   for (const home of elsewhere) if (takesAllAlong(tx, consumer, home)) transferClaim(tx, home, node, 'reserved');

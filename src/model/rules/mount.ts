@@ -2,7 +2,7 @@
 import { type ClusterError, invalid, unsupported } from '../../lib/errors.ts';
 import type { Mount } from '../spec.ts';
 import { checkTemplate } from '../values/template.ts';
-import { checkVolumeName, hasLocalDriver, volumeFileSystem } from '../values/volume-options.ts';
+import { checkVolumeName, findVolumeFileSystem, hasLocalDriver } from '../values/volume-options.ts';
 import { boolean, choice, integer, labels, list, object, option, string, unsigned } from './types.ts';
 
 export const propagations = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'] as const;
@@ -37,7 +37,7 @@ export const mount = object<Mount>(
         }),
       },
       // A task with another driver waits for a node that has it, as in Swarm.
-      { check: volumeFileSystem },
+      { check: findVolumeFileSystem },
     ),
     TmpfsOptions: object<NonNullable<Mount['TmpfsOptions']>>({
       SizeBytes: integer,

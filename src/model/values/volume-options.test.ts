@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import {
   describeFileSystem,
-  serverOf,
-  serverPort,
-  volumeFileSystem,
+  findServer,
+  findVolumeFileSystem,
+  getServerPort,
+  hidePasswords,
   withAddress,
-  withoutPasswords,
 } from './volume-options.ts';
 
 test.each([
@@ -17,12 +17,12 @@ test.each([
   ['cifs', '//nas/share', 'ip=192.0.2.1', '192.0.2.1', 445, 'addr=192.0.2.9'],
 ])('the server of %s %s with "%s" is %s: the kernel gets its address', (type, device, options, server, port, after) => {
   const fileSystem = { type, device, options };
-  expect([serverOf(fileSystem), serverPort(fileSystem)]).toEqual([server, port]);
+  expect([findServer(fileSystem), getServerPort(fileSystem)]).toEqual([server, port]);
   expect(withAddress(fileSystem, '192.0.2.9')).toEqual({ type, device, options: after });
 });
 
 test('file systems of the node itself have no server', () => {
-  expect(serverOf({ type: 'none', device: '/srv/a:/b', options: 'bind' })).toBeUndefined();
+  expect(findServer({ type: 'none', device: '/srv/a:/b', options: 'bind' })).toBeUndefined();
 });
 
 test('no message has a password', () => {
@@ -37,10 +37,10 @@ test.each([
   ['password="a,b",vers=3', 'password=********,vers=3'],
   [':s3,secret_access_key=abc,region=x:bucket', ':s3,secret_access_key=********,region=x:bucket'],
 ])('the whole secret of %s is masked', (options, shown) => {
-  expect(withoutPasswords(options)).toBe(shown);
+  expect(hidePasswords(options)).toBe(shown);
 });
 
 test('a port out of range is refused', () => {
   const Options = { type: 'nfs', device: 'nas:/x', o: 'port=99999' };
-  expect(() => volumeFileSystem({ DriverConfig: { Options } })).toThrow('invalid port');
+  expect(() => findVolumeFileSystem({ DriverConfig: { Options } })).toThrow('invalid port');
 });

@@ -25,7 +25,7 @@ export interface VolumePlugin {
 /**
  * Undefined for the driver `local`. Docker's `:latest` after the name of a driver means nothing.
  */
-export function volumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | undefined {
+export function findVolumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | undefined {
   const { Name: name = '', Options: options = {} } = volume?.DriverConfig ?? {};
   return hasLocalDriver(volume) ? undefined : { driver: name.replace(/:latest$/, ''), options };
 }
@@ -46,7 +46,7 @@ export function checkVolumeName(name: string): void {
 }
 
 /** Undefined for a plain folder, and for a plugin. Errors: `invalid`, `unimplemented`. */
-export function volumeFileSystem(volume: Mount['VolumeOptions']): VolumeFileSystem | undefined {
+export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFileSystem | undefined {
   const { Options: given = {} } = volume?.DriverConfig ?? {};
   if (!hasLocalDriver(volume) || Object.keys(given).length === 0) return undefined;
   const { type = '', device = '', o: options = '', ...others } = given;
@@ -69,16 +69,16 @@ function checkServer(fileSystem: VolumeFileSystem): void {
   if (isSmb(type) && /^\/\/[^/]*:\d+(\/|$)/.test(device)) {
     throw invalid("port not allowed in CIFS device URL, include 'port' in 'o='");
   }
-  if (serverPort(fileSystem) > 65_535) throw invalid('invalid port in o: use a number up to 65535');
+  if (getServerPort(fileSystem) > 65_535) throw invalid('invalid port in o: use a number up to 65535');
   if (!isNfs(type) || device.includes('{{')) return;
   if (!device.includes(':/')) throw invalid(`the device of a volume of type ${type} is SERVER:/PATH, not "${device}"`);
-  if (serverOf(fileSystem) === undefined) {
+  if (findServer(fileSystem) === undefined) {
     throw invalid(`a volume of type ${type} needs its server: use the device SERVER${device}, or addr=SERVER in o`);
   }
 }
 
 /** The file server's name or address. Undefined: a local file system, or no server given. */
-export function serverOf({ type, device, options }: VolumeFileSystem): string | undefined {
+export function findServer({ type, device, options }: VolumeFileSystem): string | undefined {
   if (!isNfs(type) && !isSmb(type)) return undefined;
   const [, given] = addressOption.exec(options) ?? [];
   const [, host] = (isNfs(type) ? /^\[?([^\]]+?)\]?:\// : /^\/\/([^/]+)/).exec(device) ?? [];
@@ -96,7 +96,7 @@ export function withAddress(fileSystem: VolumeFileSystem, address: string): Volu
 }
 
 /** The server's port, according to the type and mount options. */
-export function serverPort({ type, options }: VolumeFileSystem): number {
+export function getServerPort({ type, options }: VolumeFileSystem): number {
   const given = /(?:^|,)port=(\d+)/.exec(options)?.[1];
   return Number(given ?? (isNfs(type) ? 2049 : 445));
 }
@@ -105,25 +105,25 @@ export function serverPort({ type, options }: VolumeFileSystem): number {
  * Redacts passwords and keys for display. A value may be quoted or contain spaces, and CIFS writes
  * a comma in it as two.
  */
-export function withoutPasswords(options: string): string {
+export function hidePasswords(options: string): string {
   return options.replace(/((?:pass|secret|token|key)\w{0,32})=(?:"[^"]*"|'[^']*')?(?:,,|[^,])*/gi, '$1=********');
 }
 
 /** Formats the file system in terms of `driver_opts`. */
 export function describeFileSystem({ type, device, options }: VolumeFileSystem): string {
-  return `type=${type}, device=${device}${options === '' ? '' : `, o=${withoutPasswords(options)}`}`;
+  return `type=${type}, device=${device}${options === '' ? '' : `, o=${hidePasswords(options)}`}`;
 }
 
 /** `driver_opts` of any driver, for messages and lists. */
-export function shownOptions(options: Labels): Labels {
+export function redactOptions(options: Labels): Labels {
   const shown = (key: string, text: string) =>
     /pass|secret|token|key|credential/i.test(key)
       ? '********'
-      : withoutPasswords(text).replace(/(:\/\/[^:/@]*):[^/@]*@/g, '$1:********@');
+      : hidePasswords(text).replace(/(:\/\/[^:/@]*):[^/@]*@/g, '$1:********@');
   return Object.fromEntries(Object.entries(options).map(([key, text]) => [key, shown(key, text)]));
 }
 
 export function describePlugin({ driver, options }: VolumePlugin): string {
-  const pairs = Object.entries(shownOptions(options)).map(([key, text]) => `${key}=${text}`);
+  const pairs = Object.entries(redactOptions(options)).map(([key, text]) => `${key}=${text}`);
   return [`driver=${driver}`, ...pairs.sort()].join(', ');
 }

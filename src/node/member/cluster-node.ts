@@ -10,7 +10,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import type { Repository } from '../../manager/backups/repository.ts';
 import { availabilityOf } from '../../manager/ca/ca.ts';
-import { noBackups } from '../../manager/controlapi/backups.ts';
+import { makeNoBackupsError } from '../../manager/controlapi/backups.ts';
 import { type HostNetwork, planAddresses } from '../../model/address-plan.ts';
 import type {
   AddressRequest,
@@ -208,7 +208,7 @@ export class ClusterNode implements NodeBackend {
 
   #repositoryOf(text: string): Repository {
     const repository = this.#options.internet?.repositoryOf?.(parseResticEnv(text, 'the file'));
-    if (repository === undefined) throw noBackups();
+    if (repository === undefined) throw makeNoBackupsError();
     return repository;
   }
 

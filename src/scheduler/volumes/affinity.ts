@@ -59,7 +59,7 @@ export function placeByVolumes(tasks: readonly Task[], context: PlacementContext
     const consumer = getConsumer(view, task, context.spec);
     // A removed service's task is about to go, too. Until then it must not start empty.
     if (consumer === undefined && listLocalVolumes(view, task).length > 0) continue;
-    const { info, among, wait, returning = task, abandons } = decidePlacement(task, context);
+    const { info, among, wait, returning = task, leavesBehind } = decidePlacement(task, context);
     if (wait !== undefined) {
       waiting.push({ task, ...wait });
       continue;
@@ -70,7 +70,7 @@ export function placeByVolumes(tasks: readonly Task[], context: PlacementContext
       : among && scheduleGroup(excludeMarkedNodes(among, [task]), [task], now, (id) => index.infoOfTask(id)).placed[0];
     if (placement === undefined) free.push(task);
     else {
-      placed.push({ ...placement, ...defined({ abandons }) });
+      placed.push({ ...placement, ...defined({ leavesBehind }) });
       for (const volume of consumer?.own ?? []) context.planned?.set(volume, placement.nodeId);
     }
   }
@@ -91,7 +91,7 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
   }
   const all = findHomes(view, consumer);
   const homes = all.filter((home) => !hasDelayExpired(request, home));
-  const abandons = all.filter((home) => !homes.includes(home)).map(({ volume }) => volume);
+  const leavesBehind = all.filter((home) => !homes.includes(home)).map(({ volume }) => volume);
   // The files are in doubt, lost, moving or being replaced, so no node is safe.
   const wait =
     waitForReports(request, all) ??
@@ -102,8 +102,8 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
 
   const [home] = homes;
   const info = home && context.index.get(home.node.id);
-  // No volume has a node yet, so they begin together on one.
-  if (home === undefined || info === undefined) return { abandons, ...placeNewVolumes(request, all) };
+  // No volume has a node yet, or the failover delay has given each up. They begin together on one.
+  if (home === undefined || info === undefined) return { leavesBehind, ...placeNewVolumes(request, all) };
   const stray = homes.find(({ node }) => node.id !== home.node.id);
   // A container needs all its volumes on one node.
   if (stray !== undefined) return { info, wait: waitForSplitVolumes(request, home, stray) };
@@ -115,8 +115,8 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
   );
   // It goes to its files or waits for them, unless its failover delay lets it start empty.
   return placement === undefined
-    ? { abandons: consumer.own, ...placeNewVolumes(request, all) }
-    : { abandons, info, ...placement };
+    ? { leavesBehind: consumer.own, ...placeNewVolumes(request, all) }
+    : { leavesBehind, info, ...placement };
 }
 
 /**

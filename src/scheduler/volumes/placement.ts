@@ -39,7 +39,7 @@ export interface VolumePlacement {
   /** The task as it goes back to a node that its volume failed to leave. */
   readonly returning?: Task;
   /** The volumes whose files the task leaves behind, as its failover delay allows. */
-  readonly abandons?: readonly string[];
+  readonly leavesBehind?: readonly string[];
 }
 
 /** Why a task stays pending for its volumes, and for how long. */

@@ -3,7 +3,7 @@ import { detailsOf, messageOf } from '../../lib/errors.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 import type { ImageCollector } from './image-collector.ts';
-import { answerTo } from './volume-reports.ts';
+import { answerQuestion } from './volume-reports.ts';
 
 interface Storage {
   readonly volumes: NodeVolumes | undefined;
@@ -13,7 +13,7 @@ interface Storage {
 /** Carries out a manager's request. A failure is part of the reply. */
 export async function replyTo(request: NodeRequest, { volumes, images }: Storage): Promise<NodeReply> {
   try {
-    if (request.kind !== 'listImages' && request.kind !== 'removeImages') return await answerTo(volumes, request);
+    if (request.kind !== 'listImages' && request.kind !== 'removeImages') return await answerQuestion(volumes, request);
     return { inventory: (await images?.answer(request)) ?? { images: [], totalBytes: 0 } };
   } catch (error) {
     return { error: messageOf(error), ...defined({ errorCode: detailsOf(error).code }) };

@@ -111,7 +111,7 @@ export class VolumeReports {
   }
 }
 
-export async function answerTo(volumes: NodeVolumes | undefined, request: VolumeQuestion): Promise<NodeReply> {
+export async function answerQuestion(volumes: NodeVolumes | undefined, request: VolumeQuestion): Promise<NodeReply> {
   switch (request.kind) {
     case 'listVolumes':
       return { volumes: ((await volumes?.list(request.withSizes, request.name)) ?? []).slice(0, volumeFactsMax) };

@@ -11,7 +11,7 @@ import { mountError } from '../../model/rules/mount.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/values/template.ts';
-import { volumeFileSystem, volumePlugin } from '../../model/values/volume-options.ts';
+import { findVolumeFileSystem, findVolumePlugin } from '../../model/values/volume-options.ts';
 import type { AnonymousVolume } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Dependencies } from '../executor/port.ts';
@@ -134,8 +134,8 @@ async function volumeMount(context: MountContext, mount: Mount, at: number): Pro
     isAnonymous,
     name: isAnonymous ? `${taskId}-${at}` : (mount.Source ?? ''),
     labels: options?.Labels ?? {},
-    fileSystem: volumeFileSystem(options),
-    plugin: volumePlugin(options),
+    fileSystem: findVolumeFileSystem(options),
+    plugin: findVolumePlugin(options),
     target: mount.Target,
     copy: options?.NoCopy !== true,
     subpath: options?.Subpath ?? '',

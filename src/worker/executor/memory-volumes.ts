@@ -6,7 +6,7 @@ import type { GenerationStamp } from '../../model/claim.ts';
 import { isLater } from '../../model/claim.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import { withoutPasswords } from '../../model/values/volume-options.ts';
+import { hidePasswords } from '../../model/values/volume-options.ts';
 import { addUse, checkMark, checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import { listTaskVolumes } from '../../tasks/volumes.ts';
@@ -56,9 +56,7 @@ export class MemoryVolumes implements NodeVolumes {
     for (const { name } of own) checkUnmarked(name, this.#volumes.get(name)?.mark);
     for (const { name, mount } of own) {
       const { Labels: labels = {}, DriverConfig: driver } = mount.VolumeOptions ?? {};
-      const options = Object.entries(driver?.Options ?? {}).map(
-        ([key, text]) => [key, withoutPasswords(text)] as const,
-      );
+      const options = Object.entries(driver?.Options ?? {}).map(([key, text]) => [key, hidePasswords(text)] as const);
       const now = clock.now();
       const before = this.#volumes.get(name) ?? { name, labels, options: Object.fromEntries(options), createdAt: now };
       const uses = addUse({ usedBy: displayName(task, undefined), usedAt: now }, this.#volumes.get(name));

@@ -17,7 +17,7 @@ import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '..
 import { namesIn } from '../system/files.ts';
 import { checkRoom, measureRoom, refuseInnerMounts } from './confined.ts';
 import { type DraftOf, Drafts } from './drafts.ts';
-import { mountsIn, mountTable } from './mount-table.ts';
+import { listMountsIn, mountTable } from './mount-table.ts';
 import { chooseSnapshotDisk, findDisk, hasReflinks } from './own-disks.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Swaps } from './swaps.ts';
@@ -167,7 +167,7 @@ export class Archives implements VolumeArchives {
       const began = clock.monotonic();
       const cancel =
         hasTasks && pauseLimitMs !== undefined
-          ? clock.timer(pauseLimitMs, () => failure.abort(pauseTooLong(pauseLimitMs)))
+          ? clock.timer(pauseLimitMs, () => failure.abort(makePauseError(pauseLimitMs)))
           : undefined;
       // The tasks do not wait for a program that hangs on its disk.
       await pauseUsers(names, failure, () => abortable(work(), signal)).finally(cancel);
@@ -274,7 +274,7 @@ export class Archives implements VolumeArchives {
       throw refused('its volume of this name is not a local volume: remove it with "tscluster volume rm --node"');
     await makeFolder(directory);
     const folder = join(await realpath(directory), name);
-    const inner = mountsIn(folder, await mountTable()).find((path) => path !== folder);
+    const inner = listMountsIn(folder, await mountTable()).find((path) => path !== folder);
     if (inner !== undefined)
       throw refused(`${inner} is mounted: unmount it first. A disk for the whole volume belongs at ${folder}`);
   }
@@ -313,7 +313,7 @@ async function succeeds(work: Promise<unknown>): Promise<boolean> {
   }
 }
 
-function pauseTooLong(limitMs: number): ClusterError {
+function makePauseError(limitMs: number): ClusterError {
   return refused(
     `the pause has reached its limit of ${formatDuration(limitMs * 1e6)}: raise it with "tscluster update --backup-pause", or save a dump instead and give the volume x-backup: false`,
   );

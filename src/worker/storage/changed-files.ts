@@ -14,7 +14,7 @@ export const isTrusted = 'case $(stat -f -c %T _data) in ext2/ext3|xfs|btrfs) ;;
 const identity = String.raw`-printf '%D:%i:%C@ %p\0'`;
 
 /** A test for `find`. */
-export function settledBefore(beganAt: number): string {
+export function buildSettledTest(beganAt: number): string {
   return `! -newerct @${((beganAt - settleMs) / 1000).toFixed(3)}`;
 }
 
@@ -47,7 +47,7 @@ export function sendChanged(isFinal: boolean): string {
 export function noteCopied(beganAt: number): string {
   const note = [
     '[ -f $lists/before ]',
-    `{ find _data -type f ${settledBefore(beganAt)} ${identity} >$lists/after || true; }`,
+    `{ find _data -type f ${buildSettledTest(beganAt)} ${identity} >$lists/after || true; }`,
     sort('after'),
     'comm -z -12 $lists/before $lists/after >$lists/copied',
   ].join(' && ');

@@ -10,7 +10,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { DiskRoom } from '../../model/messages/node-request.ts';
 import { removeTree } from '../system/files.ts';
 import { type Running, start } from '../system/run.ts';
-import { mountsIn, mountTable } from './mount-table.ts';
+import { listMountsIn, mountTable } from './mount-table.ts';
 
 /**
  * Runs a command in the volume's folder, with the daemon's socket as descriptor 3. A container may
@@ -135,7 +135,7 @@ async function connect(socket: Socket, { input, write, signal }: Confined, fail:
 /** Refuses a folder with a mount in it, whose files the program would not see or copy. */
 export async function refuseInnerMounts(folder: string): Promise<void> {
   const data = await realpath(join(folder, '_data'));
-  const inner = mountsIn(data, await mountTable()).find((path) => path !== data);
+  const inner = listMountsIn(data, await mountTable()).find((path) => path !== data);
   if (inner !== undefined) throw new ClusterError('failed_precondition', `${inner} is mounted: unmount it first`);
 }
 

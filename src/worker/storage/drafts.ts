@@ -9,7 +9,7 @@ import { type findDisk, listVolumesOnOwnDisks } from './own-disks.ts';
 /** Volumes on one disk get the same folder. */
 export type DraftOf = (name: string) => string;
 
-const draftsOn = (disk: string): string => join(disk, '.imports');
+const locateDrafts = (disk: string): string => join(disk, '.imports');
 
 export class Drafts {
   readonly #directory: string;
@@ -50,13 +50,13 @@ export class Drafts {
 
   async #make(disk: string): Promise<string> {
     // The sweep has missed a disk that was mounted after the daemon's start.
-    if (disk !== this.#directory) await removeTree(draftsOn(disk));
-    await makeFolder(draftsOn(disk), 0o700);
-    return mkdtemp(`${draftsOn(disk)}/`);
+    if (disk !== this.#directory) await removeTree(locateDrafts(disk));
+    await makeFolder(locateDrafts(disk), 0o700);
+    return mkdtemp(`${locateDrafts(disk)}/`);
   }
 
   async #sweep(): Promise<void> {
     const own = (await listVolumesOnOwnDisks(this.#directory)).map((name) => join(this.#directory, name));
-    await Promise.allSettled([this.#directory, ...own].map((disk) => removeTree(draftsOn(disk))));
+    await Promise.allSettled([this.#directory, ...own].map((disk) => removeTree(locateDrafts(disk))));
   }
 }

@@ -32,7 +32,7 @@ export function isRemote({ type }: MountEntry): boolean {
 }
 
 /** The mount points at or below `folder`, newest first. */
-export function mountsIn(folder: string, mounts: readonly MountEntry[]): readonly string[] {
+export function listMountsIn(folder: string, mounts: readonly MountEntry[]): readonly string[] {
   return mounts
     .map(({ path }) => path)
     .filter((path) => path === folder || path.startsWith(`${folder}/`))

@@ -7,7 +7,7 @@
  * and any change of the original changes its identity (`changed-files.ts`). The list `copied` has
  * all that is in `_data`. Each step writes a file, because a pipe would hide its failure.
  */
-import { isTrusted, settledBefore } from './changed-files.ts';
+import { buildSettledTest, isTrusted } from './changed-files.ts';
 
 /** `list FOLDER IDENTITY OUTPUT [TEST…]`. Another disk may keep no fractions of a second. */
 const list = String.raw`
@@ -91,7 +91,7 @@ compare() { list . copy%i own && sort -z -m -T . $1 own >both && perl -0 -ne '${
 
 const trusted = `trusted() { (cd source && ${isTrusted}); };`;
 
-function script(steps: string): string {
+function buildScript(steps: string): string {
   return [list, briefly, copy, complete, compare, trusted, steps].join(' ').replaceAll(/\s*\n\s*/g, ' ');
 }
 
@@ -110,9 +110,9 @@ perl -lane '$all += ($F[0] < 512 * $F[1] ? $F[0] : 512 * $F[1]) / ($F[2] || 1); 
  * Where the ctime cannot be trusted, the pause reads these files again. So large ones are left to
  * cp, which skips their holes. rsync's codes 23 and 24 say that files have changed or vanished.
  */
-export function beforePause(beganAt: number): string {
-  return script(`
-settled="${settledBefore(beganAt)}"; trusted || settled="$settled -size -1025M";
+export function buildScriptBeforePause(beganAt: number): string {
+  return buildScript(`
+settled="${buildSettledTest(beganAt)}"; trusted || settled="$settled -size -1025M";
 keep() {
   originals after $settled 2>/dev/null; comm -z -12 before after >kept || exit;
   briefly complete kept --ignore-missing-args 2>complaints;
@@ -124,11 +124,11 @@ keep() {
 }
 
 /** No task runs, so every failure counts. */
-export const inPause = script(`
+export const inPause = buildScript(`
 briefly originals now && briefly copy now && briefly complete new &&
 { trusted || { comm -z -12 copied now >same && briefly complete same --checksum; }; }`);
 
 /** Prints `equal` if the copy is as the pause has listed it. Inodes stand for hard links. */
-export const afterPause = script(String.raw`
+export const afterPause = buildScript(String.raw`
 inodes() { sed -z 's,.*//,,' $1 | sort -z -u -T . | tr -cd '\0' | wc -c; };
 briefly compare now && if cmp -s now copied && [ $(inodes now) = $(inodes own) ]; then echo equal; fi`);

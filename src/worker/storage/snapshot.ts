@@ -7,7 +7,7 @@ import { groupBy } from '../../lib/group-by.ts';
 import { checkRoom, measureRoom, runConfined } from './confined.ts';
 import type { DraftOf } from './drafts.ts';
 import { hasReflinks } from './own-disks.ts';
-import { afterPause, beforePause, inPause, measure } from './snapshot-scripts.ts';
+import { afterPause, buildScriptBeforePause, inPause, measure } from './snapshot-scripts.ts';
 
 export interface Snapshot {
   /** It has a folder for each volume. */
@@ -35,7 +35,7 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
     for (const name of onDisk) bytes += await measureCertainBytes(snapshot, name);
     await checkRoom(draft, bytes);
   }
-  for (const name of names) await runStep(snapshot, name, beforePause(clock.now()));
+  for (const name of names) await runStep(snapshot, name, buildScriptBeforePause(clock.now()));
   const finish = async () => {
     for (const name of names) await runStep(snapshot, name, inPause);
   };

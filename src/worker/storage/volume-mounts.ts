@@ -13,15 +13,15 @@ import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
 import {
   describeFileSystem,
-  serverOf,
-  serverPort,
+  findServer,
+  getServerPort,
+  hidePasswords,
   type VolumeFileSystem,
   withAddress,
-  withoutPasswords,
 } from '../../model/values/volume-options.ts';
 import { isMissing, namesIn } from '../system/files.ts';
 import type { FilePrograms } from './file-programs.ts';
-import { mountsIn, mountTable } from './mount-table.ts';
+import { listMountsIn, mountTable } from './mount-table.ts';
 
 /** Limits how long an unreachable server delays the node's other tasks. */
 const serverLimitMs = 3_000;
@@ -143,13 +143,13 @@ export class VolumeMounts {
     // Options may contain a password, so pass them in a file: arguments are world-readable.
     const table = `${path}.fstab`;
     const { device, type, options } = fileSystem;
-    const line = [device, path, type, options || 'defaults', '0', '0'].map(asWord).join(' ');
+    const line = [device, path, type, options || 'defaults', '0', '0'].map(quoteWord).join(' ');
     await writeFile(table, `${line}\n`, { mode: 0o600 });
     try {
       // `-i` skips the mount helpers, which hosts may lack. Docker does not use them either.
       await this.#options.programs.run('mount', ['-i', '-T', table, path]);
     } catch (error) {
-      throw mountFailure(fileSystem, error);
+      throw explainMountFailure(fileSystem, error);
     } finally {
       await rm(table, { force: true });
     }
@@ -157,16 +157,16 @@ export class VolumeMounts {
 
   /** Resolves the server's address and checks that it is reachable. */
   async #withServer(fileSystem: VolumeFileSystem): Promise<VolumeFileSystem> {
-    const server = serverOf(fileSystem);
+    const server = findServer(fileSystem);
     if (server === undefined) return fileSystem;
     const { programs, clock } = this.#options;
     const found = await programs.run('getent', ['ahosts', server]).catch((cause: unknown) => {
       const text = `no address for ${server}: this node's own DNS is asked, which does not know the names of services`;
-      throw mountFailure(fileSystem, new ClusterError('unavailable', text, { cause }));
+      throw explainMountFailure(fileSystem, new ClusterError('unavailable', text, { cause }));
     });
     const address = found.split(/\s/, 1)[0] ?? server;
-    if (!/proto=udp/.test(fileSystem.options) && !(await answers(address, serverPort(fileSystem), clock))) {
-      throw mountFailure(fileSystem, new ClusterError('unavailable', `${server} does not answer`));
+    if (!/proto=udp/.test(fileSystem.options) && !(await isListening(address, getServerPort(fileSystem), clock))) {
+      throw explainMountFailure(fileSystem, new ClusterError('unavailable', `${server} does not answer`));
     }
     return withAddress(fileSystem, address);
   }
@@ -187,7 +187,7 @@ export class VolumeMounts {
 }
 
 /** A refused connection counts as reachable: not every server listens on the usual port. */
-function answers(host: string, port: number, clock: Clock): Promise<boolean> {
+function isListening(host: string, port: number, clock: Clock): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
     const settle = (answer: boolean) => {
@@ -202,16 +202,16 @@ function answers(host: string, port: number, clock: Clock): Promise<boolean> {
 }
 
 /** Docker's error message, plus advice. */
-function mountFailure(fileSystem: VolumeFileSystem, error: unknown): ClusterError {
+function explainMountFailure(fileSystem: VolumeFileSystem, error: unknown): ClusterError {
   const [first = ''] = messageOf(error).split('\n');
-  const why = withoutPasswords(first.replace(/^mount: \S+: /, '')).replace(/\.$/, '');
-  const text = `failed to mount local volume (${describeFileSystem(fileSystem)}): ${why}${adviceFor(fileSystem, why)}`;
+  const why = hidePasswords(first.replace(/^mount: \S+: /, '')).replace(/\.$/, '');
+  const text = `failed to mount local volume (${describeFileSystem(fileSystem)}): ${why}${adviseOnMount(fileSystem, why)}`;
   const mayPass = isKind(error, 'unavailable') || isKind(error, 'deadline') || isKind(error, 'exhausted');
   const isAway = /refused|timed out|unreachable|no route/i.test(why);
   return new ClusterError(mayPass || isAway ? 'unavailable' : 'failed_precondition', text, { cause: error });
 }
 
-function adviceFor({ type, options }: VolumeFileSystem, why: string): string {
+function adviseOnMount({ type, options }: VolumeFileSystem, why: string): string {
   const isNfs = type.startsWith('nfs');
   if (/unknown filesystem type/.test(why)) return `: the kernel of this node lacks it (try: modprobe ${type})`;
   if (/refused|not supported/i.test(why) && isNfs && !/vers=/.test(options)) {
@@ -223,10 +223,10 @@ function adviceFor({ type, options }: VolumeFileSystem, why: string): string {
 }
 
 /** Escapes a field of fstab(5). */
-function asWord(text: string): string {
+function quoteWord(text: string): string {
   return text.replace(/[\s\\#]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 }
 
 async function isMounted(path: string): Promise<boolean> {
-  return mountsIn(path, await mountTable()).includes(path);
+  return listMountsIn(path, await mountTable()).includes(path);
 }

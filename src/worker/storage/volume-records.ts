@@ -12,7 +12,7 @@ import {
   describeFileSystem,
   describePlugin,
   isVolumeName,
-  shownOptions,
+  redactOptions,
   type VolumeFileSystem,
   type VolumePlugin,
 } from '../../model/values/volume-options.ts';
@@ -116,7 +116,7 @@ export class VolumeRecords {
       const { fileSystem, plugin, taskId } = record;
       const labels = taskId === undefined ? record.labels : { ...record.labels, [anonymousLabel]: '' };
       const { type, device, options: o } = fileSystem ?? {};
-      const options = shownOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
+      const options = redactOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
       const createdAt = record.createdAt ?? Math.floor((await stat(join(this.#directory, name))).birthtimeMs);
       const last = await readJson<VolumeUses>(join(this.#directory, name, 'used.json'));
       const more = defined({
@@ -145,7 +145,7 @@ export function checkSamePlugin({ name, plugin }: VolumeRecord, wanted: VolumeKi
   if (plugin === undefined || isLocal(wanted)) return;
   const { driver, options = {} } = wanted.plugin ?? {};
   if (driver === plugin.driver && (Object.keys(options).length === 0 || sameSpec(options, plugin.options))) return;
-  throw volumeDiffers(name, `exists with ${describePlugin(plugin)}`, wanted);
+  throw makeMismatchError(name, `exists with ${describePlugin(plugin)}`, wanted);
 }
 
 /**
@@ -164,7 +164,7 @@ function describeKind({ fileSystem, plugin }: VolumeKind): string | undefined {
   return plugin ? describePlugin(plugin) : fileSystem && describeFileSystem(fileSystem);
 }
 
-export function volumeDiffers(name: string, present: string, wanted: VolumeKind): ClusterError {
+export function makeMismatchError(name: string, present: string, wanted: VolumeKind): ClusterError {
   return new ClusterError(
     'failed_precondition',
     `volume "${name}" ${present} on this node, and the service asks for another file system (${describeKind(wanted)}): use another name, or remove the volume, which deletes these files`,

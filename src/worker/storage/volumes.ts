@@ -24,7 +24,7 @@ import { copyUp } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
 import { watchFolders } from './folder-watch.ts';
 import { acceptIncoming, locateIncoming } from './incoming.ts';
-import { isRemote, mountsIn, mountTable } from './mount-table.ts';
+import { isRemote, listMountsIn, mountTable } from './mount-table.ts';
 import { findDisk } from './own-disks.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
@@ -35,10 +35,10 @@ import {
   checkLocal,
   checkSamePlugin,
   isLocal,
+  makeMismatchError,
   type VolumeKind,
   type VolumeRecord,
   VolumeRecords,
-  volumeDiffers,
 } from './volume-records.ts';
 
 /** Without a file system or plugin, it asks for whatever the volume of this name is. */
@@ -333,7 +333,7 @@ export class Volumes implements NodeVolumes {
       !isLocal(request) &&
       !(await this.#isEmpty(this.#locateData(name)))
     ) {
-      throw volumeDiffers(name, 'has files of its own', request);
+      throw makeMismatchError(name, 'has files of its own', request);
     }
     const root = await this.#mount(request, record);
     if (root === undefined) return this.#folder(request, withImage, record === undefined);
@@ -405,7 +405,7 @@ export class Volumes implements NodeVolumes {
   }
 
   async #refuseMounts(name: string): Promise<void> {
-    const [left] = mountsIn(await resolveRealFolder(this.#directory, name), await mountTable());
+    const [left] = listMountsIn(await resolveRealFolder(this.#directory, name), await mountTable());
     if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
   }
 
@@ -413,7 +413,7 @@ export class Volumes implements NodeVolumes {
   async #removeFolder(name: string): Promise<void> {
     // The mount table has real paths, and the data directory may be a symlink.
     const folder = await resolveRealFolder(this.#directory, name);
-    for (const path of mountsIn(folder, await mountTable()))
+    for (const path of listMountsIn(folder, await mountTable()))
       await this.#programs.run('umount', ['-i', '-c', '--', path]);
     await this.#refuseMounts(name);
     // The record goes last, so that a volume whose removal fails is still listed.

@@ -1,50 +1,14 @@
 /** Which nodes hold up a change of the data path, and why. Pure. */
-import {
-  type DataPathMode,
-  type DataPathOrder,
-  dataPathKind,
-  dataPathOf,
-  type TunnelReport,
-  tunnelPort,
-  usesTunnel,
-} from '../model/data-path.ts';
-import { kindsReadBy } from '../model/kinds.ts';
-import type { Node } from '../model/objects.ts';
-import { encryptionPlugin } from '../model/values/network-options.ts';
-import type { ClusterView } from '../model/view.ts';
-import { hostnameOf, nodeReference } from './name.ts';
-import { isOnNode } from './task.ts';
+import { type DataPathMode, type DataPathOrder, dataPathKind, tunnelPort } from '../../model/data-path.ts';
+import { hasCarriedOut, lateNodes, membersOf } from '../../model/data-path-order.ts';
+import { kindsReadBy } from '../../model/kinds.ts';
+import type { Node } from '../../model/objects.ts';
+import { encryptionPlugin } from '../../model/values/network-options.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hostnameOf, nodeReference } from '../../tasks/name.ts';
+import { isOnNode } from '../../tasks/task.ts';
 
 const shownMax = 5;
-
-/** A node that has never connected has no address, and carries no traffic. */
-export function membersOf(view: ClusterView): readonly Node[] {
-  return [...view.list('node')].filter(({ description, status }) => description !== undefined && status.addr !== '');
-}
-
-export function hasCarriedOut({ tunnel }: Node, { step, turn }: DataPathOrder): boolean {
-  return tunnel?.turn === turn && tunnel.step === step;
-}
-
-/**
- * The order of a restored cluster whose node was told to encrypt after the backup. Undefined: the
- * stored one holds. A node's word counts only in this direction, and only until its first report.
- */
-export function keptEncryption(
-  view: ClusterView,
-  nodeId: string,
-  reached: Pick<TunnelReport, 'step' | 'turn'>,
-): DataPathOrder | undefined {
-  if (view.get('node', nodeId)?.isUnreported !== true || !usesTunnel(reached)) return undefined;
-  const order = dataPathOf(view.cluster());
-  if (usesTunnel(order) && (order.wanted === 'encrypted' || reached.turn <= order.turn)) return undefined;
-  return reached.turn < order.turn ? undefined : { step: reached.step, wanted: 'encrypted', turn: reached.turn + 1 };
-}
-
-/** Those that have not carried out the order, or miss the test packets of another. */
-export function lateNodes(view: ClusterView, order: DataPathOrder): readonly Node[] {
-  return membersOf(view).filter((node) => !hasCarriedOut(node, order) || node.tunnel?.unheard !== undefined);
-}
 
 /** What the store tells without a trial, each with its remedy. */
 export function knownObstacles(view: ClusterView, wanted: DataPathMode): readonly string[] {
