@@ -65,6 +65,11 @@ export class Remedies {
       ([volume = ''], service) => this.#restore(volume, service),
     ],
     [/(\S+) is waiting for its volume "(\S+)", which no node has/i, (words, service) => this.#rejoin(words, service)],
+    // Jobs do not go along with each other.
+    [
+      /(\S+) is waiting for node \S+, which has its volume "(\S+)" \(it is down\)/i,
+      (words, service) => isJobSpec(service.spec) && this.#rejoin(words, service),
+    ],
     [/tscluster task move --without-data ([\w.-]+)/i, ([slot = ''], service) => this.#startEmpty(slot, service)],
     [/tscluster service start ([\w-]+)/i, ([name = '']) => this.#start(name)],
     [/tscluster service scale ([\w-]+)=(\d+)/i, ([name = '', count]) => this.#scale(name, Number(count))],
