@@ -46,14 +46,16 @@ export function isCurrentCopy(view: ClusterView, reported: ReportedVolume): bool
   const move = view.get('move', mark.moveId);
   if (mark.state !== 'old' || move === undefined || move.phase === 'done') return false;
   // A restored store may have given up a move that the nodes had completed.
-  return !(move.phase === 'failed' && move.isRecovered && hasLaterCopy(view, move, reported));
+  return !(move.phase === 'failed' && (move.isRecovered || move.mayLeaveMark) && hasLaterCopy(view, reported));
 }
 
-/** Whether the target of the move has gone on from the files that the source reports. */
-function hasLaterCopy(view: ClusterView, { to }: Move, { name, stamp }: ReportedVolume): boolean {
-  const other = findReported(view.get('node', to), name);
-  if (other?.stamp === undefined || other.mark !== undefined) return false;
-  return other.stamp.lineage === stamp?.lineage && other.stamp.generation > stamp.generation;
+/** Whether another node has gone on from these files. The volume may have moved again since. */
+function hasLaterCopy(view: ClusterView, { name, stamp }: ReportedVolume): boolean {
+  return [...view.nodesWithVolume(name)].some((node) => {
+    const other = findReported(node, name);
+    if (other?.stamp === undefined || other.mark !== undefined) return false;
+    return other.stamp.lineage === stamp?.lineage && other.stamp.generation > stamp.generation;
+  });
 }
 
 /** Finds a volume of the task whose copy on this node is marked. The node would reject the task. */

@@ -172,14 +172,16 @@ describe('a task with its own volume', () => {
   });
 
   test.each([
-    [true, false],
-    [undefined, true],
-  ])('has an old copy on the source of a failed move, if that is recovered: %s', async (isRecovered, isCurrent) => {
+    [{ isRecovered: true }, false],
+    [{ mayLeaveMark: true }, false],
+    [{ mayLeaveMark: true, to: 'n3' }, false],
+    [{}, true],
+  ])('has an old copy on the source of a failed move, if that is recovered: %o', async (facts, isCurrent) => {
     const world = await running();
     const { stamp } = world.store.view.get('node', 'n1').claims[0];
     const failed = { id: 'm', volumes: ['data'], from: 'n2', to: 'n1', slots: [], phase: 'failed' };
     await reports(world, 'n1', [{ name: 'data', stamp }]);
-    await world.store.transact((tx) => tx.create('move', { ...failed, ...(isRecovered && { isRecovered }) }));
+    await world.store.transact((tx) => tx.create('move', { ...failed, ...facts }));
     const left = { name: 'data', mark: { state: 'old', moveId: 'm' }, stamp: { ...stamp, generation: 0 } };
     expect(isCurrentCopy(world.store.view, left)).toBe(isCurrent);
   });
