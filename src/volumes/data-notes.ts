@@ -65,8 +65,11 @@ function adviseOnEmptyStart(view: ClusterView, consumer: VolumeConsumer, home: V
 /** Finds the command that gives the slot a task. Undefined: it needs none. */
 function findWaker(view: ClusterView, { spec, task }: VolumeConsumer): string | undefined {
   if (view.serviceByName(spec.Name)?.stopped === true) return `tscluster service start ${spec.Name}`;
-  const isScaledAway = !view.tasksOfSlot(task.serviceId, task.slot).some(isKept);
-  return isScaledAway && task.slot > replicasOf(spec) ? `tscluster service scale ${spec.Name}=${task.slot}` : undefined;
+  const slots = new Set([...view.tasksOfService(task.serviceId)].filter(isKept).map(({ slot }) => slot));
+  if (slots.has(task.slot)) return undefined;
+  // New replicas take the lowest free slots, and scaling down may have kept higher ones.
+  const needed = task.slot + [...slots].filter((slot) => slot > task.slot).length;
+  return needed > replicasOf(spec) ? `tscluster service scale ${spec.Name}=${needed}` : undefined;
 }
 
 /** A slot, one of its volumes, and the node that a note is about. */

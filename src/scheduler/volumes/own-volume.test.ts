@@ -462,6 +462,24 @@ describe('the users of one volume', () => {
     expect(['db', 'web', 'worker'].flatMap((id) => nodesOf(world, id))).toEqual(['n2', 'n2', 'n2']);
   });
 
+  test('tell a reader how many replicas the writer needs, if it has kept a higher slot', async () => {
+    const Source = 'shard-{{.Task.Slot}}';
+    const writer = (count) => ({ ...mounts({ ...writes, Source }), ...replicas(count) });
+    const world = await running(writer(1));
+    await world.spec('web', mounts({ ...reads, Source }));
+    await world.spec('db', writer(2));
+    await world.node('n1', { state: 'down' });
+    await world.store.transact((tx) => {
+      tx.update('service', { ...tx.get('service', 'db'), spec: { ...world.get('db').spec, ...replicas(1) } });
+      for (const task of tx.tasksOfSlot('db', 1)) tx.update('task', { ...task, desired: TaskState.remove });
+    });
+    await world.settle();
+    expect(world.running('db').map(({ slot }) => slot)).toEqual([2]);
+    expect(dataNotes(world.store.view, world.get('web')).waits).toEqual([
+      expect.stringContaining('give it a task: tscluster service scale db=2'),
+    ]);
+  });
+
   test.each([
     ['start db', { stopped: true }],
     ['scale db=1', { spec: specOf(replicas(0)) }],
