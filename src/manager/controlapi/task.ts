@@ -113,6 +113,12 @@ function listEmptyNodes(
   const gone = homes.filter((home) => isOutOfReach(view, home) || (lost.includes(home.volume) && !home.claim));
   // It keeps the volumes that it can reach.
   const kept = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
+  if (kept !== undefined && kept.node.spec.Availability !== 'active') {
+    const host = hostnameOf(kept.node);
+    throw refused(
+      `${consumer.slot} keeps its volume "${kept.volume}" on node ${host}, which takes no tasks: use "tscluster node update --availability active ${host}" first`,
+    );
+  }
   const left = kept === undefined ? homes : gone;
   const candidates = kept === undefined ? [...view.list('node')] : [kept.node];
   const open = candidates.filter(

@@ -162,6 +162,19 @@ describe('a task with its own volume', () => {
     expect(made).toMatchObject([{ status: { state: TaskState.running }, spec: { ContainerSpec: { Image: 'db:2' } } }]);
   });
 
+  test('is told to activate the node of its other volume, before it starts without a missing one', async () => {
+    const Mounts = ['data', 'wal'].map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }));
+    const world = await running({ TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } } });
+    await reports(world, 'n1', [{ name: 'data' }, { name: 'wal' }]);
+    await world.node('n1', { Availability: 'drain' });
+    await reports(world, 'n1', [{ name: 'data' }]);
+    await world.report(world.running('db')[0].id, TaskState.failed);
+    await world.advance(10_000);
+    await expect(move(world, { withoutData: true })).rejects.toThrow('node update --availability active n1');
+    await world.node('n1', { Availability: 'active' });
+    expect(await move(world, { withoutData: true })).toBe('n1');
+  });
+
   test('is told how to make room for an empty start, if moves have left a copy on each node', async () => {
     const world = await running();
     await reports(world, 'n2', [{ name: 'data', mark: { state: 'old', moveId: 'm' } }]);

@@ -59,6 +59,10 @@ export class Remedies {
       /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
       (words, service) => this.#move(words, service),
     ],
+    [
+      /takes no tasks: use "tscluster node update --availability active (\w+)"/i,
+      ([node = '']) => this.#commands.hosts.setAvailability(node, 'active'),
+    ],
     // A run that was cut leaves the record of a backup, which the repository then does not have.
     [
       /tscluster volume restore (\w[\w-]*)(?![^]*(?:no backup has|does not have) a volume)/i,
