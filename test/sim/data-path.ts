@@ -29,7 +29,9 @@ export class DataPaths {
    * Hosts that a restore has left at another step than the cluster, until they hear of it. The
    * backup cannot know their step, so only they are not promised to understand the others.
    */
-  #behind = new Map<AgentHost, DataPathOrder | undefined>();
+  #behind = new Set<AgentHost>();
+  /** The orders since then. One of the lost leader may still be on its way to such a host. */
+  #orders: readonly DataPathOrder[] = [];
   #isStopped = false;
 
   constructor(world: World, seed: number) {
@@ -65,8 +67,10 @@ export class DataPaths {
 
   /** After every step: each node accepts what each other one sends. A host that is off counts too. */
   step(): void {
-    for (const [agent, order] of this.#behind)
-      if (orderOf(agent)?.step !== order?.step || orderOf(agent)?.turn !== order?.turn) this.#behind.delete(agent);
+    for (const agent of this.#behind) {
+      const { step = 'plain', turn = 0 } = orderOf(agent) ?? {};
+      if (this.#orders.some((order) => order.step === step && order.turn === turn)) this.#behind.delete(agent);
+    }
     const nodes = this.#world.agents.filter(
       (agent) => agent.executor.networks?.state.self !== undefined && !this.#behind.has(agent),
     );
@@ -95,9 +99,11 @@ export class DataPaths {
     const isTakenOver = turn !== dataPathOf(before).turn && agents.some(hasReached);
     if (before === undefined || isTakenOver) {
       const others = agents.filter((agent) => (orderOf(agent)?.step ?? 'plain') !== step);
-      this.#behind = new Map(others.map((agent) => [agent, orderOf(agent)]));
+      this.#behind = new Set(others);
+      this.#orders = [];
     } else if (before.dataPath !== undefined && after.dataPath !== undefined)
       this.#triedFirst(before.dataPath, after.dataPath);
+    this.#orders = [...this.#orders, dataPathOf(after)];
   }
 
   #triedFirst(before: DataPathOrder, after: DataPathOrder): void {

@@ -215,6 +215,25 @@ const mutants: readonly Mutant[] = [
     complaint: /a\d sends (by tunnel|in clear), which a\d drops/,
   },
   {
+    name: 'a change of the data path that waits for no node, after a restore had left them all behind',
+    async prepare(run) {
+      const change = (mode) => run.call('cluster.dataPath', { mode }).then(() => run.world.pass(5_000));
+      await change('encrypted');
+      const putBack = await run.backUp();
+      await change('plain');
+      await putBack();
+      for (const manager of run.world.managers) run.world.run(manager.start());
+      await run.world.pass(15_000);
+    },
+    mutate: () => vi.spyOn(dataPath, 'lateNodes').mockReturnValue([]),
+    async scenario(run) {
+      run.host('a2').crash();
+      await run.call('cluster.dataPath', { mode: 'plain' });
+      await run.world.pass(2_000);
+    },
+    complaint: /a\d sends (by tunnel|in clear), which a\d drops/,
+  },
+  {
     name: 'a trial that ignores lost test packets',
     mutate: () =>
       vi
