@@ -11,6 +11,7 @@ import * as volumeRestore from '../../src/manager/backups/volume-restore.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
+import { HostArchives } from './archives.ts';
 import { BackupRun, withBackup } from './backup-run.ts';
 import { specOf } from './run.ts';
 import { invariants } from './violations.ts';
@@ -114,6 +115,26 @@ describe('a run', () => {
     await run.put(spec);
     expect((await run.work({ kind: 'run' })).Lines[0]).toMatch(line);
     expect(run.repository.archives()).toMatchObject([{ volume: 'data', wasPaused }]);
+  });
+
+  test('keeps the backup from before an import that overtakes its request to the node', async () => {
+    const run = await withBackup();
+    const [before] = run.repository.archives('data');
+    await run.call('service.act', { verb: 'stop', of: 'service', id: 'db' });
+    await run.world.pass(5_000);
+    const { save } = HostArchives.prototype;
+    const late = vi.spyOn(HostArchives.prototype, 'save').mockImplementationOnce(async function (request) {
+      run.host('a1').volumes.disk.import('data', 'the archive', true);
+      run.world.files.giveUp('data', { text: 'the archive' }).replaced();
+      await run.world.leader().process.manager.backend.call('volume.adopt', { name: 'data', node: 'a1' });
+      return save.call(this, request);
+    });
+    onTestFinished(() => late.mockRestore());
+    for (let day = 0; day < 3; day++) {
+      run.repository.age(2);
+      await run.save();
+    }
+    expect(run.repository.archives('data').map(({ text }) => text)).toEqual([before.text, 'the archive']);
   });
 
   test('saves the others first, and then the volumes of a node that has returned', async () => {

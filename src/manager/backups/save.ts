@@ -12,7 +12,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { findPresentCopy, getBackupMode, toSavedClaim } from '../../volumes/backups.ts';
 import { findDefect, getCopy } from '../../volumes/claims.ts';
-import { listOperations, type VolumeOperation } from '../../volumes/operations.ts';
+import { listHolds, listOperations, type VolumeOperation } from '../../volumes/operations.ts';
 import { noteUnlessDeleted } from '../volumes/backups.ts';
 import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
 import type { BackupContext } from './context.ts';
@@ -43,6 +43,8 @@ interface Description {
   readonly notes: readonly VolumeNote[];
   readonly isLive: boolean;
   readonly gone: readonly string[];
+  /** Whether an import may have replaced the files since the node was asked. */
+  isOutdated(): boolean;
 }
 
 type SavedPart = PartNote & { readonly note: VolumeNote };
@@ -130,11 +132,12 @@ export class BackupSaver {
     const first = await this.#describe(group);
     const mustCheck = first.notes.length > 0 && !first.isLive;
     if (mustCheck) await this.#checkRepository();
-    const { notes, isLive, gone } = mustCheck ? await this.#describe(group) : first;
+    const description = mustCheck ? await this.#describe(group) : first;
+    const { notes, isLive, gone } = description;
     if (notes.length === 0) return gone;
     const volumes = notes.map(({ volume }) => volume);
     progress.begin(`copying ${listed(volumes)} on node ${hostnameOf(group.node)}`);
-    const saved = await this.#fetch(group.node.id, notes, isLive);
+    const saved = await this.#fetch(group.node.id, description);
     if (!isLive) this.#pauses.push({ volumes, ms: saved[0]?.pausedMs ?? 0 });
     for (const { note, ...part } of saved) {
       this.#parts.push(part);
@@ -146,7 +149,7 @@ export class BackupSaver {
   }
 
   /** Has the node copy the volumes, and uploads the archive of each. */
-  async #fetch(nodeId: string, notes: readonly VolumeNote[], isLive: boolean): Promise<readonly SavedPart[]> {
+  async #fetch(nodeId: string, { notes, isLive, isOutdated }: Description): Promise<readonly SavedPart[]> {
     const { store, clock, progress } = this.#context;
     const pauseLimitMs = backupSettings.backupPause.read(store.view.cluster()?.spec.Labels);
     let wasAsked = false;
@@ -155,6 +158,8 @@ export class BackupSaver {
       stream.send({ kind: 'saveVolumes', names: notes.map(({ volume }) => volume), isLive, pauseLimitMs });
       wasAsked = true;
       const pausedMs = await this.#watchRepositoryDuring(this.#waitForCopy(stream));
+      // Retention would take the new files for the old folder, and remove the last backup of that.
+      if (isOutdated()) throw new TemporaryFailure('its files may have been replaced meanwhile', 'busy', true);
       const chunks = stream.chunks();
       const parts: SavedPart[] = [];
       for (const note of notes) {
@@ -198,6 +203,7 @@ export class BackupSaver {
     const { store, ask } = this.#context;
     const { view } = store;
     const isDown = view.get('node', nodeId)?.status.state === 'down';
+    const generations = listGenerations(view, nodeId, names).join();
     const known = isDown ? undefined : (await ask(nodeId, { kind: 'listVolumes', withSizes: false }))?.volumes;
     const node = view.get('node', nodeId);
     if (node === undefined || known === undefined)
@@ -215,7 +221,11 @@ export class BackupSaver {
         throw refused(`the node does not have the current files of ${name}`);
       return { mode, note: { ...saved, createdAt: facts.createdAt, hostname: hostnameOf(node), labels: facts.labels } };
     });
-    return { notes: found.map(({ note }) => note), isLive: found.every(({ mode }) => mode === 'live'), gone };
+    const isOutdated = () =>
+      listGenerations(view, nodeId, names).join() !== generations ||
+      listHolds(view).some(({ volume, to }) => to === nodeId && names.includes(volume));
+    const isLive = found.every(({ mode }) => mode === 'live');
+    return { notes: found.map(({ note }) => note), isLive, gone, isOutdated };
   }
 
   /** Waits for the node's local copy, and returns the length of the pause. */
@@ -260,6 +270,11 @@ export class BackupSaver {
       throw hasSourceFailed ? cause : new RepositoryFailure(messageOf(cause), { cause });
     });
   }
+}
+
+function listGenerations(view: ClusterView, nodeId: string, names: readonly string[]): readonly number[] {
+  const { claims = [] } = view.get('node', nodeId) ?? {};
+  return names.map((name) => claims.find(({ volume }) => volume === name)?.stamp?.generation ?? 0);
 }
 
 /** Lists the operations that keep a copy from being saved. The first pass of a move does not. */
