@@ -319,7 +319,7 @@ function waitForSplitVolumes(request: PlacementRequest, home: VolumeCopy, stray:
   const neededMove = plans.find((plan): plan is MoveSpec => !('refusal' in plan));
   if (neededMove !== undefined) return { ...buildMoveWait(view, stray, neededMove), neededMove };
   // Neither can move, so a user has to decide.
-  const [obstacle = ''] = plans.flatMap((plan) => ('refusal' in plan ? plan.refusal : []));
+  const obstacle = [...new Set(plans.flatMap((plan) => ('refusal' in plan ? plan.refusal : [])))].join('; ');
   const text = describeWait(stray, `but its volume "${home.volume}" is on node ${hostnameOf(home.node)}`);
   return { ...waitForCopy(stray, `${text}${describeObstacle(obstacle)}`), obstacle };
 }

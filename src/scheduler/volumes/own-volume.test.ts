@@ -384,6 +384,8 @@ describe('a task with its own volume', () => {
     await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:2', Mounts } } });
     expect(world.running('db')).toMatchObject([{ nodeId: 'n1', spec: db() }]);
     expect(notes(world).waits).toEqual([expect.stringContaining('"dumps" (but its volume "data" is on node n1)')]);
+    // Each of the two could move, so the user needs both reasons.
+    expect(notes(world).waits[0]).toMatch(/cannot move: node n2 .*; node n1 /);
   });
 
   test.each(['db', 'renamed'])('does not start beside the task of a removed service, as %s', async (Name) => {
