@@ -137,6 +137,27 @@ describe('a run', () => {
     expect(run.repository.archives('data').map(({ text }) => text)).toEqual([before.text, 'the archive']);
   });
 
+  test('saves no outdated copy while a node with later files has yet to report to recovered managers', async () => {
+    const run = await withBackup();
+    const survivor = run.world.managers.find((one) => one !== run.world.leader());
+    const lost = run.world.managers.filter((one) => one !== survivor);
+    await run.call('service.act', { verb: 'stop', of: 'service', id: 'db' });
+    await run.world.pass(5_000);
+    survivor.crash();
+    await run.powerOff('a1');
+    expect((await run.restore('data', { node: 'a2' })).Failures).toEqual([]);
+    await run.world.pass(2_000);
+    for (const host of [...lost, run.host('a2')]) host.crash();
+    run.host('a1').start();
+    run.world.run(survivor.recover());
+    await run.world.until(() => (run.world.leader() ? undefined : 'nobody leads'), 10_000);
+    await run.until('a1 has reported', () => !run.view.get('node', 'a1').isUnreported);
+    const job = await run.begin({ kind: 'run' });
+    await run.step(job, 'waiting to try data on node a1 again: node a2 has not reported');
+    run.host('a2').start();
+    expect((await run.end(job)).Lines).toContainEqual(expect.stringContaining('saved data from node a2'));
+  });
+
   test('saves the others first, and then the volumes of a node that has returned', async () => {
     const run = await withBackup();
     await run.deploy('other', ['files'], 'a2');

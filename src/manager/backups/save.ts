@@ -11,7 +11,7 @@ import type { NodeStream } from '../../model/messages/node-stream.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { findPresentCopy, getBackupMode, toSavedClaim } from '../../volumes/backups.ts';
-import { findDefect, getCopy } from '../../volumes/claims.ts';
+import { findDefect, getCopy, listAwaitedNodes } from '../../volumes/claims.ts';
 import { listHolds, listOperations, type VolumeOperation } from '../../volumes/operations.ts';
 import { noteUnlessDeleted } from '../volumes/backups.ts';
 import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
@@ -217,6 +217,10 @@ export class BackupSaver {
       const [operation] = listOperationsInTheWay(view, name, nodeId);
       if (operation !== undefined)
         throw new TemporaryFailure(`the cluster is still ${operation.text}`, operation.deadNode ? 'away' : 'busy');
+      // An outdated copy must not become the newest backup. A node that is down may never report.
+      const silent = listAwaitedNodes(view, copy.claim).find(({ status }) => status.state !== 'down');
+      if (silent !== undefined)
+        throw new TemporaryFailure(`node ${hostnameOf(silent)} has not reported since the recovery`, 'busy');
       if (facts === undefined || findDefect(view, copy) !== undefined)
         throw refused(`the node does not have the current files of ${name}`);
       return { mode, note: { ...saved, createdAt: facts.createdAt, hostname: hostnameOf(node), labels: facts.labels } };
