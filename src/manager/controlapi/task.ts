@@ -127,7 +127,8 @@ function listEmptyNodes(
       ![...left.map(({ volume }) => volume), ...lost].some((volume) => hasCopy(view, getCopy(view, node, volume))),
   );
   // The copies are the obstacle then, and not the nodes that are down or drained.
-  if (candidates.some(isReady) && !open.some(isReady)) return [];
+  if (open.length === 0 || (candidates.some(isReady) && !open.some(isReady)))
+    throw refused(`${displayName(consumer.task, undefined)} cannot move: ${describeCopies(candidates, consumer.task)}`);
   // A disk that is mounted again would hide the new files.
   const others = open.filter(
     (node) => isReady(node) && mayLiveOn(consumer, node) && !left.some((home) => home.node.id === node.id),
@@ -157,14 +158,13 @@ function chooseNode(view: ClusterView, nodes: readonly Node[], task: Task, now: 
   const { placed, refusals } = scheduleGroup(index.infos(), [successorOf(task, now)], now);
   const node = nodes.find(({ id }) => id === placed[0]?.nodeId);
   if (node !== undefined) return node;
-  const why = nodes.length > 0 ? explanation(refusals) : describeCopies(view, task);
-  throw refused(`${displayName(task, undefined)} cannot move: ${why}`);
+  throw refused(`${displayName(task, undefined)} cannot move: ${explanation(refusals)}`);
 }
 
 /** Says what to do if each available node has a copy. One that a move left cannot be chosen. */
-function describeCopies(view: ClusterView, task: Task): string {
+function describeCopies(nodes: readonly Node[], task: Task): string {
   const choose = 'no available node is without a copy of its volume: choose one with --node';
-  for (const node of view.list('node')) {
+  for (const node of nodes) {
     const marked = isReady(node) ? findMarkedVolume(task, node) : undefined;
     if (marked !== undefined)
       return `${choose}, or delete a copy that a move left, if you need none of its files: tscluster volume rm --node ${hostnameOf(node)} ${marked}`;

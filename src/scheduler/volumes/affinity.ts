@@ -173,8 +173,8 @@ function placeOnVolumeNode(
     const err = `waiting for task ${writer.id} of ${name}, which has its volume, to stop`;
     return { wait: { err, until: forever, waitsFor: { code: 'writer' } } };
   }
-  // The node takes it.
-  if (refusal === undefined) return {};
+  // The node takes it, unless a further volume has the name of a leftover there.
+  if (refusal === undefined) return defined({ wait: waitForLeftover(request, node) });
   const move = findViableMove(view, home);
   // The volume is leaving the node already.
   if (move?.phase === 'copying') return { wait: buildMoveWait(view, home, move) };
@@ -195,6 +195,15 @@ function placeOnVolumeNode(
   return {
     wait: { ...waitForCopy(home, `${text}${advice}${describeObstacle(obstacle)}`), until, ...defined({ obstacle }) },
   };
+}
+
+/** Has the task wait if it would begin a volume where a move has left a copy. The node rejects it. */
+function waitForLeftover({ task, consumer }: PlacementRequest, node: Node): VolumeWait | undefined {
+  const volume = findMarkedVolume(task, node);
+  if (volume === undefined || !consumer.own.includes(volume)) return undefined;
+  const host = hostnameOf(node);
+  const err = `waiting for node ${host}, where a move has left a copy of "${volume}"; if you need none of its files, delete it: tscluster volume rm --node ${host} ${volume}`;
+  return waitForCopy({ volume, node }, err);
 }
 
 /** Returns after how many ms the task may leave this copy behind. */

@@ -175,6 +175,16 @@ describe('a task with its own volume', () => {
     expect(await move(world, { withoutData: true })).toBe('n1');
   });
 
+  test('waits instead of failing, if a further volume has the name of a partial copy on its node', async () => {
+    const world = await running();
+    await reports(world, 'n1', [{ name: 'data' }, { name: 'wal', mark: { state: 'partial', moveId: 'm' } }]);
+    const Mounts = ['data', 'wal'].map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }));
+    await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:2', Mounts } } });
+    expect(notes(world).waits).toEqual([expect.stringContaining('tscluster volume rm --node n1 wal')]);
+    await reports(world, 'n1', [{ name: 'data' }]);
+    expect(world.running('db')).toMatchObject([{ nodeId: 'n1', spec: { ContainerSpec: { Image: 'db:2' } } }]);
+  });
+
   test('is told how to make room for an empty start, if moves have left a copy on each node', async () => {
     const world = await running();
     await reports(world, 'n2', [{ name: 'data', mark: { state: 'old', moveId: 'm' } }]);
