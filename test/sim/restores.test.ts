@@ -28,6 +28,19 @@ test('a database that is newer than the backup is deployed before its node has r
   await findsFilesOn(run, run.at() ?? '', () => restore().then(() => run.put(specOf('db'))));
 });
 
+test('a drain moves the volume of a service without a task, although the backup has no claim of it', async () => {
+  const run = await emptyCluster();
+  const restore = await run.backUp();
+  await run.put(specOf('db', ['data'], ['node.hostname==a1']));
+  await restore();
+  await run.world.pass(10_000);
+  await run.put(specOf('db', ['data'], [], { Mode: { Replicated: { Replicas: 0 } } }));
+  await run.set('a1', 'drain');
+  await run.reaches('done');
+  await run.put(specOf('db'));
+  expect(run.at()).toBe(run.moves.at(-1).to);
+});
+
 test('a service whose first task had no node in the backup finds its volume', async () => {
   const run = await emptyCluster();
   for (const { name } of run.world.agents) await run.set(name, 'pause');

@@ -198,7 +198,6 @@ export class Mover extends CommitLoop {
 
 /** Whether the node may need a move that no task asks for. */
 function mayNeedUnaskedMove({ spec, claims, volumes = [] }: Node): boolean {
-  return (
-    (spec.Availability === 'drain' && claims !== undefined) || volumes.some(({ mark }) => mark?.state === 'partial')
-  );
+  const mayHaveOwners = claims !== undefined || volumes.some(({ stamp, mark }) => stamp && !mark);
+  return (spec.Availability === 'drain' && mayHaveOwners) || volumes.some(({ mark }) => mark?.state === 'partial');
 }

@@ -153,11 +153,18 @@ function isExcludedReader(view: ClusterView, task: Task, { volumes, tasks, idle 
   return consumer !== undefined && isPinnedApart(view, consumer, writers);
 }
 
-/** Lists, for a drain, the node's copies that have an owner but no task to ask for their move. */
+/**
+ * Lists, for a drain, the node's copies that have an owner but no task to ask for their move. A
+ * recovered store may lack the claim, which the stamp on the disk still shows.
+ */
 export function listIdleCopies(view: ClusterView, node: Node): readonly VolumeCopy[] {
-  return listClaimedCopies(view, node).filter(
+  const unclaimed = (node.volumes ?? [])
+    .filter(({ stamp, mark }) => stamp !== undefined && mark === undefined)
+    .map(({ name }) => getCopy(view, node, name))
+    .filter(({ claim }) => claim === undefined);
+  const bound = listClaimedCopies(view, node).filter(({ claim }) => claim?.state === 'bound');
+  return [...bound, ...unclaimed].filter(
     (copy) =>
-      copy.claim?.state === 'bound' &&
       ![...view.tasksOfNode(node.id)].some((task) => isLive(task) && usesAny(task, [copy.volume])) &&
       listDependants(view, copy).length > 0 &&
       listTasksUsing(view, node, [copy.volume]).length === 0,
