@@ -219,10 +219,19 @@ export class Checkers {
     }
   }
 
+  /** A restored leader cannot know yet that the host is gone, and each stop waits for its routes. */
+  #awaitsDeadHost(): boolean {
+    const world = this.#world;
+    if (world.msSinceRecovery > recoveryLimitMs) return false;
+    const nodes = [...(world.leader()?.process?.store.view.list('node') ?? [])];
+    return nodes.some(({ id, status }) => status.state === 'ready' && !world.agents.some(({ name }) => name === id));
+  }
+
   /** A slot may run twice while a node is unreachable, but not for long after the cluster heals. */
   #noLongDoubles(): void {
     const now = this.#world.clock.monotonic();
     if (!this.#world.calm || this.#world.agents.some(({ clock }) => clock?.frozen)) return this.#doubleSince.clear();
+    if (this.#awaitsDeadHost()) return this.#doubleSince.clear();
     // A start-first service runs twice for as long as the old container takes to stop.
     const limitMs = doubleLimitMs + (this.#world.slowContainers ? slowMs[1] : 0);
     const running = this.#world.runningSlots();

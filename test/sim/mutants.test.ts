@@ -178,6 +178,19 @@ const mutants: readonly Mutant[] = [
     complaint: /runs more than once/,
   },
   {
+    name: 'an old task that never gets its stop, after a restore that a host has not survived',
+    async prepare(run) {
+      const putBack = await run.backUp();
+      run.world.scrap(run.host('a5'));
+      await putBack();
+      for (const manager of run.world.managers) run.world.run(manager.start());
+      await run.world.pass(5_000);
+    },
+    mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(true),
+    scenario: (run) => run.put(web(2, 'start-first'), 60_000),
+    complaint: /runs more than once/,
+  },
+  {
     name: 'a scheduler that forgets where a volume is',
     mutate: () => vi.spyOn(home, 'findHomes').mockReturnValue([]),
     async scenario(run) {
