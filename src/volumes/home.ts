@@ -182,7 +182,14 @@ export function mayPartFrom(view: ClusterView, consumer: VolumeConsumer, copy: V
  * it, or only jobs do. A job never decides for a service.
  */
 export function mayGiveUp(view: ClusterView, consumer: VolumeConsumer, copy: VolumeCopy): boolean {
-  if (!isOutOfReach(view, copy) || isJobSpec(consumer.spec)) return false;
+  if (!isOutOfReach(view, copy)) return false;
+  // Jobs that have to share one copy would otherwise wait for each other.
+  if (isJobSpec(consumer.spec))
+    return (
+      isOneNode(view, consumer.task, copy.volume) &&
+      writesTo(consumer.task, copy.volume) &&
+      listSharers(view, consumer, copy.volume).every(({ spec }) => isJobSpec(spec))
+    );
   if (writesTo(consumer.task, copy.volume)) return true;
   const writers = listOtherWriters(view, consumer, copy);
   return writers.length > 0 && writers.every(({ spec }) => isJobSpec(spec));

@@ -540,6 +540,19 @@ describe('the users of one volume', () => {
     expect(nodesOf(world)).toEqual(['n2']);
   });
 
+  test('give it up by the word of a job, if all are jobs and have to share one node', async () => {
+    const shared = { ...writes, VolumeOptions: { Labels: { 'tscluster.one-node': 'true' } } };
+    const job = { ...mounts(shared), Mode: { ReplicatedJob: {} } };
+    const world = await running(job);
+    await world.node('n1', { state: 'down' });
+    await world.spec('fill', job);
+    expect(dataNotes(world.store.view, world.get('fill')).waits).toEqual([
+      expect.stringContaining('fill.0 (then db.0 will start empty, too)'),
+    ]);
+    await move(world, { withoutData: true }, 'fill.0');
+    expect(['db', 'fill'].map((id) => world.tasks(id).at(-1).nodeId)).toEqual(['n2', 'n2']);
+  });
+
   test('keep it when a job gives it up', async () => {
     const world = await running();
     await world.node('n1', { state: 'down' });
