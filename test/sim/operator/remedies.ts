@@ -10,7 +10,6 @@ import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
 import { isKept } from '../../../src/tasks/task.ts';
-import { writesTo } from '../../../src/tasks/volumes.ts';
 import { findDefect, hasFiles, isOutOfReach, listCopies, listOwners } from '../../../src/volumes/claims.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
@@ -203,11 +202,8 @@ export class Remedies {
     const lost = volumes.filter((volume) =>
       files.isGivenUp(volume) ? !this.#awaitsMove(volume) : !files.hostsWith(volume)?.length,
     );
-    if (
-      lost.length === 0 ||
-      (isJobSpec(spec) && lost.some((volume) => this.#hasWaitingWriter(volume) || this.#isBegunAnew(volume)))
-    )
-      return false;
+    if (lost.length === 0 || lost.some((volume) => this.#isBegunAnew(volume, spec.Name))) return false;
+    if (isJobSpec(spec) && lost.some((volume) => this.#hasWaitingWriter(volume))) return false;
     for (const volume of lost) {
       if (this.#commands.backups.newestOf(volume)) this.#loses(`an empty start, although "${volume}" has a backup`);
       files.giveUp(volume, { text: '' });
@@ -228,13 +224,13 @@ export class Remedies {
       .some((task) => mountsOf(task).some((mount) => mount.volume === volume && mount.writes));
   }
 
-  /** Another job has been started empty, and is about to write. This one then joins it. */
-  #isBegunAnew(volume: string): boolean {
+  /** Another service has got other files already. An empty start would give the name two folders. */
+  #isBegunAnew(volume: string, name: string): boolean {
     const { view, world } = this.#terminal;
     if (view === undefined || !world.files.isGivenUp(volume)) return false;
     return listCopies(view, volume)
       .filter((copy) => !isOutOfReach(view, copy))
-      .some((copy) => listOwners(view, copy).some(({ task }) => writesTo(task, volume)));
+      .some((copy) => listOwners(view, copy).some(({ spec }) => spec.Name !== name));
   }
 
   /** A drained node has its files. An empty start would give the name a second folder. */
