@@ -49,12 +49,15 @@ export function isCurrentCopy(view: ClusterView, reported: ReportedVolume): bool
   return !(move.phase === 'failed' && (move.isRecovered || move.mayLeaveMark) && hasLaterCopy(view, reported));
 }
 
-/** Whether another node has gone on from these files. The volume may have moved again since. */
+/**
+ * Whether another node has gone on from these marked files. The volume may have moved again since,
+ * and a move back that was undone leaves the later generation here.
+ */
 function hasLaterCopy(view: ClusterView, { name, stamp }: ReportedVolume): boolean {
   return [...view.nodesWithVolume(name)].some((node) => {
     const other = findReported(node, name);
     if (other?.stamp === undefined || other.mark !== undefined) return false;
-    return other.stamp.lineage === stamp?.lineage && other.stamp.generation > stamp.generation;
+    return other.stamp.lineage === stamp?.lineage && other.stamp.generation >= stamp.generation;
   });
 }
 

@@ -207,6 +207,7 @@ describe('a task with its own volume', () => {
     await world.store.transact((tx) => tx.create('move', { ...failed, ...facts }));
     const left = { name: 'data', mark: { state: 'old', moveId: 'm' }, stamp: { ...stamp, generation: 0 } };
     expect(isCurrentCopy(world.store.view, left)).toBe(isCurrent);
+    expect(isCurrentCopy(world.store.view, { ...left, stamp })).toBe(isCurrent);
   });
 
   test('gets its copy back after a recovered move was given up, which the nodes had taken further', async () => {
