@@ -79,6 +79,9 @@ describe('volumes of all nodes', () => {
     await api.delete(`/services/${id}`);
     const { status, body } = await api.delete('/volumes/data-2');
     expect([status, body['message']]).toEqual([409, 'remove data-2: node host-n2: volume is in use - [t2]']);
+    first.use(assignedTask('t1', { spec: mounting('data-2') }));
+    first.release('t1');
+    expect((await api.delete('/volumes/data-2')).body['message']).toMatch(/\[t2\]; it was removed on host-n1$/);
     second.release('t2');
     expect((await api.delete('/volumes/data-2')).status).toBe(204);
   });

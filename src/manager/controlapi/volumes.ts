@@ -7,6 +7,7 @@ import { defined } from '../../lib/defined.ts';
 import type { ErrorDetails } from '../../lib/error-details.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
+import { listed } from '../../lib/listed.ts';
 import { volumeBackupLabel } from '../../model/backup-settings.ts';
 import type { Claim } from '../../model/claim.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -202,18 +203,19 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
     return moveId === undefined ? endClaims(tx, name, [...cleared, ...givenUp], only === undefined) : 0;
   });
   const isKnown = only === undefined && view.get('volume', name) !== undefined;
-  if (removed + claims + failures.length + silent.length === 0 && !isKnown && !hasBackup && !force) {
+  if (removed.length + claims + failures.length + silent.length === 0 && !isKnown && !hasBackup && !force) {
     throw new ClusterError('not_found', `get ${name}: no such volume`);
   }
+  const done = removed.length === 0 ? '' : `; it was removed on ${listed(removed.map(hostnameOf))}`;
   if (failures.length > 0) {
     const details: ErrorDetails = isInUse ? { code: 'in_use_by_task' } : {};
-    throw new ClusterError('conflict', `remove ${name}: ${failures.join('; ')}`, { details });
+    throw new ClusterError('conflict', `remove ${name}: ${failures.join('; ')}${done}`, { details });
   }
   if (silent.length > 0 && !force) {
     const hosts = silent.map(hostnameOf).join(', ');
     throw new ClusterError(
       'deadline',
-      `remove ${name}: it is left on ${hosts}, which does not answer: try again later`,
+      `remove ${name}: it is left on ${hosts}, which does not answer: try again later${done}`,
     );
   }
   if (isKnown) await store.transact((tx) => (refuseUsed(tx, name), tx.remove('volume', name)));
@@ -266,7 +268,8 @@ function matchesName(source: string, name: string): boolean {
 }
 
 interface Outcome {
-  readonly removed: number;
+  /** Nodes that have deleted files. */
+  readonly removed: readonly Node[];
   /** Nodes that do not have the volume now. */
   readonly cleared: readonly Node[];
   readonly failures: readonly string[];
@@ -289,7 +292,7 @@ async function removeFiles(
   const has = (node: Node) => findReported(node, name) ?? node.claims?.find(({ volume }) => volume === name);
   const refused = ({ reply }: { readonly reply: NodeReply | undefined }) => reply?.error !== undefined;
   return {
-    removed: replies.filter(({ reply }) => reply?.removed === true).length,
+    removed: replies.filter(({ reply }) => reply?.removed === true).map(({ node }) => node),
     cleared: replies.filter((one) => one.reply !== undefined && !refused(one)).map(({ node }) => node),
     failures: replies.filter(refused).map(({ node, reply }) => `node ${hostnameOf(node)}: ${reply?.error}`),
     isInUse: replies.some(({ reply }) => reply?.errorCode === 'in_use_by_task'),
