@@ -41,6 +41,22 @@ test('a drain moves the volume of a service without a task, although the backup 
   expect(run.at()).toBe(run.moves.at(-1).to);
 });
 
+test('a later copy on a third node wins, although the move of the backup waits for a dead one', async () => {
+  const run = await withDb();
+  await run.until('it runs', () => run.at() === 'a1');
+  run.host('a2').volumes.passMs = 3_000;
+  await run.move('a2');
+  const restore = await run.backUp();
+  await run.until('it runs', () => run.at() === 'a2');
+  await run.move('a3');
+  await run.until('it runs', () => run.at() === 'a3');
+  run.host('a1').powerOff();
+  await restore();
+  await run.world.pass(45_000);
+  expect(run.view.get('move', run.moves[0].id).phase).toBe('copying');
+  expect(run.at()).toBe('a3');
+});
+
 test('a service whose first task had no node in the backup finds its volume', async () => {
   const run = await emptyCluster();
   for (const { name } of run.world.agents) await run.set(name, 'pause');

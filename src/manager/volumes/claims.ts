@@ -238,8 +238,9 @@ function deriveClaimStates({ claims = [] }: Node, volumes: readonly ReportedVolu
 
 /** Gives each claim to the copy with the highest generation of its lineage (rule 6). */
 export function reconcileGenerations(tx: Transaction, volume: string): void {
+  const move = findActiveMove(tx, volume);
   // Both copies of a move have the same stamp. Its end decides.
-  if (findActiveMove(tx, volume) !== undefined) return;
+  if (move !== undefined && !move.isRecovered) return;
   const copies = listCopies(tx, volume);
   for (const copy of copies) {
     const known = copy.claim?.stamp;
@@ -247,6 +248,8 @@ export function reconcileGenerations(tx: Transaction, volume: string): void {
     const generationOf = (other: VolumeCopy) => other.reported?.stamp?.generation ?? 0;
     const [best] = copies
       .filter((other) => other === copy || other.claim === undefined || known.generation > 0)
+      // A recovered move may wait for a dead node, although a third one has gone on long since.
+      .filter(({ node }) => node.id !== move?.from && node.id !== move?.to)
       .filter(
         ({ node, reported }) => !node.isUnreported && reported?.stamp?.lineage === known.lineage && !reported.mark,
       )
