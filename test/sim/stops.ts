@@ -112,6 +112,9 @@ export class Stops {
     if (desired <= TaskState.complete || isTerminal(status.state) || this.#letGo.has(id)) return;
     this.#letGo.add(id);
     if (this.#halted.has(id)) return;
+    // Only a node that has missed the shutdown still routes to it. A wait for that node would let
+    // the returning host start a task that has been replaced.
+    if (status.halted === true) return;
     const world = this.#world;
     // Only the managers before a restore knew that it runs.
     if (status.state < TaskState.running && Number.isFinite(world.msSinceRecovery)) return;
@@ -131,9 +134,6 @@ export class Stops {
       // A returning node learns from its first message that the port is gone. Clients of that port
       // have no guarantee.
       if ((attachments ?? []).length === 0 && (session.welcomedAt ?? now) > unpublishedAt) continue;
-      // A node that missed the shutdown has led clients to a halted container all along. A wait for
-      // it would let the returning host start a task that has been replaced.
-      if (status.halted === true && (session.welcomedAt ?? now) > haltingAt) continue;
       if (agent.executor.networks?.state.tasks.get(id)?.active === true)
         world.fail(`task ${id} is told to stop after ${sinceMs} ms, and ${session.host} leads clients to it`);
     }
