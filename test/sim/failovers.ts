@@ -64,6 +64,9 @@ export class Failovers {
       else if (table === 'task') put(this.#tasks, before, after);
     }
     if (isRestored) return;
+    for (const { table, before, after } of events)
+      if (table === 'task' && before === undefined && after !== undefined)
+        this.#committedAt.set(after.id, this.#world.leader()?.clock?.now() ?? 0);
     for (const { table, before, after } of events) {
       if (table === 'node' && before !== undefined && after !== undefined) this.#nodeChanged(before, after);
       if (table !== 'task' || after === undefined) continue;
@@ -158,7 +161,6 @@ export class Failovers {
   }
 
   #created(task: Task): void {
-    this.#committedAt.set(task.id, this.#world.leader()?.clock?.now() ?? 0);
     const service = this.#services.get(task.serviceId);
     if (service === undefined || service.specVersion !== task.specVersion) return;
     const at = task.meta.createdAt;
