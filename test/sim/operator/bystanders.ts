@@ -72,7 +72,8 @@ export class Bystanders {
     const slot = `${before.spec.Name}.${watch.task.slot}`;
     if (!watch.isStopped) {
       if (task === undefined || this.#hasOwnCause(view, task)) return false;
-      watch.isStopped = !isWanted(task);
+      // The command may have ended by the time that its request to leave is carried out.
+      watch.isStopped = !isWanted(task) || task.leave !== undefined;
       if (watch.isStopped && !mountsOf(task).some(({ volume }) => volumes.includes(volume))) {
         const text = `${slot}, during a command on ${volumes.join(', ')}`;
         if (volumes.length > 0) world.violate({ invariant: 'stops', text });
