@@ -181,7 +181,7 @@ export function isDispensable(view: ClusterView, copy: VolumeCopy): boolean {
 
 /**
  * Why no owner may start on a copy, although its node may be well. `marked`: it is an old or a
- * partial copy. `missing`: its folder has vanished. `superseded`: its disk knows of a later copy
+ * partial copy. `missing`: its folder has vanished. `superseded`: the disks know of a later copy
  * than the store does.
  */
 export type CopyDefect = 'marked' | 'missing' | 'superseded';
@@ -194,7 +194,27 @@ export function findDefect(view: ClusterView, copy: VolumeCopy): CopyDefect | un
   // The node may make the folder anew if nobody insists on the files.
   if (claim.state === 'missing') return isDispensable(view, copy) ? undefined : 'missing';
   const supersededBy = reported?.stamp?.lineage === claim.stamp?.lineage ? reported?.stamp?.supersededBy : undefined;
-  return (supersededBy ?? 0) > getLatestGeneration(claim.stamp) ? 'superseded' : undefined;
+  const isSuperseded = (supersededBy ?? 0) > getLatestGeneration(claim.stamp) || hasLaterFilesInMove(view, claim);
+  return isSuperseded ? 'superseded' : undefined;
+}
+
+/**
+ * Whether a move that a recovered store has forgotten was carrying later files. They get the claim
+ * once that move is undone.
+ */
+function hasLaterFilesInMove(view: ClusterView, { volume, stamp }: Claim): boolean {
+  const generation = getLatestGeneration(stamp);
+  // Generations after a recovery lie above its time.
+  if (generation === 0 || generation > (view.cluster()?.recoveredAt ?? 0)) return false;
+  const later = listCopies(view, volume).flatMap(({ claim, reported }) =>
+    claim === undefined &&
+    reported?.stamp?.lineage === stamp?.lineage &&
+    (reported?.stamp?.generation ?? 0) > generation
+      ? [reported?.mark]
+      : [],
+  );
+  const hasTarget = (moveId: string) => later.some((mark) => mark?.state === 'partial' && mark.moveId === moveId);
+  return later.some((mark) => mark === undefined || (mark.state === 'old' && hasTarget(mark.moveId)));
 }
 
 /** Whether no task can use the copy now: its node is down, or it has a defect. */

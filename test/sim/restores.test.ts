@@ -57,6 +57,29 @@ test('a later copy on a third node wins, although the move of the backup waits f
   expect(run.at()).toBe('a3');
 });
 
+test('no task starts on the copy of the backup while a forgotten move has later files', async () => {
+  const run = await withDb();
+  await run.until('it runs', () => run.at() === 'a1');
+  const restore = await run.backUp();
+  run.host('a1').powerOff();
+  await run.world.pass(10_000);
+  run.host('a3').volumes.disk.import('data', 'the archive');
+  run.world.files.giveUp('data', { text: 'the archive' }).replaced();
+  await run.call('volume.adopt', { name: 'data', node: 'a3', dryRun: false });
+  await run.until('it runs', () => run.at() === 'a3');
+  run.host('a2').volumes.passMs = 3_000;
+  await run.move('a2');
+  await run.until('its source is marked', () => run.view.get('node', 'a3').volumes.some(({ mark }) => mark));
+  run.host('a3').crash();
+  await restore();
+  await run.put(specOf('db', ['data'], [], { Mode: { Replicated: { Replicas: 0 } } }), 0);
+  run.host('a1').start();
+  await run.put(specOf('db'));
+  run.host('a3').start();
+  await run.until('it runs', () => run.at());
+  expect(run.at()).toBe('a3');
+});
+
 test('a service whose first task had no node in the backup finds its volume', async () => {
   const run = await emptyCluster();
   for (const { name } of run.world.agents) await run.set(name, 'pause');

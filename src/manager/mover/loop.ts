@@ -71,9 +71,11 @@ export class Mover extends CommitLoop {
   }
 
   #record(events: readonly ChangeEvent[]): boolean {
-    for (const { table, after } of events) {
+    for (const { table, before, after } of events) {
       if (table === 'task' && after !== undefined && awaitsMove(after)) this.#waitingTasks.add(after.id);
       if (table === 'move' || (table === 'node' && this.#options.store.view.count('move') > 0)) this.#isBusy = true;
+      // It may be the source of a forgotten move, whose target has reported before.
+      if (table === 'node' && before?.isUnreported === true) this.#replanAt = 0;
       if (table === 'node' && after !== undefined && mayNeedUnaskedMove(after)) {
         this.#nodesToPlan.add(after.id);
         this.#replanAt = 0;
