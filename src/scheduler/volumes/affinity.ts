@@ -197,7 +197,7 @@ function placeOnVolumeNode(
   };
 }
 
-/** Has the task wait if it would begin a volume where a move has left a copy. The node rejects it. */
+/** Has the task wait if it would begin a volume where a move has left a copy. */
 function waitForLeftover({ task, consumer }: PlacementRequest, node: Node): VolumeWait | undefined {
   const volume = findMarkedVolume(task, node);
   if (volume === undefined || !consumer.own.includes(volume)) return undefined;
