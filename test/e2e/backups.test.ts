@@ -267,6 +267,8 @@ function faults() {
     await expectTicks();
     await eventually(async () => (await execute('ls', ['-A', folder(host(4), '.imports')])).stdout).toBe('');
     await eventually(() => statusOf('n4')).toBe('Ready');
+    // After an election the store says so before the node has found the new leader.
+    await eventually(() => sql('select 1').catch(String)).toBe('1');
     if (step !== 'prune' && victim !== 'node') await eventually(() => ok('backups ls -q data')).toBe(before);
     expect(await save()).toContain('is complete');
   });
