@@ -24,7 +24,8 @@
  *    for a restore, an import or `task move`, unless each has a failover delay.
  * 9. A restore or an import holds the volume (`volume-hold.ts`), and no task starts on the held
  *    copies. One transaction gives the new files the claim and ends the hold. If the operation
- *    fails, the claim stays as it was (`manager/backups/volume-restore.ts`).
+ *    fails, the claim stays as it was, but its copy has the new files if its node had already
+ *    swapped them in (`manager/backups/volume-restore.ts`).
  *
  * A slot owns a volume if its service has no other slot, or if no other slot mounts that name,
  * unless `x-sticky` is false. With `x-one-node` every replica owns it. The claim of other replicas

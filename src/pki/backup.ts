@@ -34,7 +34,7 @@ const nonce = Buffer.alloc(12);
 export const headBytesMax = 4096;
 const sliceBytes = 1 << 20;
 
-/** `snapshot` must come from the store that contains `cluster`. */
+/** Encrypts `snapshot` as a backup file. It must come from the store that contains `cluster`. */
 export async function* sealBackup(
   cluster: Cluster,
   snapshot: AsyncIterable<Uint8Array>,

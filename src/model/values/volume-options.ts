@@ -45,7 +45,10 @@ export function checkVolumeName(name: string): void {
   );
 }
 
-/** Undefined for a plain folder, and for a plugin. Errors: `invalid`, `unimplemented`. */
+/**
+ * Reads which file system a volume's options mount. Undefined for a plain folder, and for a plugin.
+ * Errors: `invalid`, `unimplemented`.
+ */
 export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFileSystem | undefined {
   const { Options: given = {} } = volume?.DriverConfig ?? {};
   if (!hasLocalDriver(volume) || Object.keys(given).length === 0) return undefined;

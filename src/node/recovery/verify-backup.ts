@@ -23,7 +23,10 @@ export interface VerifiedBackup {
 /** No node dials this address. */
 const nowhere = { listenAddr: '127.0.0.1:2377', advertiseAddr: '127.0.0.1:2377' };
 
-/** `secret`: see `openBackup`. Errors: as there, and whatever keeps a manager from starting. */
+/**
+ * Restores a backup file into a temporary manager, to prove that it can be restored. `secret`: see
+ * `openBackup`. Errors: as there, and whatever keeps a manager from starting.
+ */
 export async function verifyBackup(file: Uint8Array, secret: string): Promise<VerifiedBackup> {
   const { clusterId, madeAt, snapshot } = openBackup(file, secret);
   const directory = await mkdtemp(join(tmpdir(), 'tscluster-verify-'));
