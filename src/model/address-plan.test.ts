@@ -26,6 +26,28 @@ describe('address plan', () => {
     }
   });
 
+  test.each([
+    ['10.0.0.4/24', '10.0.0.0/16', '10.1.0.0/16'],
+    ['10.0.1.20/24', '10.0.0.0/16', '10.1.0.0/16'],
+    ['10.128.0.2/32', '10.128.0.0/16', '10.0.0.0/9'],
+    ['10.248.3.2/24', '10.248.0.0/16', '10.0.0.0/9'],
+    ['10.255.3.2/24', '10.255.0.0/16', '10.0.0.0/9'],
+  ])('defaults on %s spare %s, also beside routes to all private addresses', (own, cloud, first) => {
+    for (const routes of [[], ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'].flatMap(eth0)]) {
+      const { addressPools, gatewayPools, ingressPool } = planAddresses({}, eth0(own), routes);
+      const pools = [...addressPools, ...gatewayPools, ingressPool];
+      expect(pools.filter((pool) => overlaps(block(pool), block(cloud)))).toEqual([]);
+      expect(addressPools[0]).toBe(first);
+    }
+  });
+
+  test("the host's /16 is used if the user chooses it, or nothing else is left", () => {
+    const given = { addressPools: ['10.0.128.0/17'], gatewayPools: ['10.0.64.0/18'], ingressPool: '10.0.1.0/24' };
+    expect(planAddresses(given, eth0('10.0.0.4/24'))).toMatchObject(given);
+    const crowded = ['10.0.0.4/8', '172.16.0.4/12', '192.168.0.4/24'].flatMap(eth0);
+    expect(planAddresses({}, crowded).addressPools[0]).toBe('192.168.1.0/24');
+  });
+
   test('a host that is on all of 10/8 gets another block', () => {
     const plan = planAddresses({}, eth0('10.3.4.5/8'));
     expect(plan.addressPools[0]).toMatch(/^192\.168\./);

@@ -1,7 +1,7 @@
 /**
  * The address plan of a new cluster: the blocks given to `init`, and defaults for the others.
- * Defaults avoid the given blocks and the host's own networks. They also avoid networks that the
- * host has routes to, as far as possible. Pure.
+ * Defaults avoid the given blocks and the host's own networks. As far as possible, they also avoid
+ * networks that the host has routes to, and the /16 around each of its addresses. Pure.
  */
 import { invalid } from '../lib/errors.ts';
 import { defaultClusterNetwork } from './network.ts';
@@ -20,6 +20,8 @@ const subnetSizeMax = 29;
 const gatewaySubnetSize = 24;
 const ingressSizeMax = 30;
 const poolsMax = 64;
+/** The usual size of a cloud network. Its hosts see their own subnet, and none of the others. */
+const cloudNetworkSize = 16;
 
 const addressPoolCandidates = [...defaultClusterNetwork.addressPools, '192.168.0.0/16', '172.16.0.0/13'];
 const gatewayPoolCandidates = [
@@ -79,7 +81,9 @@ export function planAddresses(
   }
   const subnetSize = given.subnetSize ?? defaultClusterNetwork.subnetSize;
   const avoided = [...taken.map(({ block }) => block), ...asked.map(({ block }) => block)];
-  const spared = blocksOf(routes.map(({ cidr }) => cidr));
+  const routed = blocksOf(routes.map(({ cidr }) => cidr));
+  const near = blocksOf(host.map(({ cidr }) => cidr.replace(/\d+$/, `${cloudNetworkSize}`)));
+  const spared = [[...routed, ...near], routed, near, []];
   const gatewayPools =
     given.gatewayPools?.map(canonical) ??
     freeParts('--gateway-pool', { candidates: gatewayPoolCandidates, avoided, spared, longest: gatewaySubnetSize });
@@ -129,27 +133,27 @@ function read(flag: Flag, text: string, longest: number): Asked {
 interface Search {
   readonly candidates: readonly string[];
   readonly avoided: readonly Block[];
-  /** Avoided unless nothing else is left. */
-  readonly spared: readonly Block[];
+  /** Also avoided: the first of these lists that leaves anything. */
+  readonly spared: readonly (readonly Block[])[];
   /** The longest usable prefix length. */
   readonly longest: number;
 }
 
 /** The free blocks of the first candidate that has any. */
 function freeParts(flag: Flag, { candidates, avoided, spared, longest }: Search): readonly string[] {
-  for (const blocks of [[...avoided, ...spared], avoided]) {
+  for (const blocks of spared) {
     for (const candidate of blocksOf(candidates)) {
-      const parts = without(candidate, blocks, longest).slice(0, poolsMax);
+      const parts = without(candidate, [...avoided, ...blocks], longest).slice(0, poolsMax);
       if (parts.length > 0) return parts.map(formatBlock);
     }
   }
   throw invalid(`this host is on all networks that addresses could be taken from: name a free one with ${flag}`);
 }
 
-function freeWhole(avoided: readonly Block[], spared: readonly Block[]): string {
+function freeWhole(avoided: readonly Block[], spared: Search['spared']): string {
   const candidates = blocksOf(ingressPoolCandidates);
   const isClear = (of: readonly Block[]) => (block: Block) => !of.some((other) => overlaps(block, other));
-  const free = candidates.find(isClear([...avoided, ...spared])) ?? candidates.find(isClear(avoided));
+  const [free] = spared.flatMap((blocks) => candidates.filter(isClear([...avoided, ...blocks])));
   if (free !== undefined) return formatBlock(free);
   throw invalid('this host is on all networks that addresses could be taken from: name a free one with --ingress-pool');
 }
