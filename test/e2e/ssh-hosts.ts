@@ -46,7 +46,7 @@ function systemFiles(host: Host, hosts: Hosts): Record<string, string> {
     'bin/dpkg': `#!/bin/sh\ncat ${host.dir}/arch`,
     'bin/dpkg-query': `#!/bin/sh\n[ -s ${host.dir}/installed ] && echo installed`,
     'bin/tscluster': `#!/bin/sh\necho tscluster version $(cat ${host.dir}/installed)`,
-    'bin/systemctl': `#!/bin/sh\n[ $1 = restart ] && ${restart}`,
+    'bin/systemctl': `#!/bin/sh\n[ $1 = cat ] || { [ $1 = restart ] && ${restart}; }`,
     'bin/journalctl': `#!/bin/sh\ntail -n 5 ${host.dir}/daemon.log`,
     'bin/node': '',
     'etc/tscluster/daemon.env': `TSCLUSTER_DATA_DIR=${host.dir}/data\n`,

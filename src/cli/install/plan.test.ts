@@ -46,6 +46,7 @@ test('a package that is not configured, or whose daemon is the old one, is not c
   const current = (status, info) =>
     isCurrent({ facts: factsOf(`package ${status}\nversion 0.2.0+bbbb`), info }, release);
   expect(current('installed', member('a'))).toBe(true);
+  expect(current('installed\nunfinished', member('a'))).toBe(false);
   expect(current('unpacked', member('a'))).toBe(false);
   expect(current('installed', { ServerVersion: '0.2.0+aaaa' })).toBe(false);
 });

@@ -1,12 +1,12 @@
 /** The machine's apt, on folders of the test and with a dpkg that only notes its calls. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { findProgram } from '../../worker/system/programs.ts';
-import { aptScript } from './scripts.ts';
+import { aptScript, avoidIdleHaproxy } from './scripts.ts';
 
 const locks = [
   'var/lib/apt/lists/lock',
@@ -94,5 +94,31 @@ describe.skipIf(findProgram('apt-get') === undefined)('the installation', () => 
   test('does not repeat what fails for another reason', async () => {
     const dir = newSystem({ dpkg: '#!/bin/sh\necho "$*" >>"${0%/*}/calls"; case "$*" in *--unpack*) exit 1; esac' });
     expect(await install(dir)).toMatchObject({ code: 1, unpacked: 1 });
+  });
+});
+
+describe("HAProxy's own service", () => {
+  /** Each word is a file that stands for a fact of the host. */
+  const programs = `systemctl() { [ -e unit ] && case "$*" in 'disable --now haproxy.service') rm running; esac; }
+dpkg() { echo 'missing     /usr/share/doc/haproxy/NEWS'; [ ! -e edited ] || echo '??5?????? c /etc/haproxy/haproxy.cfg'; }`;
+  const brings = 'touch unit running automatic';
+
+  test.each([
+    ['is off if the installation brought it', '', [brings], false],
+    ['is off after a failed run and a second one', '', [`${brings}; false`, 'true'], false],
+    ['is off after a killed run and a second one', '', [`${brings}; kill -9 $$`, 'true'], false],
+    ['need not come at all', '', ['true'], false],
+    ['stays if the host had it', brings, ['true'], true],
+    ['stays if the user has installed it after a failed run', '', ['false', 'touch unit running'], true],
+    ['stays if the user has configured it after a failed run', '', [`${brings}; false`, 'touch edited'], true],
+    ['stays at an upgrade if the user has turned it on', '', [brings, 'touch running'], true],
+  ])('%s', (_, before, runs, isRunning) => {
+    const cwd = mkdtempSync(join(tmpdir(), 'apt-'));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    writeFileSync(join(cwd, 'apt-mark'), '#!/bin/sh\n[ ! -e automatic ] || echo haproxy', { mode: 0o755 });
+    const sh = (script: string) => spawnSync('sh', ['-c', `PATH=.:$PATH\n${programs}\n${script}`], { cwd }).status;
+    sh(before);
+    for (const run of runs) expect(sh(avoidIdleHaproxy(run, 'note')) === 0).toBe(!/false|kill/.test(run));
+    expect(['running', 'note'].map((name) => existsSync(join(cwd, name)))).toEqual([isRunning, false]);
   });
 });

@@ -26,6 +26,8 @@ export interface Facts {
 
 export const aptLog = '/var/log/tscluster-install.log';
 const lock = '/run/tscluster-install.lock';
+/** Exists from before apt brings HAProxy's service until that is off, also across a power cut. */
+const haproxyNote = '/var/lib/tscluster-install.haproxy';
 /** A new cloud host often runs apt by itself. */
 const lockLimitS = 600;
 
@@ -49,6 +51,7 @@ command -v apt-get >/dev/null && echo "arch $(dpkg --print-architecture)"
 [ -d /run/systemd/system ] && echo systemd
 echo "package $(dpkg-query -W -f '\${db:Status-Status}' tscluster)"
 echo "version $(tscluster --version | cut -d ' ' -f 3)"
+[ -e ${haproxyNote} ] && echo unfinished
 [ -e /usr/local/lib/tscluster/manifest ] && echo archive
 [ -S ${shellWord(socket)} ] && echo socket
 data=$(setting DATA_DIR)
@@ -73,7 +76,7 @@ export function parseFacts(output: string): Facts {
     arch: value('arch'),
     hasSystemd: has('systemd'),
     hasPackage: !['', 'not-installed', 'config-files'].includes(value('package')),
-    installed: value('package') === 'installed' ? value('version') : '',
+    installed: value('package') === 'installed' && !has('unfinished') ? value('version') : '',
     hasArchive: has('archive'),
     hasSocket: has('socket'),
     hasIdentity: has('identity'),
@@ -129,9 +132,23 @@ patiently apt-get -qy -o Dpkg::Options::=--force-confold \\
   --install-recommends --no-remove --allow-downgrades --reinstall install "$1"`;
 }
 
+/**
+ * Runs `installation`, and turns off the HAProxy service that it brings, since the daemon starts its
+ * own. After a run that broke off, the user may have asked for that package or configured it.
+ */
+export function avoidIdleHaproxy(installation: string, note: string): string {
+  return `systemctl cat haproxy.service >/dev/null 2>&1 || touch ${note}
+(${installation}) || exit
+[ -e ${note} ] || exit 0
+if [ -n "$(apt-mark showauto haproxy)" ] && ! dpkg --verify haproxy | grep -q ' /etc/'; then
+  systemctl disable --now haproxy.service
+fi
+rm ${note}`;
+}
+
 /** Reads the package from its input. Once that has arrived, it goes on without the connection. */
 export function installScript(sha256: string): string {
-  const logged = `exec </dev/null >${aptLog} 2>&1\n${aptScript(lockLimitS)}`;
+  const logged = `exec </dev/null >${aptLog} 2>&1\n${avoidIdleHaproxy(aptScript(lockLimitS), haproxyNote)}`;
   return `trap '' HUP
 folder=$(mktemp -d /var/tmp/tscluster-install.XXXXXX) || exit
 trap 'rm -rf "$folder"' EXIT
