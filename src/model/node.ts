@@ -71,9 +71,11 @@ export interface NetworkProblem {
   readonly networkId?: string;
   /**
    * `manager`: its Raft log or that log's disk. `answers`: a route answers mostly with 5xx.
-   * `tunnel`: no traffic can pass it. Absent: anything else.
+   * `tunnel`: no traffic can pass it. `unfit`: it cannot start tasks. Absent: anything else.
    */
-  readonly kind?: 'disk' | 'manager' | 'firewall' | 'proxy' | 'answers' | 'tunnel';
+  readonly kind?: 'disk' | 'manager' | 'firewall' | 'proxy' | 'answers' | 'tunnel' | 'unfit';
+  /** What an unfit node lacks. Leaders up to 0.3.0 do not store it. */
+  readonly lacks?: 'room' | 'runtime' | 'disk';
   /** What a firewall drops. */
   readonly traffic?: Traffic | 'routes' | 'tunnel';
   /** The commands on the node that fix it. */
@@ -144,4 +146,9 @@ export interface NodeStatus {
   readonly since: number;
   /** It went down together with many others, and the brake still holds its tasks in place. */
   readonly braked?: true;
+}
+
+/** Whether the node has reported that it cannot start tasks. */
+export function isUnfit({ networkProblems }: Node): boolean {
+  return networkProblems?.some(({ kind }) => kind === 'unfit') === true;
 }

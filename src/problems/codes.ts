@@ -8,6 +8,7 @@ export const problemCodes = [
   'ping-failing',
   'node-down',
   'node-fault',
+  'node-unfit',
   'node-outdated',
   'failover-braked',
   'drain-unfinished',

@@ -64,15 +64,23 @@ function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts,
 
 /** What concerns a service or a network is a problem of the services. */
 export function* reportedProblems(name: string, reports: readonly NetworkProblem[]): Iterable<Found> {
-  for (const { kind, serviceId, networkId, commands = [], message } of reports) {
+  for (const { kind, lacks, serviceId, networkId, commands = [], message } of reports) {
     if (serviceId !== undefined || networkId !== undefined) continue;
     const text = `node ${name}: ${message}`;
     if (kind === 'manager') yield { code: 'manager-disk', check: 'disk', text, remedy: on(name, kernelLog) };
     else if (kind === 'disk') yield { code: 'disk-full', check: 'disk', text, remedy: [{ run: prune }] };
+    else if (kind === 'unfit') yield { code: 'node-unfit', check: 'nodes', text, remedy: unfitRemedy(name, lacks) };
     else if (kind === 'firewall' || commands.length > 0)
       yield { code: 'firewall', check: 'firewall', text, remedy: on(name, ...commands) };
     else yield { code: 'node-fault', check: 'nodes', text, remedy: on(name, restart) };
   }
+}
+
+function unfitRemedy(name: string, lacks: NetworkProblem['lacks']): Problem['remedy'] {
+  if (lacks === 'room') return [{ run: prune }];
+  // The containers belong to their shims, and outlast it.
+  if (lacks === 'runtime') return on(name, 'systemctl restart containerd');
+  return lacks === 'disk' ? on(name, kernelLog) : [];
 }
 
 /** A version that knows no certificates knows no routes either, and admits no proxy. */

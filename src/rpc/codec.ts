@@ -179,6 +179,7 @@ const networkProblem = record({
   serviceId: optional(short),
   networkId: optional(short),
   kind: optional(short),
+  lacks: optional(short),
   traffic: optional(short),
   commands: optional(list(short, 16)),
   message: short,

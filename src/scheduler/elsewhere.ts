@@ -12,7 +12,7 @@ export function fitsElsewhere(view: ClusterView, { spec }: Service, task: Task):
   for (const node of view.list('node')) {
     if (node.id === task.nodeId || !isReady(node)) continue;
     const info = new NodeInfo(node);
-    if (firstRefusal(constraints, info) !== undefined) continue;
+    if (info.isUnfit || firstRefusal(constraints, info) !== undefined) continue;
     for (const other of view.tasksOfNode(node.id)) if (isOnNode(other)) info.put(other);
     if (firstRefusal(filters, info) === undefined) return true;
   }

@@ -64,6 +64,8 @@ function fitOf(
     const { reason, remedy } = refusalWords(filter, info, task, context.view);
     return { ...head, Reason: reason, Remedy: remedy };
   }
+  if (info.isUnfit)
+    return { ...head, Reason: '', Remedy: '', Note: 'used only if no other node fits: it cannot start tasks' };
   const failures = info.failures(groupKey(task), context.now);
   const note = `used only if no other node fits: ${failures} tasks of this version failed here in the last 5 minutes`;
   return { ...head, Reason: '', Remedy: '', ...(failures >= failuresFaulty ? { Note: note } : {}) };

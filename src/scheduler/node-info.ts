@@ -5,6 +5,7 @@
 
 import { assert } from '../lib/assert.ts';
 import { BoundedCache } from '../lib/bounded-cache.ts';
+import { isUnfit } from '../model/node.ts';
 import type { Node, Task } from '../model/objects.ts';
 import type { GenericResource, Resources } from '../model/spec.ts';
 import { fixedHostPortsOf } from '../model/values/ports.ts';
@@ -75,12 +76,14 @@ export class NodeInfo {
   #idHash: number | undefined;
   #node: Node;
   #isReady: boolean;
+  #isUnfit: boolean;
   #capacity: Capacity;
 
   constructor(node: Node, counts = new ServiceCounts()) {
     this.#counts = counts;
     this.#node = node;
     this.#isReady = isReady(node);
+    this.#isUnfit = isUnfit(node);
     this.#capacity = capacityOf(node);
   }
 
@@ -91,11 +94,17 @@ export class NodeInfo {
   set node(node: Node) {
     this.#node = node;
     this.#isReady = isReady(node);
+    this.#isUnfit = isUnfit(node);
     this.#capacity = capacityOf(node);
   }
 
   get isReady(): boolean {
     return this.#isReady;
+  }
+
+  /** It cannot start tasks, so it gets only those that fit nowhere else. */
+  get isUnfit(): boolean {
+    return this.#isUnfit;
   }
 
   tasksOf(serviceId: string): number {

@@ -92,7 +92,7 @@ export function planRebalance(view: ClusterView, { services, now, avoided }: Reb
     .map(({ service }) => wantedOf(view, service).map((task) => ({ ...task, spec: service.spec.TaskTemplate })));
   if (groups.length === 0) return { Moves: [], Skipped };
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
-  const targets = index.infos().filter(({ node }) => avoided?.has(node.id) !== true);
+  const targets = index.infos().filter(({ node, isUnfit }) => !isUnfit && avoided?.has(node.id) !== true);
   const Moves: RebalanceMove[] = [];
   const moveOne = (tasks: Task[], byLoad: boolean) => {
     const found = Moves.length < movesMax ? bestMove(tasks, { index, targets, now, byLoad }) : undefined;

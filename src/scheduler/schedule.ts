@@ -1,7 +1,8 @@
 /**
  * Finds nodes for equal tasks: it filters every node once, then gives each task to the best node of
  * the least used spread branch. It costs nodes + tasks × log(nodes), whatever the order of events.
- * Ties break by a hash of node and service, never at random.
+ * Ties break by a hash of node and service, never at random. Unfit nodes get a second round, for
+ * the tasks that are left: as a mere score, they would win wherever their branch is the emptiest.
  */
 
 import type { Task } from '../model/objects.ts';
@@ -53,21 +54,23 @@ export function scheduleGroup(
   if (sample === undefined) return { placed: [], unplaced: [], refusals: new Map() };
   const filters = filtersFor(sample);
   const nodes: readonly NodeInfo[] = Array.isArray(infos) ? infos : [...infos];
-  const criteria = criteriaOf(sample, nodes, now);
   const levels = spreadLevels(sample.spec.Placement);
-  const root =
-    levels.length === 0
-      ? new Leaf(best(nodes, { criteria, filters, count: tasks.length }), criteria)
-      : branch(
-          nodes.map((info) => read(newCandidate(info, fits(filters, info)), criteria)),
-          levels,
-          criteria,
-        );
+  const placeAmong = (areUnfit: boolean) => {
+    const criteria = criteriaOf(sample, nodes, now);
+    const isOpen = (info: NodeInfo) => info.isUnfit === areUnfit && fits(filters, info);
+    const root = rootOf(nodes, levels, { criteria, isOpen, count: tasks.length });
+    return (task: Task) => {
+      const old = task.replaces === undefined ? undefined : infoOfTask(task.replaces);
+      return root.place(task, filters) ?? (old?.isUnfit === areUnfit ? placeOver(task, filters, old) : undefined);
+    };
+  };
+  const placeOnSound = placeAmong(false);
+  let placeOnUnfit: typeof placeOnSound | undefined;
   const placed: Placement[] = [];
   const unplaced: Task[] = [];
   for (const task of tasks) {
     const info =
-      placeAsPlanned(task, filters, nodes) ?? root.place(task, filters) ?? placeOver(task, filters, infoOfTask);
+      placeAsPlanned(task, filters, nodes) ?? placeOnSound(task) ?? (placeOnUnfit ??= placeAmong(true))(task);
     if (info === undefined) unplaced.push(task);
     else placed.push({ task, nodeId: info.node.id, generic: info.assignedTo(task.id) });
   }
@@ -77,7 +80,7 @@ export function scheduleGroup(
 /** The node that a rebalancing chose, if it still fits. */
 function placeAsPlanned(task: Task, filters: readonly Filter[], nodes: readonly NodeInfo[]): NodeInfo | undefined {
   const info = task.rebalancesTo === undefined ? undefined : nodes.find(({ node }) => node.id === task.rebalancesTo);
-  return info !== undefined && placeAt(info, task, filters) === undefined ? info : undefined;
+  return info?.isUnfit === false && placeAt(info, task, filters) === undefined ? info : undefined;
 }
 
 /** Validates the nodes of preassigned tasks, which must share a service and spec version. */
@@ -130,15 +133,9 @@ function fits(filters: readonly Filter[], info: NodeInfo): boolean {
  * stops before this one starts. Start-first: both run for a moment, so only the limit per node may
  * be exceeded, and only here: one task too many is better than an update that never ends.
  */
-function placeOver(
-  task: Task,
-  filters: readonly Filter[],
-  infoOfTask: (taskId: string) => NodeInfo | undefined,
-): NodeInfo | undefined {
+function placeOver(task: Task, filters: readonly Filter[], info: NodeInfo): NodeInfo | undefined {
   const { handover, replaces } = task;
   if (handover === undefined || replaces === undefined) return undefined;
-  const info = infoOfTask(replaces);
-  if (info === undefined) return undefined;
   const [withoutOld, beside] = handover === 'stop-first' ? [filters, []] : split(filters);
   if (!fits(beside, info) || !info.without(replaces, () => fits(withoutOld, info))) return undefined;
   info.take(task, handover === 'stop-first' ? replaces : undefined);
@@ -211,20 +208,27 @@ function readAgain(one: Candidate, serviceId: string): Candidate {
 
 interface Choice {
   readonly criteria: Criteria;
-  readonly filters: readonly Filter[];
+  readonly isOpen: (info: NodeInfo) => boolean;
   readonly count: number;
+}
+
+function rootOf(nodes: readonly NodeInfo[], levels: readonly string[], choice: Choice): Branch {
+  const { criteria, isOpen } = choice;
+  if (levels.length === 0) return new Leaf(best(nodes, choice), criteria);
+  const candidates = nodes.map((info) => read(newCandidate(info, isOpen(info)), criteria));
+  return branch(candidates, levels, criteria);
 }
 
 /**
  * The best `count` nodes that fit. `count` tasks never need more, because each changes only its own
  * node.
  */
-function best(nodes: readonly NodeInfo[], { criteria, filters, count }: Choice): readonly Candidate[] {
+function best(nodes: readonly NodeInfo[], { criteria, isOpen, count }: Choice): readonly Candidate[] {
   const kept: Candidate[] = [];
   let worst: Heap<Candidate> | undefined;
   let spare: Candidate | undefined;
   for (const info of nodes) {
-    if (!fits(filters, info)) continue;
+    if (!isOpen(info)) continue;
     const one = spare ?? newCandidate(info, true);
     one.info = info;
     read(one, criteria);

@@ -27,7 +27,12 @@ function compare(task: Task, own: NodeInfo, { index, now, view }: FitContext): s
   const reason = refusal === undefined ? '' : refusalWords(refusal, own, task, view).reason;
   const still = reason === '' ? '' : `; it would not be placed here now: ${reason}`;
   if (fit.length === 0) return `no other node of ${total} fits${still}`;
-  return `${fit.length + 1} of ${total} nodes fit; ${advantage(task, own, fit, now)}${spread(task, own)}${still}`;
+  const sound = fit.filter(({ isUnfit }) => !isUnfit);
+  const head = `${fit.length + 1} of ${total} nodes fit`;
+  if (sound.length === 0) return `${head}, but no other one can start tasks${still}`;
+  const unfit =
+    sound.length === fit.length ? '' : `, but ${fit.length - sound.length} of the others cannot start tasks`;
+  return `${head}${unfit}; ${advantage(task, own, sound, now)}${spread(task, own)}${still}`;
 }
 
 function advantage(task: Task, own: NodeInfo, others: readonly NodeInfo[], now: number): string {

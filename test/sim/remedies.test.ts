@@ -151,6 +151,11 @@ const ofNodes: Record<string, Row> = {
     ...upgraded,
   },
   'node-fault': reported({}, 'a2# systemctl restart tscluster', "the daemon repairs the host's network as it starts"),
+  'node-unfit': reported(
+    { kind: 'unfit', lacks: 'runtime' },
+    'a2# systemctl restart containerd',
+    'test/e2e/unfit.test.ts starts a real one',
+  ),
   'manager-disk': reported({ kind: 'manager' }, 'a2# dmesg --level=err,crit,warn', 'the disk has to be replaced'),
   'disk-full': reported({ kind: 'disk' }, 'tscluster image prune --force', "it frees a host's disk"),
   firewall: reported({ kind: 'firewall', commands: ['admit'] }, 'a2# admit', 'host-network-firewalls.test.ts runs it'),

@@ -6,6 +6,7 @@
 import { newId } from '../../lib/ids.ts';
 import { rebalanceMode } from '../../model/cluster-labels.ts';
 import { replicasOf } from '../../model/defaults.ts';
+import { isUnfit } from '../../model/node.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
 import { isUnderWay, movesMax, moveText, type Rebalancing, runAfter } from '../../model/rebalancing.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
@@ -65,7 +66,7 @@ function movesUnasked(view: ClusterView, { id, spec }: Service): boolean {
 }
 
 function takesTasks(node: Node | undefined): node is Node {
-  return node?.status.state === 'ready' && node.spec.Availability === 'active';
+  return node?.status.state === 'ready' && node.spec.Availability === 'active' && !isUnfit(node);
 }
 
 export class RebalanceLoop extends CommitLoop {

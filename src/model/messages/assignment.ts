@@ -224,12 +224,14 @@ export const problemCharsMax = 500;
 
 /** Truncates a node's problem report, because every manager stores it. */
 export function boundedProblems(problems: readonly NetworkProblem[]): readonly NetworkProblem[] {
-  return problems.slice(0, networkProblemsMax).map(({ serviceId, networkId, kind, traffic, commands, message }) => ({
-    ...defined({ serviceId, networkId, kind, traffic }),
-    // A command that is cut might do something else.
-    ...(commands !== undefined && commands.join().length <= problemCharsMax && { commands }),
-    message: message.slice(0, problemCharsMax),
-  }));
+  return problems
+    .slice(0, networkProblemsMax)
+    .map(({ serviceId, networkId, kind, lacks, traffic, commands, message }) => ({
+      ...defined({ serviceId, networkId, kind, lacks, traffic }),
+      // A command that is cut might do something else.
+      ...(commands !== undefined && commands.join().length <= problemCharsMax && { commands }),
+      message: message.slice(0, problemCharsMax),
+    }));
 }
 
 /** Reports in one `status` message; a longer one ends the session. */

@@ -3,6 +3,7 @@
 import type { SavedClaim } from '../../model/backup.ts';
 import { claimsKind } from '../../model/claim.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
+import { isUnfit } from '../../model/node.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -88,6 +89,7 @@ export function chooseRestoreTarget(view: ClusterView, saved: SavedClaim, now: n
       const info = index.get(id);
       return owners.filter(({ task }) => info === undefined || refusalAt(info, task) !== undefined).length;
     },
+    isUnfit,
     // The members of one database should not share a host.
     (node) => claimsOf(node).filter(({ slots }) => slots.some((slot) => services.has(parseSlot(slot).service))).length,
     (node) => claimsOf(node).length,

@@ -33,6 +33,7 @@ import type { Executor, ProblemSource } from '../executor/port.ts';
 import type { NetworkStateDriver } from '../network/network-driver.ts';
 import { AssignmentInbox } from './assignments.ts';
 import { FailingRoutes } from './failing-routes.ts';
+import { Fitness } from './fitness.ts';
 import { Halt } from './halt.ts';
 import { ImageCollector } from './image-collector.ts';
 import { ManagerStreams } from './manager-streams.ts';
@@ -141,6 +142,7 @@ class NodeAgent implements Agent {
   readonly #volumes: VolumeReports;
   readonly #images: ImageCollector | undefined;
   readonly #copies: SpareCopies | undefined;
+  readonly #fitness: Fitness | undefined;
   readonly #halt: Halt;
   readonly #inbox = new AssignmentInbox();
   #role: NodeRole | undefined;
@@ -194,7 +196,8 @@ class NodeAgent implements Agent {
     this.#copies = executor.blobs && new SpareCopies({ blobs: executor.blobs, clock, log, send });
     const sites = () => this.#networks.latest?.state.sites?.values() ?? [];
     this.#routes = options.network?.routeAnswers && new FailingRoutes({ clock, sites, answers: routeAnswers });
-    const others = [this.#routes, this.#images, forwarding, options.managerProblems].filter(
+    this.#fitness = executor.probes && new Fitness({ probes: executor.probes, clock, log });
+    const others = [this.#fitness, this.#routes, this.#images, forwarding, options.managerProblems].filter(
       (source) => source !== undefined,
     );
     this.#networks = new NodeNetworks({ driver: options.network, others, clock, log, send });
@@ -228,6 +231,7 @@ class NodeAgent implements Agent {
     await this.#tasks.resume();
     this.#isRunning = true;
     this.#usage?.start();
+    this.#fitness?.start();
     this.#stopWatching = this.#options.executor.watchDescription?.(() => {
       this.describe().catch((error) => this.#options.log.warn('describing this node', { reason: messageOf(error) }));
     });
@@ -324,6 +328,7 @@ class NodeAgent implements Agent {
     this.#volumes.stop();
     this.#usage?.stop();
     this.#stopWatching?.();
+    this.#fitness?.stop();
     this.#images?.stop();
     this.#routes?.stop();
     this.#copies?.stop();

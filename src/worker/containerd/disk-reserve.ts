@@ -10,7 +10,7 @@ export interface ReserveOptions {
 }
 
 /** Far less than a push leaves: a node that is short of space must still take over tasks. */
-const reserveBytes = 500e6;
+export const reserveBytes = 500e6;
 const checkMs = 100;
 
 /** The refusal is final, so the pull frees its bytes at once, and the task may go elsewhere. */

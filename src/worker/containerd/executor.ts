@@ -62,6 +62,7 @@ import { Preparation, taskLabel } from './preparation.ts';
 import { Runtime } from './runtime.ts';
 import { OciRuntimes } from './runtimes.ts';
 import { chooseSnapshotter } from './snapshotter.ts';
+import { HostProbes } from './start-probes.ts';
 import { StoredImages } from './stored-images.ts';
 import { TaskStates } from './task-state.ts';
 import { cgroupMeter, processesOf, usageOf } from './usage.ts';
@@ -137,6 +138,7 @@ export function createContainerdExecutor(options: ContainerdExecutorOptions): Co
 class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly volumes: Volumes;
   readonly images: StoredImages;
+  readonly probes: HostProbes;
   readonly blobs: ContainerdBlobs;
   readonly forwarding: LogForwarding;
   readonly watchdog: ShellWatchdog;
@@ -169,7 +171,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     const snapshotter = () => this.#chooseSnapshotter();
     const disks = () => this.images.disks();
     this.blobs = new ContainerdBlobs(this.#containerd, { disks });
+    this.probes = new HostProbes(this.#containerd, disks);
     const images = new ImageStore({
+      pulled: (error) => this.probes.notePull(error),
       blobs: this.blobs,
       disks,
       containerd: this.#containerd,

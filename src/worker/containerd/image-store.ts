@@ -60,6 +60,8 @@ export interface ImageStoreOptions extends ReserveOptions {
   readonly log: Log;
   readonly platform: ImagePlatform;
   snapshotter(): Promise<string>;
+  /** Called when a pull has ended, with its error if it has failed. */
+  pulled?(error?: unknown): void;
 }
 
 /** What a task knows of the managers' copy of its image. */
@@ -267,8 +269,10 @@ export class ImageStore {
         const image = await aboveReserve(parts, (full) =>
           new ImagePull(parts, { reference, source, lease, signal: AbortSignal.any([signal, full]) }).run(digest),
         );
+        this.#options.pulled?.();
         return { name: canonicalName(reference), digest, ...image };
       } catch (error) {
+        this.#options.pulled?.(error);
         throw unavailableImage(reference, error);
       }
     });

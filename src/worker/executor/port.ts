@@ -245,6 +245,24 @@ export interface ProblemSource {
   onProblems(handle: () => void): void;
 }
 
+/** A file system, and what it still takes. */
+export interface DiskStock extends DiskSpace {
+  /** With fewer free bytes, no task with a new image starts. */
+  readonly neededBytes: number;
+  /** Infinity: it has no fixed number. */
+  readonly freeInodes: number;
+}
+
+/** Tries what every start of a task needs. Each call may hang as long as its subject does. */
+export interface StartProbes {
+  askRuntime(): Promise<unknown>;
+  measureDisks(): Promise<readonly DiskStock[]>;
+  /** Makes a durable write that needs no space. */
+  touchDisk(path: string): Promise<void>;
+  /** Calls `handle` when a pull has succeeded, or has failed for lack of room. */
+  onPull(handle: (hadRoom: boolean) => void): void;
+}
+
 /** Kills containers at a deadline, whatever becomes of the agent. Times are monotonic. */
 export interface Watchdog {
   /** Sets or moves the deadline of a prepared container. */
@@ -256,6 +274,8 @@ export interface Watchdog {
 export interface Executor {
   /** Absent: its containers end with the agent's process. */
   readonly watchdog?: Watchdog;
+  /** Absent: it can always start tasks. */
+  readonly probes?: StartProbes;
   /** Absent: it stores no images. */
   readonly images?: NodeImages;
   /** Absent: a manager on this node keeps no copies of images. */
