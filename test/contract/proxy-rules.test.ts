@@ -143,7 +143,38 @@ test('kept connections never lend one client the address of another, and a chang
     expect(await Promise.all(agents.map((agent) => rig.status('https://a.test', { agent })))).toEqual([200, 403]);
   }
   expect(await stop()).toEqual(['200']);
-  expect((await rig.socket.rows('allowed')).size).toBe(2);
+  await expect.poll(() => rig.tick().then(() => rig.socket.rows('allowed'))).toHaveLength(2);
+});
+
+test('the list and the tasks of an old row stay for ten seconds, also under a new daemon, and serve nobody else', async () => {
+  const rig = await Rig.up();
+  const tasks = { web: [1], next: [2] };
+  const old = [rig.site('a.test', only('127.0.0.1/32', '127.0.0.7/32'))];
+  const next = [rig.site('a.test', { ...only('127.0.0.1/32'), serviceId: 'next' })];
+  const keptAfter = async (seconds: number) => {
+    for (let second = 0; second < seconds; second++) await rig.tick();
+    await rig.sync(false);
+    const { maps, servers } = await rig.socket.observe();
+    return [maps.allowed.size, [...servers].some(([name, { isEnabled }]) => isEnabled && name.includes('/t1:'))];
+  };
+  // What is used again gets its whole time again.
+  for (let round = 0; round < 2; round++) {
+    await rig.apply(old, tasks);
+    await rig.apply(next, tasks);
+    expect(await keptAfter(9)).toEqual([3, true]);
+  }
+  expect(await rig.status('https://a.test', { localAddress: '127.0.0.7' })).toBe(403);
+  expect((await rig.echo('https://a.test')).task).toBe(2);
+  await rig.part.close();
+  rig.startDaemon();
+  await rig.sync();
+  expect(await keptAfter(9)).toEqual([3, true]);
+  expect(await keptAfter(1)).toEqual([1, false]);
+
+  await rig.apply(old, tasks);
+  await rig.apply(next, tasks);
+  await rig.apply(next, { next: [2] });
+  expect(await keptAfter(0), 'a task that leaves is disabled at once').toEqual([3, false]);
 });
 
 test('the log has each request once, without its query, and says why one failed', async () => {

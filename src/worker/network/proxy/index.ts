@@ -17,6 +17,7 @@ import type { Desired, DriverPart, Failures, SyncOptions } from '../parts.ts';
 import { BusyTasks } from './busy-tasks.ts';
 import { certificatesOf, syncCertificates } from './certificates.ts';
 import { configText, type LogRing, type ProxySetup } from './config.ts';
+import { Leftovers } from './leftovers.ts';
 import { logOf } from './log.ts';
 import { acceptingOf, answersOf, changes, cleanUp, needsBackend, nothingObserved, planOf } from './plan.ts';
 import { hasOldLibraries, isProxy, programIdentity, proxyPids, signalProxies, startProxy } from './process.ts';
@@ -57,6 +58,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   readonly #program: string;
   readonly #backoff = new Backoff({ firstMs: 1_000, maxMs: 60_000 });
   readonly #busy: BusyTasks;
+  #leftovers: Leftovers;
   #socket: ProxySocket | undefined;
   #pid: number | undefined;
   /** Of the program, at the last sync. */
@@ -75,6 +77,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     this.#options = options;
     this.#program = options.program ?? 'haproxy';
     this.#busy = new BusyTasks(options.clock);
+    this.#leftovers = new Leftovers(options.clock);
   }
 
   get needsRetry(): boolean {
@@ -93,7 +96,8 @@ export class ProxyPart implements DriverPart, RouteProxy {
   ): Promise<readonly NetworkProblem[]> {
     // The disk has no sites. HAProxy keeps what it has until a manager has answered.
     if (isFromDisk === true && state.sites === undefined) return [];
-    if (!full && this.#applied !== undefined && isSameForProxy(this.#applied, state)) return this.#problems();
+    const maySkip = !full && this.#leftovers.isEmpty;
+    if (maySkip && this.#applied !== undefined && isSameForProxy(this.#applied, state)) return this.#problems();
     this.#applied = undefined;
     try {
       await (state.sites === undefined ? this.#stop() : this.#serve(state, isFromDisk === true));
@@ -181,7 +185,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     this.#pid = running?.pid;
     if (running === undefined) return;
     this.#refused = await syncCertificates(socket, certificatesOf(state, socket.dir));
-    await syncRoutes(socket, state);
+    await syncRoutes(socket, state, this.#leftovers);
     await this.#busy.follow(socket);
   }
 
@@ -237,6 +241,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
       if ((await programIdentity(this.#program)) !== this.#identity) return true;
       if (this.#pid !== undefined && !(await isProxy(this.#pid, socket.dir))) return true;
       if (this.isBehind) return false;
+      if (this.#pid !== undefined && this.#leftovers.isDue) return true;
       return (this.#pid === undefined || this.#failure !== undefined) && clock.monotonic() >= this.#nextStartAt;
     };
     this.#cancelWatch ??= clock.timer(watchEveryMs, () => {
@@ -273,6 +278,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     this.#backoff.reset();
     this.#nextStartAt = 0;
     this.#refused = new Map();
+    this.#leftovers = new Leftovers(this.#options.clock);
     this.#pid = this.#failure = this.#applied = undefined;
     const dir = (await this.#open())?.dir;
     if (dir === undefined || !existsSync(dir)) return;
@@ -328,12 +334,16 @@ function isSameForProxy(before: NetworkState, after: NetworkState): boolean {
 }
 
 /** Reads, and changes what differs, until nothing does. */
-async function syncRoutes(socket: ProxySocket, state: NetworkState): Promise<void> {
+async function syncRoutes(socket: ProxySocket, state: NetworkState, leftovers: Leftovers): Promise<void> {
+  leftovers.beginSync();
   for (let round = 0; ; round++) {
     const observed = await socket.observe();
     const counts = needsBackend(state, observed) ? await socket.counts() : new Map();
-    const commands = changes(planOf(state, observed, counts), observed, socket.dir);
-    if (commands.length === 0) return void (await socket.tell(cleanUp(state, observed)));
+    const commands = changes(leftovers.addTo(planOf(state, observed, counts), state, observed), observed, socket.dir);
+    if (commands.length === 0) {
+      leftovers.endSync();
+      return void (await socket.tell(cleanUp(state, observed)));
+    }
     const said = await socket.tell(commands);
     if (round === roundsMax) throw new ClusterError('internal', `HAProxy refuses a change: ${said.split('\n')[0]}`);
   }

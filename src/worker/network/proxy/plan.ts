@@ -146,6 +146,10 @@ function taskOf(server: string): string {
   return server.replace(/^[^/]*\//, '').split(':')[0] ?? '';
 }
 
+function backendOf(server: string): string {
+  return server.split('/')[0] ?? '';
+}
+
 function addressOf(server: string): string {
   return server.split(':').slice(1, 3).join(':');
 }
@@ -162,10 +166,34 @@ function has(node: { readonly gatewaySubnet: string } | undefined, address: stri
 
 /** Those that still have servers come last: a request may be under way there. */
 function freeBackends({ maps, servers }: Observed): string[] {
-  const used = new Set([...maps.routes.keys()].map((key) => rowAt(maps.routes, key)?.backend));
-  const draining = new Set([...servers.keys()].map((name) => name.split('/')[0]));
+  const used = usedBackends(maps);
+  const draining = new Set([...servers.keys()].map(backendOf));
   const free = backendNames.filter((name) => !used.has(name));
   return free.toSorted((a, b) => Number(draining.has(a)) - Number(draining.has(b)));
+}
+
+function usedBackends({ routes }: Maps): ReadonlySet<string | undefined> {
+  return new Set([probeBackend, ...[...routes.keys()].map((key) => rowAt(routes, key)?.backend)]);
+}
+
+/**
+ * The lists and servers to which no row of the plan leads. A task that has left is not among them,
+ * because it stops once this node has disabled it.
+ */
+export function leftoversOf(
+  plan: Plan,
+  { tasks }: NetworkState,
+  observed: Observed,
+): Record<'allowed' | 'servers', Rows> {
+  const used = usedBackends(plan.maps);
+  const servers = [...observed.servers].filter(
+    ([name, { isEnabled }]) => isEnabled && !used.has(backendOf(name)) && tasks.get(taskOf(name))?.active === true,
+  );
+  return {
+    allowed: new Map([...observed.maps.allowed].filter(([key]) => !plan.maps.allowed.has(key))),
+    // Only a server that has to be added needs its options.
+    servers: new Map(servers.map(([name]) => [name, ''])),
+  };
 }
 
 function rowAt(routes: Rows, key: string): RouteRow | undefined {
@@ -220,11 +248,16 @@ export function changes(plan: Plan, observed: Observed, dir: string): readonly s
   });
   const rows = mapNames.map((name) => rowChanges(pathsIn(dir).map(name), plan.maps[name], observed.maps[name]));
   const leaving = [...observed.servers].filter(([name, { isEnabled }]) => isEnabled && !plan.servers.has(name));
+  const used = usedBackends(observed.maps);
+  const disable = (isUsed: boolean) =>
+    leaving.filter(([name]) => used.has(backendOf(name)) === isUsed).map(([name]) => `disable server ${name}`);
   return [
+    // Their backend may be about to serve another route.
+    ...disable(false),
     ...coming,
     ...rows.flatMap(({ writes }) => writes),
     ...rows.toReversed().flatMap(({ deletions }) => deletions),
-    ...leaving.map(([name]) => `disable server ${name}`),
+    ...disable(true),
   ];
 }
 

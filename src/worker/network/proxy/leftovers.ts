@@ -1,0 +1,55 @@
+/**
+ * Keeps for a while what a changed or removed route led to, because a request may just have read
+ * the old row. A new daemon finds the leftovers in HAProxy, and their time begins again.
+ */
+import type { Clock } from '../../../lib/clock.ts';
+import type { NetworkState } from '../../../model/network.ts';
+import { leftoversOf, type Observed, type Plan } from './plan.ts';
+
+const keptMs = 10_000;
+
+export class Leftovers {
+  readonly #clock: Clock;
+  /** By list key or server name: when it may go. Undefined: a row may still lead to it. */
+  #ends: ReadonlyMap<string, number | undefined> = new Map();
+  /** When the sync began. If leftovers ended between its rounds, it might never find rest. */
+  #now = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get isEmpty(): boolean {
+    return this.#ends.size === 0;
+  }
+
+  /** One of them may go. */
+  get isDue(): boolean {
+    return [...this.#ends.keys()].some((name) => this.#hasEnded(name, this.#clock.monotonic()));
+  }
+
+  beginSync(): void {
+    this.#now = this.#clock.monotonic();
+  }
+
+  /** Returns the plan with the leftovers that have to stay. */
+  addTo(plan: Plan, state: NetworkState, observed: Observed): Plan {
+    const { allowed, servers } = leftoversOf(plan, state, observed);
+    this.#ends = new Map([...allowed, ...servers].map(([name]) => [name, this.#ends.get(name)]));
+    const keep = (rows: Plan['servers']) => [...rows].filter(([name]) => !this.#hasEnded(name, this.#now));
+    return {
+      maps: { ...plan.maps, allowed: new Map([...plan.maps.allowed, ...keep(allowed)]) },
+      servers: new Map([...plan.servers, ...keep(servers)]),
+    };
+  }
+
+  /** Starts the time of the new ones. Call it once HAProxy has all rows of the plan. */
+  endSync(): void {
+    const end = this.#clock.monotonic() + keptMs;
+    this.#ends = new Map([...this.#ends].map(([name, earlier]) => [name, earlier ?? end]));
+  }
+
+  #hasEnded(name: string, now: number): boolean {
+    return now >= (this.#ends.get(name) ?? Number.POSITIVE_INFINITY);
+  }
+}
