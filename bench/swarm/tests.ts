@@ -78,7 +78,7 @@ async function create(ground: Ground, replicas: number): Promise<Figures> {
   return { [`create ${replicas}`]: ms, [`create ${replicas} cpu`]: cpuMs / replicas };
 }
 
-/** Only where the daemon has chosen crun by itself. */
+/** Only where crun works. */
 async function createWithCrun(ground: Ground): Promise<Figures> {
   if (!(await hasCrun(ground))) return {};
   const ms = async (replicas: number) => (await timeCreation(ground, replicas, 'crun')).ms;
@@ -86,7 +86,7 @@ async function createWithCrun(ground: Ground): Promise<Figures> {
 }
 
 async function hasCrun({ leader }: Ground): Promise<boolean> {
-  return (await get<{ DefaultRuntime: string }>(leader, '/info')).DefaultRuntime === 'crun';
+  return 'crun' in (await get<{ Runtimes: object }>(leader, '/info')).Runtimes;
 }
 
 /** From the request to all replicas running, and what all daemons used meanwhile. */

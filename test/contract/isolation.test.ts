@@ -1,11 +1,14 @@
 /** What confines and limits a container, under real runc and crun. Needs root. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { ContainerSpec } from '../../src/model/spec.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import { hostFacts } from '../../src/worker/containerd/host.ts';
+import { wrapCrun } from '../fixtures/crun.ts';
 import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
 import { type ContainerdHost, makeTask, startContainerdHost } from './containerd-host.ts';
 
@@ -26,18 +29,18 @@ function i386(call: number) {
 }
 
 beforeAll(async () => {
+  // containerd inherits this. Its unit has -999, but not every machine permits a negative score.
+  const score = readFileSync('/proc/self/oom_score_adj');
+  writeFileSync('/proc/self/oom_score_adj', '300');
   host = await startContainerdHost();
+  writeFileSync('/proc/self/oom_score_adj', score);
   const programs = { '/sched_yield32': i386(158), '/keyctl32': i386(288), '/unknown32': i386(999) };
   const files = { ...busyboxFiles(), ...programFiles('/usr/bin/perl'), ...programs };
   const config = { WorkingDir: '/tmp', StopSignal: 'SIGUSR1' };
   await pushImage(`http://${host.registry}`, 'library/busybox:latest', buildImage({ files, config }));
   const relative = buildImage({ files: busyboxFiles(), config: { Volumes: { data: {}, '/data/': {} } } });
   await pushImage(`http://${host.registry}`, 'library/relative:latest', relative);
-  // crun refuses a host that mixes both versions of cgroups, so it gets to see only one.
-  const crun = join(host.directory, 'crun');
-  const script = 'umount /sys/fs/cgroup/unified 2>/dev/null; exec crun "$@"';
-  writeFileSync(crun, `#!/bin/sh\nexec unshare --mount sh -c '${script}' sh "$@"\n`, { mode: 0o755 });
-  executor = host.executor({ runtimes: { crun }, allows: ['privileged'] });
+  executor = host.executor({ runtimes: { crun: wrapCrun(host.directory) }, allows: ['privileged'] });
 });
 
 afterAll(() => host.close());
@@ -100,6 +103,46 @@ describe.each(['runc', 'crun'])('under %s', (runtime) => {
     const { firstLine, exec } = await start(`${script} || echo failed; exec sleep 1000`, { Ulimits });
     const expected = `unlimited unlimited ${hostFacts('').nofile}\n`;
     expect([await firstLine(), await exec(script)]).toEqual([expected, expected]);
+  });
+
+  test('a file, a socket and a file of a volume can be mounted read-only', async () => {
+    const [file, socket] = [join(host.directory, 'file'), join(host.directory, `${runtime}.sock`)];
+    writeFileSync(file, 'bound\n');
+    const server = createServer().listen(socket);
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const volume = { Type: 'volume', Source: runtime, Target: '/v' };
+    await (await start('echo stored >/v/file', { Mounts: [volume] })).output();
+    const Mounts = [
+      { Type: 'bind', Source: file, Target: '/f' },
+      { Type: 'bind', Source: socket, Target: '/s' },
+      { ...volume, VolumeOptions: { Subpath: 'file' } },
+    ].map((mount) => ({ ...mount, ReadOnly: true }));
+    const { output } = await start('cat /f /v; test -S /s && touch /f /s /v 2>&1 | grep -c Read-only', { Mounts });
+    expect(await output()).toBe('bound\nstored\n3\n');
+  });
+
+  test('a user that the image lacks has a HOME, in the task, its health check and commands', async () => {
+    const Healthcheck = { Test: ['CMD-SHELL', 'test "$HOME" = /'], Interval: 1e8, Retries: 1 };
+    const { firstLine, exec } = await start('echo $HOME; exec sleep 1000', { User: '999:999', Healthcheck });
+    expect(await firstLine()).toBe('/\n');
+    for (const [user, home] of Object.entries({ '': '/', 998: '/', root: '/root' }))
+      expect(await exec('echo $HOME', user)).toBe(`${home}\n`);
+  });
+
+  test("the service's own HOME holds for all users, and a mounted passwd counts", async () => {
+    const { exec } = await start('exec sleep 1000', { User: '999', Env: ['HOME=/own'] });
+    expect([await exec('echo $HOME'), await exec('echo $HOME', 'root')]).toEqual(['/own\n', '/own\n']);
+    const Source = join(host.directory, 'passwd');
+    writeFileSync(Source, 'app:x:999:999::/home/app:/bin/sh\n', { mode: 0o644 });
+    const Mounts = [{ Type: 'bind', Source, Target: '/etc/passwd', ReadOnly: true }];
+    expect(await (await start('echo $HOME', { User: '999', Mounts })).output()).toBe('/home/app\n');
+  });
+
+  test("a container does not inherit containerd's OOM score", async () => {
+    const script = 'cat /proc/self/oom_score_adj';
+    expect(await (await start(script)).output()).toBe(runtime === 'crun' ? '1\n' : '0\n');
+    expect(await (await start(script, { OomScoreAdj: 500 })).output()).toBe('500\n');
   });
 });
 

@@ -18,6 +18,7 @@ import { outputUntil } from './command-output.ts';
 import type { ExecutorContext } from './context.ts';
 import { checkAllowed } from './devices.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
+import { userHomeAnnotation } from './old-crun.ts';
 import { type OciProcess, processSpec } from './process.ts';
 import { mergedEnvironment } from './spec.ts';
 import { resolveUser } from './user.ts';
@@ -119,13 +120,18 @@ export class Commands {
 
   async #specOf(taskId: string, options: ExecOptions) {
     checkAllowed({ ...hostAccess(), isPrivileged: options.privileged }, this.#context.devices.allowed);
-    const user = options.user === '' ? undefined : await this.#user(taskId, options.user);
+    const { user, home } = options.user === '' ? {} : await this.#user(taskId, options.user);
     const all = this.#context.host.capabilities;
-    return processSpec(this.#context.containerd, taskId, (process) => ({
+    return processSpec(this.#context.containerd, taskId, (process, annotations) => ({
       ...(options.privileged ? unconfined(process, all) : process),
       args: options.args,
       terminal: options.terminal,
-      env: mergedEnvironment([...(options.terminal ? ['TERM=xterm'] : []), ...process.env, ...options.env]),
+      env: mergedEnvironment([
+        ...(options.terminal ? ['TERM=xterm'] : []),
+        ...process.env,
+        ...(home !== undefined && userHomeAnnotation in annotations ? [`HOME=${home}`] : []),
+        ...options.env,
+      ]),
       cwd: options.directory || process.cwd,
       ...defined({ user }),
       ...defined({ consoleSize: options.size }),
@@ -140,8 +146,8 @@ export class Commands {
       pid === undefined
         ? { passwd: '', group: '' }
         : { passwd: await readInRoot(root, '/etc/passwd'), group: await readInRoot(root, '/etc/group') };
-    const { uid, gid, additionalGids } = resolveUser(name, files);
-    return { uid, gid, additionalGids };
+    const { home, ...user } = resolveUser(name, files);
+    return { user, home };
   }
 }
 

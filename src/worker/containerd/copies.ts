@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { open, stat } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
@@ -17,7 +17,7 @@ import { processesIn } from './cgroups.ts';
 import type { ExecutorContext } from './context.ts';
 import { type CopyJob, copyCommand } from './copy-root.ts';
 import { ContainersService } from './gen/containerd/containers.ts';
-import { Options } from './gen/containerd/runc.ts';
+import { readRuntimeName } from './runtimes.ts';
 
 /** Each costs a Node.js process. Others wait their turn. */
 const copiesMax = 8;
@@ -84,9 +84,7 @@ export class Copies {
     const { containerd, random } = this.#context;
     const { container } = await containerd.call(ContainersService.get, { id: request.taskId });
     if (container?.spec === undefined) throw new ClusterError('not_found', `container ${request.taskId} has no spec`);
-    const { name = '', options } = container.runtime ?? {};
-    const binary = () => basename((options && Options.decode(options.value).binaryName) || 'runc');
-    const runtime = name === 'io.containerd.runc.v2' ? binary() : name;
+    const runtime = readRuntimeName(container);
     if (!plainRuntimes.includes(runtime)) throw cannotEnter(`the container's runtime is ${runtime}`);
     const spec = JSON.parse(Buffer.from(container.spec.value).toString()) as OciSpec;
     const { uid, gid } = spec.process.user;

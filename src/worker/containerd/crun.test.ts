@@ -7,9 +7,11 @@ import { tryCrun } from './crun.ts';
 import { OciRuntimes } from './runtimes.ts';
 
 test.each([
-  ['runs a container', '1.8.1 +CAP +SECCOMP', 0, 'crun'],
-  ['cannot run a container', '1.8.1 +CAP +SECCOMP', 1, 'runc'],
-  ['would ignore the system call filter', '1.8.1 +CAP', 0, 'runc'],
+  ['runs a container', '1.21 +CAP +SECCOMP', 0, 'crun'],
+  ["is Debian 12's", '1.8.1 +CAP +SECCOMP', 0, 'runc'],
+  ["is Ubuntu 24.04's", '1.14.1 +CAP +SECCOMP', 0, 'runc'],
+  ['cannot run a container', '1.21 +CAP +SECCOMP', 1, 'runc'],
+  ['would ignore the system call filter', '1.21 +CAP', 0, 'runc'],
   ['is too old', '0.17 +CAP +SECCOMP', 0, 'runc'],
 ])('with a crun that %s (%s, exit code %d), the default runtime is %s', async (_, version, code, expected) => {
   const directory = mkdtempSync(join(tmpdir(), 'crun-'));
@@ -23,4 +25,7 @@ test.each([
   expect(await runtimes.preferCrun((binary) => tryCrun(binary, trial), silentLog)).toBe(expected);
   expect(runtimes.get('').binary).toBe(expected === 'crun' ? crun : undefined);
   expect(runtimes.get('runc').binary).toBeUndefined();
+  // With no-new-privileges, only a service that names crun gets it.
+  expect([runtimes.get('', true).binary, runtimes.get('crun', true).binary]).toEqual([undefined, crun]);
+  expect(runtimes.get('crun').isOldCrun).toBe(expected === 'runc');
 });

@@ -21,8 +21,8 @@ export interface Trial {
 const id = 'crun-trial';
 const limitMs = 10_000;
 
-/** Runs the host's `true` in a container. Rejects with the reason why crun cannot. */
-export async function tryCrun(binary: string, trial: Trial): Promise<void> {
+/** Runs the host's `true` in a container, and returns crun's version. Rejects with why it cannot. */
+export async function tryCrun(binary: string, trial: Trial): Promise<string> {
   const about = await run(binary, ['--version']);
   const version = /^crun version (\S+)/.exec(about)?.[1] ?? '';
   // Old versions ignore mount options that they lack, such as recursive read-only.
@@ -36,6 +36,7 @@ export async function tryCrun(binary: string, trial: Trial): Promise<void> {
   const crun = (...args: string[]) => run(binary, ['--root', join(directory, 'state'), ...args, id], { limitMs });
   if (existsSync(join(directory, 'state', id))) await crun('delete', '--force'); // left by a kill
   await crun('run', '--bundle', directory);
+  return version;
 }
 
 function trialSpec({ cgroupParent, host: { arch, kernel } }: Trial) {

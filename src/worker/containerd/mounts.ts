@@ -79,9 +79,13 @@ export async function taskMounts(context: MountContext): Promise<readonly OciMou
 async function addMountPoints({ volumes }: MountContext, outer: FileMount, mounts: readonly OciMount[]): Promise<void> {
   for (const { destination, type, source } of mounts) {
     if (!destination.startsWith(`${outer.destination}/`)) continue;
-    const isFolder = type !== 'bind' || (await volumes.hasBindSource(`${source}/.`, false));
-    await addMountPoint(outer.source, posix.relative(outer.destination, destination), isFolder);
+    const needsFolder = type !== 'bind' || (await isFolder(volumes, source));
+    await addMountPoint(outer.source, posix.relative(outer.destination, destination), needsFolder);
   }
+}
+
+function isFolder(volumes: MountContext['volumes'], path: string): Promise<boolean> {
+  return volumes.hasBindSource(`${path}/.`, false);
 }
 
 function mountOf(context: MountContext, mount: Mount, at: number): Promise<OciMount> | OciMount {
@@ -99,7 +103,7 @@ async function bindMount(context: MountContext, mount: Mount): Promise<OciMount>
     destination: mount.Target,
     type: 'bind',
     source: relay ?? source,
-    options: [bind, options?.Propagation || 'rprivate', await access(context, mount)],
+    options: [bind, options?.Propagation || 'rprivate', await access(context, mount, relay ?? source)],
   };
 }
 
@@ -115,9 +119,12 @@ export async function checkBindSource(
 async function access(
   context: MountContext,
   { ReadOnly: isReadOnly, BindOptions: options }: Mount,
+  source: string,
 ): Promise<'rw' | 'ro' | 'rro'> {
   if (isReadOnly !== true) return 'rw';
   if (options?.ReadOnlyNonRecursive === true || options?.NonRecursive === true) return 'ro';
+  // Only a folder has submounts, and crun before 1.16 fails on `rro` for a file or a socket.
+  if (!(await isFolder(context.volumes, source))) return 'ro';
   if (await context.canProtectSubmounts()) return 'rro';
   if (options?.ReadOnlyForceRecursive !== true) return 'ro';
   throw mountError('bind', 'read-only submounts need Linux 5.12 and runc 1.1 on the node');
@@ -143,7 +150,7 @@ async function volumeMount(context: MountContext, mount: Mount, at: number): Pro
   };
   const source = await context.volumes.use(request, context.withImage, context.signal);
   if (isAnonymous) context.onAnonymous?.({ name: request.name, target: mount.Target });
-  const bind = ['rbind', 'rprivate', await access(context, mount)];
+  const bind = ['rbind', 'rprivate', await access(context, mount, source)];
   return { destination: mount.Target, type: 'bind', source, options: bind };
 }
 

@@ -22,8 +22,9 @@ import { healthPlan } from './health.ts';
 import { hostNetns } from './host.ts';
 import type { LocalImage } from './image-store.ts';
 import { checkBindSource, taskMounts } from './mounts.ts';
+import { adaptToOldCrun } from './old-crun.ts';
 import type { NewContainer } from './runtime.ts';
-import { containerSpec, type OciMount, wantsAppArmor } from './spec.ts';
+import { containerSpec, type OciMount, wantsAppArmor, wantsNoNewPrivileges } from './spec.ts';
 import type { ContainerRecord } from './task-state.ts';
 import { type ProcessUser, resolveUser } from './user.ts';
 
@@ -146,7 +147,7 @@ export class Preparation {
       'tscluster.service-name': serviceName,
       'tscluster.node': nodeId,
     };
-    const runtime = this.#context.ociRuntimes.get(access.runtime);
+    const runtime = this.#context.ociRuntimes.get(access.runtime, wantsNoNewPrivileges(container, access));
     const terminal = container.TTY ?? false;
     return {
       record,
@@ -154,7 +155,7 @@ export class Preparation {
         id,
         labels,
         image: image.name,
-        spec: ociSpec,
+        spec: runtime.isOldCrun === true ? adaptToOldCrun(ociSpec, user.home) : ociSpec,
         runtime,
         snapshotter,
         parent: image.chainId,

@@ -3,16 +3,18 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
+import type { Labels } from '../../model/spec.ts';
 import type { Containerd } from './client.ts';
 import { ContainersService } from './gen/containerd/containers.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import { encodeSpec } from './spec.ts';
 
-/** The fields of the OCI process spec that exec overrides. */
+/** The fields of the OCI process spec that are changed after it is made. */
 export interface OciProcess {
   readonly env: readonly string[];
   readonly cwd: string;
   readonly apparmorProfile?: string;
+  readonly oomScoreAdj?: number;
 }
 
 const processType = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
@@ -63,9 +65,16 @@ export async function execute(
 }
 
 /** The container's own process, with changes. */
-export async function processSpec(containerd: Containerd, id: string, change: (own: OciProcess) => object) {
+export async function processSpec(
+  containerd: Containerd,
+  id: string,
+  change: (own: OciProcess, annotations: Labels) => object,
+) {
   const { container } = await containerd.call(ContainersService.get, { id });
   if (container?.spec === undefined) throw new ClusterError('not_found', `container ${id} has no spec`);
-  const spec = JSON.parse(Buffer.from(container.spec.value).toString('utf8')) as { process: OciProcess };
-  return { typeUrl: processType, value: encodeSpec(change(spec.process)) };
+  const spec = JSON.parse(Buffer.from(container.spec.value).toString('utf8')) as {
+    process: OciProcess;
+    annotations?: Labels;
+  };
+  return { typeUrl: processType, value: encodeSpec(change(spec.process, spec.annotations ?? {})) };
 }

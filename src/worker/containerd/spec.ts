@@ -134,10 +134,14 @@ function processOf(input: SpecInput, capabilities: readonly string[]): Record<st
     cwd: posix.resolve('/', container.Dir || image.workingDir),
     capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
     rlimits: rlimitsOf(container.Ulimits ?? [], input.host.nofile),
-    noNewPrivileges: container.Privileges?.NoNewPrivileges === true || access?.hasNoNewPrivileges === true,
+    noNewPrivileges: wantsNoNewPrivileges(container, access),
     oomScoreAdj: container.OomScoreAdj ?? 0,
     ...(wantsAppArmor(container, access) ? defined({ apparmorProfile: appArmorProfile }) : {}),
   };
+}
+
+export function wantsNoNewPrivileges(container: ContainerSpec, access: HostAccess | undefined): boolean {
+  return container.Privileges?.NoNewPrivileges === true || access?.hasNoNewPrivileges === true;
 }
 
 export function wantsAppArmor(container: ContainerSpec, access: HostAccess | undefined): boolean {
