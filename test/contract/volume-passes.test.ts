@@ -246,4 +246,16 @@ describe('on any file system', () => {
     onTestFinished(() => (end.abort(), running));
     await expect.poll(() => seen).toMatch(expected);
   });
+
+  test('the kernel ends the programs of a copy first when memory runs out', async () => {
+    const lines: string[] = [];
+    await runConfined({
+      folder: join(directory, 'a/data'),
+      script: 'cat /proc/self/oom_score_adj',
+      onLine: (line) => lines.push(line),
+      signal: new AbortController().signal,
+      clock: realClock,
+    });
+    expect(lines).toEqual(['1000']);
+  });
 });

@@ -89,7 +89,7 @@ function useDisk(type: string, megabytes = type === 'ext4' ? 64 : 320): void {
 
 /** Leaves about so much free. */
 const leaveFree = (megabytes: number) =>
-  sh(`sync -f .; fallocate -l $(($(df -m --output=avail . | tail -1) - ${megabytes}))M ballast`, join(root, 'disk'));
+  sh(`sync -f .; fallocate -l $(($(df -B1M --output=avail . | tail -1) - ${megabytes}))M ballast`, join(root, 'disk'));
 
 for (const type of ['ext4', 'xfs', 'btrfs', 'tmpfs'])
   describe.skipIf(type !== 'tmpfs' && lacks(`mkfs.${type}`))(`on ${type}`, () => {
@@ -226,7 +226,7 @@ for (const type of ['xfs', 'btrfs'])
     test('the copy gives way when the disk fills during the upload', async () => {
       sh('head -c 4M /dev/urandom >big');
       const fill = `mkdir -p ballast; sync -f .
-        while [ $(df -m --output=avail . | tail -1) -gt 8 ]; do fallocate -l 4M $(mktemp -p ballast); sync -f .; done`;
+        while [ $(df -B1M --output=avail . | tail -1) -gt 8 ]; do fallocate -l 4M $(mktemp -p ballast); sync -f .; done`;
       let upload = Promise.resolve();
       const onWrite = () =>
         (upload = vi.waitFor(() => void sh(`${fill}; [ -z "$(ls -A .imports)" ]`, join(root, 'disk')), 100_000));

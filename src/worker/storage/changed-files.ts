@@ -5,6 +5,7 @@
  * They run beside `_data`, with the other end as descriptor 3, and keep their lists in the folder
  * `$lists`. Each step writes a file, because a pipe would hide its failure.
  */
+import { boundedSort } from './sort.ts';
 
 /** A write sets the ctime before it copies its bytes, and a file system's clock is coarse. */
 export const settleMs = 60_000;
@@ -19,7 +20,7 @@ export function buildSettledTest(beganAt: number): string {
 }
 
 function sort(list: string): string {
-  return `sort -z -T $lists -o $lists/${list} $lists/${list}`;
+  return `${boundedSort} -z -T $lists -o $lists/${list} $lists/${list}`;
 }
 
 /**

@@ -17,11 +17,13 @@ import { listMountsIn, mountTable } from './mount-table.ts';
  * swap a folder for a link at any time, so on this private mount the kernel follows no link, opens
  * no device and runs no code. `mount_setattr` (442) does that since Linux 5.14, while `mount` of
  * Ubuntu 22.04 may not know the option. A source gets such a mount too, and is read-only there. The
- * lock waits for the program of a daemon that died.
+ * lock waits for the program of a daemon that died. When memory runs out, the kernel ends these
+ * programs first: with the daemon's score they would outlast the tasks.
  */
 const confined = String.raw`
 use Socket;
 $^F = 4;
+if (open my $score, '>', '/proc/self/oom_score_adj') { print $score 1000; close $score }
 my ($folder, $socket, $source) = splice @ARGV, 0, 3;
 chdir $folder or die "chdir: $!\n";
 socket(my $link, AF_UNIX, SOCK_STREAM, 0) or die "socket: $!\n";

@@ -9,6 +9,7 @@ import type { Transfer } from '../executor/port.ts';
 import { removeTree } from '../system/files.ts';
 import { noteCopied, outdateChanged, sendChanged } from './changed-files.ts';
 import { runConfined } from './confined.ts';
+import { boundedSort } from './sort.ts';
 
 /** `%VOLUME%` is rsync's way to read a variable, so the path needs no quoting. */
 const config = `log file = /dev/null
@@ -33,8 +34,8 @@ const pull = [
 
 /** All that rsync's checksums do not cover. The number of inodes stands for the hard links. */
 const digest = String.raw`cd _data && {
-find . -printf '%p %y %m %U %G %Ts %l' \( -type f -printf ' %s\0' -o -printf '\0' \) | sort -z;
-find . -printf '%D %i\n' | sort -u | wc -l; } | sha256sum`.replaceAll('\n', ' ');
+find . -printf '%p %y %m %U %G %Ts %l' \( -type f -printf ' %s\0' -o -printf '\0' \) | ${boundedSort} -z;
+find . -printf '%D %i\n' | ${boundedSort} -u | wc -l; } | sha256sum`.replaceAll('\n', ' ');
 
 /** rsync reads holes as zeros, and only compression keeps those off the network. */
 const flags = '--sparse --compress --compress-level=1';

@@ -8,6 +8,7 @@
  * all that is in `_data`. Each step writes a file, because a pipe would hide its failure.
  */
 import { buildSettledTest, isTrusted } from './changed-files.ts';
+import { boundedSort } from './sort.ts';
 
 /** `list FOLDER IDENTITY OUTPUT [TEST…]`. Another disk may keep no fractions of a second. */
 const list = String.raw`
@@ -16,7 +17,7 @@ list() {
   folder=$1 identity=$2 output=$3; shift 3;
   (cd $folder && find _data "$@" \( -type f -printf "%p//f:%m:%U:%G:%s:$time//$identity\0"
     -o -printf "%p//%y:%m:%U:%G:%Ts//$identity\0" \)) >$output;
-  found=$?; sort -z -T . -o $output $output && return $found;
+  found=$?; ${boundedSort} -z -T . -o $output $output && return $found;
 };
 originals() { list source %n:%D:%i:%C@ "$@"; };`;
 
@@ -87,7 +88,7 @@ else { unlink $path or die "$path: $!\n" }`;
 
 /** `compare LIST` writes `copied`. It removes each file whose shape the list lacks. */
 const compare = `
-compare() { list . copy%i own && sort -z -m -T . $1 own >both && perl -0 -ne '${match}' both >copied; };`;
+compare() { list . copy%i own && ${boundedSort} -z -m -T . $1 own >both && perl -0 -ne '${match}' both >copied; };`;
 
 const trusted = `trusted() { (cd source && ${isTrusted}); };`;
 
@@ -130,5 +131,5 @@ briefly originals now && briefly copy now && briefly complete new &&
 
 /** Prints `equal` if the copy is as the pause has listed it. Inodes stand for hard links. */
 export const afterPause = buildScript(String.raw`
-inodes() { sed -z 's,.*//,,' $1 | sort -z -u -T . | tr -cd '\0' | wc -c; };
+inodes() { sed -z 's,.*//,,' $1 | ${boundedSort} -z -u -T . | tr -cd '\0' | wc -c; };
 briefly compare now && if cmp -s now copied && [ $(inodes now) = $(inodes own) ]; then echo equal; fi`);
