@@ -213,6 +213,15 @@ describe('pulling', () => {
       expect(refusals).toBe(1);
     }));
 
+  test('a pull limit reads as one, and advises a login', () =>
+    withRegistry({}, async (registry) => {
+      registry.interfere = (_request, response) => !!response.writeHead(429).end('slow down');
+      await expect(executor.pullImage(`${registry.address}/app:1`, undefined, never())).rejects.toMatchObject({
+        retryable: true,
+        message: expect.stringMatching(/^the registry's pull limit .*docker login.*--with-registry-auth.*slow down$/),
+      });
+    }));
+
   test('a registry without ranges is read over what is there already', () =>
     withRegistry({ ranges: false }, async (registry) => {
       registry.add('app', '1', freshImage(800_000));

@@ -31,6 +31,7 @@ import {
   parseManifest,
   sha256,
 } from '../registry/manifest.ts';
+import { PullLimitError } from '../registry/refusal.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Containerd } from './client.ts';
 import { ContentStore } from './content.ts';
@@ -302,7 +303,7 @@ export class ImageStore {
 
 /** Prefixes retryable registry errors with Docker's `No such image: NAME`. */
 function unavailableImage(reference: ImageReference, error: unknown): unknown {
-  if (!(error instanceof ClusterError) || !error.retryable) return error;
+  if (!(error instanceof ClusterError) || !error.retryable || error instanceof PullLimitError) return error;
   const text = `No such image: ${familiarName(reference)}: ${error.message}`;
   return new ClusterError(error.kind, text, { cause: error, retryable: error.retryable });
 }

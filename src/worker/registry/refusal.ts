@@ -19,6 +19,9 @@ export interface Refusal {
   readonly isRedirected?: boolean;
 }
 
+/** The image may well exist, so this must not read as `No such image`. */
+export class PullLimitError extends ClusterError {}
+
 const bodyBytesMax = 64 * 1024;
 const reasonCharsMax = 300;
 /** One wrong header must not lock a node out for days. */
@@ -42,6 +45,13 @@ export function pullError(reference: ImageReference, refusal: Refusal): ClusterE
   if (status === 404 && !isTokenServer) {
     const detail = /^(manifest unknown|404 page not found|)$/i.test(reason) ? '' : `: ${reason}`;
     return new ClusterError('not_found', `No such image: ${name}${detail}`);
+  }
+  if (status === 429) {
+    const advice = 'wait, or raise it with "docker login" and a deploy with --with-registry-auth';
+    return new PullLimitError(
+      'unavailable',
+      `the registry's pull limit is reached (${advice}): ${answerText(refusal, ` for ${name}`)}`,
+    );
   }
   if (isDenial(refusal)) {
     const own = reason || (status === 401 ? 'unauthorized' : 'denied');
