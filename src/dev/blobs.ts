@@ -60,6 +60,10 @@ export class FolderBlobs implements BlobStore {
     });
   }
 
+  sweep(): Promise<void> {
+    return this.#changes.idle();
+  }
+
   async owners(): Promise<readonly string[]> {
     return (await readdir(this.#owners).catch(unlessMissing)) ?? [];
   }

@@ -19,6 +19,8 @@ export interface BlobStore {
   pin(owner: string, digests: readonly string[]): Promise<void>;
   /** Ends the owner, if it exists, and frees what only it kept. */
   release(owner: string): Promise<void>;
+  /** Resolves when the blobs that nothing keeps are gone, which may be later than `release`. */
+  sweep(): Promise<void>;
   owners(): Promise<readonly string[]>;
   room(): Promise<DiskRoom>;
 }

@@ -13,6 +13,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { ReportedVolume } from '../model/volume.ts';
 import { hostnameOf, nodeReference } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
+import { describeUnneededImages } from '../tasks/unneeded-images.ts';
 import { listBackupRecords } from '../volumes/backups.ts';
 import { hasFiles, listClaimedCopies } from '../volumes/claims.ts';
 import { listDependants } from '../volumes/home.ts';
@@ -39,7 +40,11 @@ export function nodeProblems(facts: ClusterFacts, dead?: DeadPath): readonly Pro
   ];
 }
 
-function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts, dead?: DeadPath): Iterable<Found> {
+function* ofNode(
+  { node, name }: Examined,
+  { view, now, manager, own }: ClusterFacts,
+  dead?: DeadPath,
+): Iterable<Found> {
   if (node.readmission?.askedAt !== undefined) {
     const remedy = on(manager, `tscluster node readmit ${nodeReference(view, node)}`);
     yield {
@@ -59,7 +64,12 @@ function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts,
     yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, start) };
   } else yield* [...unrouted(node, view), ...undrained(node, view)];
   // The reports of a node that is down are out of date, unless it is this one.
-  if (node.status.state !== 'down' || node.id === own?.nodeId) yield* reportedProblems(name, untoldReports(node, dead));
+  if (node.status.state === 'down' && node.id !== own?.nodeId) return;
+  for (const found of reportedProblems(name, untoldReports(node, dead))) {
+    // That command is no remedy, because it may give data up.
+    const hasImages = found.code === 'disk-full' && node.role === 'manager';
+    yield hasImages ? { ...found, text: found.text + describeUnneededImages(view, now) } : found;
+  }
 }
 
 /** What concerns a service or a network is a problem of the services. */

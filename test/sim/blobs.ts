@@ -42,6 +42,7 @@ export class HostBlobs {
       size: (digest) => later(() => this.get(digest)?.length),
       read: (digest, offset) => this.#read(digest, offset, () => later(() => {})),
       discard: (digest) => later(() => void (this.stored.delete(digest), this.own.delete(digest))),
+      sweep: () => later(() => this.#collect()),
       owners: () => later(() => [...this.pins.keys()]),
       room: () => later(() => ({ freeBytes: this.freeBytes, totalBytes: 100e9 })),
       release: (owner) => later(() => (this.pins.delete(owner), this.unfinished.delete(owner), this.#collect())),

@@ -91,7 +91,7 @@ describe('without random faults', () => {
     for (const filter of [{ until: 0 }, { digests: [] }]) expect((await prune(filter)).names).toEqual([]);
     const { names, freedBytes } = await prune();
     expect(names).toEqual([`shop/web@${indexOf(unused).digest}`]);
-    expect(Math.round(freedBytes / 10_000)).toBe(10);
+    expect(Math.round(freedBytes / 10_000)).toBe(3 * 10);
     expect((await rows()).map(({ digest }) => digest)).toEqual([one.digest, two.digest, coming.digest]);
     await world.reach('free disks', () => world.managers.every(({ blobs }) => !blobs.stored.has(layerOf(unused))));
     const late = world.backend.call('image.remove', { name: pinned(two), pushedAt: 1 });
@@ -349,6 +349,21 @@ describe('without random faults', () => {
       code: 'DISK_FULL',
     });
     expect(blobs.unfinished.size).toBe(0);
+  });
+
+  test('a refused push names the oldest images that nobody needs, and `rm` takes each name', async () => {
+    await world.push(one);
+    await world.deploy(pinned(one));
+    await world.push(two, 'c0');
+    for (let number = 0; number < 11; number++) await world.push(imageOf(`v${number}`), `c${number}`);
+    world.leader().blobs.freeBytes = 9e9;
+    const refusal = () => world.finish(world.backend.images.beginUpload()).catch(({ message }) => message);
+    const namesIn = (text: string) => /"tscluster image rm (.*)"/.exec(text)?.[1].split(' ') ?? [];
+    expect(await refusal()).toContain('(and 2 newer ones)');
+    expect(namesIn(await refusal()).slice(0, 2)).toEqual([two.digest.slice(0, 19), 'shop/web:c0']);
+    for (const _ of [1, 2]) for (const name of namesIn(await refusal())) await remove(name);
+    expect(await refusal()).not.toContain('image rm');
+    expect(await rows()).toMatchObject([{ digest: one.digest }]);
   });
 
   test('cleanup spares a push under way and every revision, and `rm` names the service', async () => {

@@ -14,7 +14,10 @@ interface Options {
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
-    .option('-a, --all', 'Also remove imported images, which may exist nowhere else')
+    .option(
+      '-a, --all',
+      'Also remove imported images, which may exist nowhere else. Pushed ones with a tag need "image rm"',
+    )
     .option(
       '--filter <filter>',
       'Only these: until=24h (unused for so long), label=KEY[=VALUE], label!=KEY',

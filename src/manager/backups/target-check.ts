@@ -21,7 +21,7 @@ export async function refuseUnfitTarget(context: BackupContext, saved: SavedVolu
   const usableBytes = freeBytes - reserveBytes;
   if (usableBytes >= 0 && (compresses === true || !(await hasFilesOver(context, saved, usableBytes)))) return;
   throw refused(
-    `${unfit}: its disk is too full. The backup has ${humanSize(saved.bytes)}, and ${path} has ${humanSize(freeBytes)} free, of which ${humanSize(reserveBytes)} must stay free. Present files stay too, as an old copy. Free space there ("tscluster volume ls" shows earlier old copies), or choose another node with --node`,
+    `${unfit}: its disk is too full. The backup has ${humanSize(saved.bytes)}, and ${path} has ${humanSize(freeBytes)} free, of which ${humanSize(reserveBytes)} must stay free. Present files stay too, as an old copy. Free space there ("tscluster volume ls" shows earlier old copies, and "tscluster image ls" the images that nobody needs, for "image rm" and "image prune"), or choose another node with --node`,
   );
 }
 

@@ -164,7 +164,7 @@ export class Copies {
     }
     await expire([...owners]); // first, because the rest needs a quorum
     await this.#report();
-    await this.#release([...owners].filter((owner) => isDigest(owner) && !goals.has(owner)));
+    await this.release([...owners].filter((owner) => isDigest(owner) && !goals.has(owner)));
   }
 
   #goals(): ReadonlyMap<string, string> {
@@ -222,8 +222,8 @@ export class Copies {
     if (copies.length > 0) await call('image.report', { nodeId, copies });
   }
 
-  /** A store that lags, or is still empty, does not know what is needed. */
-  async #release(ids: readonly string[]): Promise<void> {
+  /** Frees those that are not needed. A store that lags, or is empty, does not know which. */
+  async release(ids: readonly string[]): Promise<void> {
     const { consensus, store, blobs } = this.#options;
     if (ids.length === 0) return;
     await consensus.readBarrier();

@@ -73,11 +73,11 @@ export class ImageCopying {
     await blobs.pin(this.#id, [...distinct.keys()]);
     const missing = [];
     for (const blob of distinct.values()) if ((await blobs.size(blob.digest)) === undefined) missing.push(blob);
-    if (missing.length > 0) await assertRoom(blobs, percent, bytesOf(missing));
+    if (missing.length > 0) await assertRoom(this.#options, percent, bytesOf(missing));
     for (const blob of missing) {
       this.#fetch ??= this.#newFetch();
       await this.#fetch.whole(blob, this.#signal, async (bytes) => {
-        const intake = new Intake(blobs, this.#id, percent);
+        const intake = new Intake(this.#options, this.#id, percent);
         try {
           for await (const part of bytes) await intake.append(part);
           await intake.commit(blob.digest);

@@ -30,6 +30,7 @@ export class DamageWatch {
       discard: (digest) => blobs.discard(digest),
       pin: (owner, digests) => blobs.pin(owner, digests),
       release: (owner) => blobs.release(owner),
+      sweep: () => blobs.sweep(),
       owners: () => blobs.owners(),
       room: () => blobs.room(),
     };

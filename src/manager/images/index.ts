@@ -121,7 +121,7 @@ export class ManagerImages implements ClusterImages {
   }
 
   prune(filter: PruneFilter, by: string): Promise<PrunedBuilds> {
-    return pruneBuilds(this.#options, filter, by);
+    return pruneBuilds(this.#options, this.#copies, filter, by);
   }
 
   async blobSize(digest: string): Promise<number | undefined> {

@@ -1,38 +1,44 @@
 /** The one way of bytes onto a manager's disk: it verifies them, and leaves room for Raft's log. */
 
 import { createHash } from 'node:crypto';
-import { type BlobStore, type BlobWriter, freePercent } from '../../model/blob-store.ts';
+import { type BlobWriter, freePercent } from '../../model/blob-store.ts';
 import { PushError } from '../../model/messages/cluster-images.ts';
+import { describeUnneededImages } from '../../tasks/unneeded-images.ts';
+import type { ImagesOptions } from './context.ts';
 
 const checkEveryBytes = 4 * 1024 * 1024;
 
-export async function assertRoom(blobs: BlobStore, percent: number, comingBytes = 0): Promise<void> {
+export async function assertRoom(
+  { blobs, store, clock }: ImagesOptions,
+  percent: number,
+  comingBytes = 0,
+): Promise<void> {
   const { freeBytes, totalBytes } = await blobs.room();
   if (freePercent({ freeBytes: freeBytes - comingBytes, totalBytes }) >= percent) return;
   throw new PushError(
     'DISK_FULL',
-    `the image would leave less than ${percent}% of this manager's disk free: free some space (see "tscluster image ls" and "tscluster image prune")`,
+    `the image would leave less than ${percent}% of this manager's disk free: free some space (see "tscluster image ls" and "tscluster image prune")${describeUnneededImages(store.view, clock.now())}`,
   );
 }
 
 export class Intake {
   size = 0;
-  readonly #blobs: BlobStore;
+  readonly #options: ImagesOptions;
   readonly #owner: string;
   readonly #freePercent: number;
   readonly #hash = createHash('sha256');
   #writer: BlobWriter | undefined;
   #checkedUpTo = 0;
 
-  constructor(blobs: BlobStore, owner: string, keepFreePercent: number) {
-    this.#blobs = blobs;
+  constructor(options: ImagesOptions, owner: string, keepFreePercent: number) {
+    this.#options = options;
     this.#owner = owner;
     this.#freePercent = keepFreePercent;
   }
 
   async append(bytes: Uint8Array): Promise<void> {
     if (this.size + bytes.length > this.#checkedUpTo) {
-      await assertRoom(this.#blobs, this.#freePercent, bytes.length + checkEveryBytes);
+      await assertRoom(this.#options, this.#freePercent, bytes.length + checkEveryBytes);
       this.#checkedUpTo = this.size + bytes.length + checkEveryBytes;
     }
     await (await this.#open()).append(bytes);
@@ -54,7 +60,7 @@ export class Intake {
   }
 
   async #open(): Promise<BlobWriter> {
-    this.#writer ??= await this.#blobs.write(this.#owner);
+    this.#writer ??= await this.#options.blobs.write(this.#owner);
     return this.#writer;
   }
 }

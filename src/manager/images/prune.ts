@@ -6,6 +6,7 @@ import type { Image } from '../../model/objects.ts';
 import { danglingImages, pushGraceMs } from '../../tasks/cluster-images.ts';
 import { contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';
+import type { Copies } from './copies.ts';
 
 export async function pruneIfShort(options: ImagesOptions): Promise<void> {
   const { store, blobs, clock } = options;
@@ -13,21 +14,34 @@ export async function pruneIfShort(options: ImagesOptions): Promise<void> {
   for (const image of selected(options, { until: clock.now() - pushGraceMs })) await remove(options, image, 'cleanup');
 }
 
-export async function pruneBuilds(options: ImagesOptions, filter: PruneFilter, by: string): Promise<PrunedBuilds> {
-  const { store, blobs, consensus } = options;
-  const partsOf = async ({ id }: Image) => (await contentsOf(blobs, id).catch(unlessIncomplete))?.parts ?? [];
-  const names: string[] = [];
-  const freed = new Map<string, number>();
+/**
+ * Counts the blobs that have left this manager's disk, once for each holder. The store cannot tell
+ * which those are, because a node's own images may share them.
+ */
+export async function pruneBuilds(
+  options: ImagesOptions,
+  copies: Copies,
+  filter: PruneFilter,
+  by: string,
+): Promise<PrunedBuilds> {
+  const { blobs } = options;
+  const removed: Image[] = [];
+  const sizes = new Map<string, number>();
   for (const image of selected(options, filter)) {
-    const parts = await partsOf(image);
+    const contents = await contentsOf(blobs, image.id).catch(unlessIncomplete);
     if (!(await remove(options, image, by))) continue;
-    names.push(nameOf(image));
-    for (const [digest, size] of parts) freed.set(digest, size);
+    removed.push(image);
+    for (const [digest, size] of contents?.parts ?? []) sizes.set(digest, size * image.holders.length);
   }
-  if (names.length === 0) return { names, freedBytes: 0 };
-  await consensus.readBarrier();
-  for (const kept of [...store.view.list('image')]) for (const [digest] of await partsOf(kept)) freed.delete(digest);
-  return { names, freedBytes: [...freed.values()].reduce((sum, size) => sum + size, 0) };
+  if (removed.length === 0) return { names: [], freedBytes: 0 };
+  // The platforms of an index may be images of their own, which went with it.
+  await copies.release([
+    ...new Set(removed.flatMap(({ id, platforms }) => [id, ...platforms.map(({ digest }) => digest)])),
+  ]);
+  await blobs.sweep();
+  let freedBytes = 0;
+  for (const [digest, size] of sizes) if ((await blobs.size(digest)) === undefined) freedBytes += size;
+  return { names: removed.map(nameOf), freedBytes };
 }
 
 function selected(

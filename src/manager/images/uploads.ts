@@ -36,8 +36,8 @@ export class Uploads {
   }
 
   async begin(): Promise<string> {
-    const { blobs, random } = this.#options;
-    await assertRoom(blobs, fullBelowPercent);
+    const { random } = this.#options;
+    await assertRoom(this.#options, fullBelowPercent);
     while (this.#open.size >= uploadsMax) {
       const idle = [...this.#open.keys()].find((id) => this.#idleMs(id) >= giveWayMs);
       if (idle === undefined)
@@ -45,7 +45,7 @@ export class Uploads {
       await this.end(idle);
     }
     const id = newId(random);
-    this.#open.set(id, { intake: new Intake(blobs, id, fullBelowPercent), ended: new AbortController() });
+    this.#open.set(id, { intake: new Intake(this.#options, id, fullBelowPercent), ended: new AbortController() });
     this.#touch(id);
     return id;
   }
@@ -103,7 +103,7 @@ export class Uploads {
     await this.hold(digest);
     await this.#perOwner.run(holderOf(digest), async () => {
       if ((await blobs.size(digest)) !== undefined) return;
-      const intake = new Intake(blobs, holderOf(digest), fullBelowPercent);
+      const intake = new Intake(this.#options, holderOf(digest), fullBelowPercent);
       try {
         await intake.append(body);
         await intake.commit(digest);

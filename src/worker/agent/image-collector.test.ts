@@ -27,6 +27,11 @@ function nodeWith(ages: Record<string, number | 'imported'>, freeBytes = 50) {
       async markUsed(name) {
         stored = stored.map((image) => (image.name === name ? { ...image, usedAt: clock.now() } : image));
       },
+      async measureFreed(_digests, removal) {
+        const before = node.freeBytes;
+        await removal();
+        return node.freeBytes - before;
+      },
       async remove(name) {
         stored = stored.filter((image) => image.name !== name);
         node.freeBytes += 5;

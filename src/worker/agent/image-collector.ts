@@ -9,7 +9,7 @@ import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import { type DiskRoom, freePercent, fullBelowPercent, shortBelowPercent } from '../../model/blob-store.ts';
 import type { AgentMessage, AssignedTask } from '../../model/messages/assignment.ts';
-import { type ImageInventory, imagesMax } from '../../model/messages/image.ts';
+import { type ImageFacts, type ImageInventory, imagesMax } from '../../model/messages/image.ts';
 import type { ImageQuestion } from '../../model/messages/node-request.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import { imageNameOf } from '../../tasks/images.ts';
@@ -87,13 +87,14 @@ export class ImageCollector implements ProblemSource {
     const { images } = this.#options;
     if (question.kind === 'listImages') return images.measure();
     return this.#queue.run(async () => {
-      const before = await images.measure();
-      const removed = [];
-      for (const image of before.images) {
-        if (question.names.includes(image.name) && (await this.#remove(image.name))) removed.push(image);
-      }
+      const asked = (await images.measure()).images.filter(({ name }) => question.names.includes(name));
+      const digests = asked.map(({ digest }) => digest);
+      const removed: ImageFacts[] = [];
+      const totalBytes = await images.measureFreed(digests, async () => {
+        for (const image of asked) if (await this.#remove(image.name)) removed.push(image);
+      });
       await this.#checkDisks();
-      return { images: removed, totalBytes: Math.max(0, before.totalBytes - (await images.measure()).totalBytes) };
+      return { images: removed, totalBytes };
     });
   }
 
@@ -152,5 +153,5 @@ export class ImageCollector implements ProblemSource {
 /** In whole percent, because each new text is a write to the store. */
 function lowDiskWarning({ path, freeBytes, totalBytes }: DiskSpace): string {
   const percent = Math.floor((100 * (totalBytes - freeBytes)) / totalBytes);
-  return `the disk of ${path} is ${percent}% full, and tasks fail when it is full: free some space (see "tscluster volume ls" and "tscluster image ls")`;
+  return `the disk of ${path} is ${percent}% full, and tasks fail when it is full: free some space (see "tscluster volume ls", "tscluster image ls", and for files inside containers "A disk is full" in the runbook)`;
 }

@@ -81,6 +81,10 @@ export class ContainerdBlobs implements BlobStore {
   /** Only a collection removes the file, and containerd would prefer it to a new one. */
   async discard(digest: string): Promise<void> {
     await this.#containerd.call(ContentService.delete, { digest }).catch(unless('not_found'));
+    await this.sweep();
+  }
+
+  async sweep(): Promise<void> {
     await this.pin('sweep', []);
     await this.#containerd.call(LeasesService.delete, { id: leaseOf('sweep'), sync: true }).catch(unless('not_found'));
   }

@@ -33,6 +33,8 @@ export interface ExecutorContext {
   readonly log: Log;
   readonly runtime: Runtime;
   readonly pauses: Pauses;
+  /** Resolves when this node may start a container. `explain` shows why it waits. */
+  readonly admit: ((signal: AbortSignal, explain: (why: string) => void) => Promise<void>) | undefined;
   readonly ociRuntimes: OciRuntimes;
   readonly images: ImageStore;
   readonly network: NetworkDriver;

@@ -93,7 +93,7 @@ export class ContainerController implements Controller {
     }
   }
 
-  async start(signal: AbortSignal): Promise<void> {
+  async start(signal: AbortSignal, explain: (why: string) => void = () => {}): Promise<void> {
     const exit = await this.#exited();
     if (exit !== undefined) {
       // Watching it again would replace the recorded exit by "the container is gone".
@@ -101,7 +101,8 @@ export class ContainerController implements Controller {
       return record?.health === undefined ? undefined : checkEarlyExit(exit);
     }
     checkStillAllowed(this.#context, this.#task);
-    const { pauses } = this.#context;
+    const { pauses, admit } = this.#context;
+    await admit?.(signal, explain);
     const start = () => pauses.start(this.#task.id, signal, () => this.#startProcess()).then(() => this.#pid);
     await (this.oneOff?.start(signal, { start, shutdown: () => this.shutdown() }) ?? start());
     const healthy = this.#watchHealth();

@@ -7,6 +7,8 @@ export interface ReserveOptions {
   readonly clock: Clock;
   /** The first is that of the data directory. */
   disks(): Promise<readonly DiskSpace[]>;
+  /** Ends a refusal. Only a manager keeps images that its node cannot remove by itself. */
+  readonly describeUnneeded?: (() => string) | undefined;
 }
 
 /** Far less than a push leaves: a node that is short of space must still take over tasks. */
@@ -17,7 +19,7 @@ const checkMs = 100;
 async function refusal(options: ReserveOptions, comingBytes: number): Promise<ClusterError | undefined> {
   const [disk] = await options.disks();
   if (disk?.hasImages !== true || disk.freeBytes - comingBytes >= reserveBytes) return undefined;
-  const message = `the image would leave less than ${reserveBytes / 1e6} MB free on the disk of ${disk.path}: free some space (see "tscluster image ls" and "tscluster volume ls")`;
+  const message = `the image would leave less than ${reserveBytes / 1e6} MB free on the disk of ${disk.path}: free some space (see "tscluster image ls" and "tscluster volume ls")${options.describeUnneeded?.() ?? ''}`;
   return new ClusterError('exhausted', message, { retryable: false });
 }
 

@@ -80,6 +80,9 @@ export interface ContainerdExecutorOptions {
   readonly network: NetworkDriver;
   /** Absent: this node has no API socket. */
   readonly apiRelay?: ApiRelay;
+  readonly admit?: ExecutorContext['admit'];
+  /** See `ReserveOptions`. */
+  readonly describeUnneeded?: () => string;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -174,6 +177,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     this.probes = new HostProbes(this.#containerd, disks);
     const images = new ImageStore({
       pulled: (error) => this.probes.notePull(error),
+      describeUnneeded: options.describeUnneeded,
       blobs: this.blobs,
       disks,
       containerd: this.#containerd,
@@ -204,6 +208,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       snapshotter,
       runtime,
       pauses,
+      admit: options.admit,
       ociRuntimes: new OciRuntimes(options.runtimes),
       states,
       volumes: this.volumes,

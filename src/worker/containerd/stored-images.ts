@@ -15,6 +15,7 @@ import { chainIds, choosePlatform, hostPlatform, parseImageConfig, parseManifest
 import { isMissing } from '../system/files.ts';
 import { ContentStore } from './content.ts';
 import type { ExecutorContext } from './context.ts';
+import { ContentService } from './gen/containerd/content.ts';
 import { ImagesService } from './gen/containerd/images.ts';
 import { IntrospectionService } from './gen/containerd/introspection.ts';
 import { SnapshotsService } from './gen/containerd/snapshots.ts';
@@ -22,6 +23,7 @@ import { usedAtLabel } from './image-pull.ts';
 
 /** Bytes by blob and by snapshot. */
 type Parts = ReadonlyMap<string, number>;
+const snapshotMark = 'snapshot ';
 
 interface Contents {
   readonly parts: Parts;
@@ -78,6 +80,30 @@ export class StoredImages implements NodeImages {
     return this.#context.images.remove(name);
   }
 
+  async measureFreed(digests: readonly string[], removal: () => Promise<void>): Promise<number> {
+    const parts = new Map<string, number>();
+    for (const digest of digests) {
+      const contents = await this.#contentsOf(digest).catch(() => undefined);
+      for (const [id, bytes] of contents?.parts ?? []) if (await this.#has(id)) parts.set(id, bytes);
+    }
+    await removal();
+    for (const id of [...parts.keys()]) if (await this.#has(id)) parts.delete(id);
+    return sum(parts);
+  }
+
+  async #has(part: string): Promise<boolean> {
+    const { containerd } = this.#context;
+    const [snapshotter, key] = [await this.#context.snapshotter(), part.slice(snapshotMark.length)];
+    try {
+      if (part.startsWith(snapshotMark)) await containerd.call(SnapshotsService.usage, { snapshotter, key });
+      else await containerd.call(ContentService.info, { digest: part });
+      return true;
+    } catch (error) {
+      if (isKind(error, 'not_found')) return false;
+      throw error;
+    }
+  }
+
   async disks(): Promise<readonly DiskSpace[]> {
     this.#folders ??= await this.#findFolders();
     return Promise.all(
@@ -122,7 +148,7 @@ export class StoredImages implements NodeImages {
     for (const key of chainIds(details.diffIds)) {
       try {
         const { size } = await this.#context.containerd.call(SnapshotsService.usage, { snapshotter, key });
-        parts.set(`snapshot ${key}`, size);
+        parts.set(snapshotMark + key, size);
       } catch (error) {
         if (!isKind(error, 'not_found')) throw error;
       }

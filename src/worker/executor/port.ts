@@ -235,6 +235,8 @@ export interface NodeImages {
   markUsed(name: string): Promise<void>;
   /** Resolves when the space is free. A task that is prepared after the call pulls it again. */
   remove(name: string): Promise<void>;
+  /** The bytes of these images that `removal` frees. A manager's copy keeps their blobs. */
+  measureFreed(digests: readonly string[], removal: () => Promise<void>): Promise<number>;
   /** The file systems with images, logs and volumes, each once. */
   disks(): Promise<readonly DiskSpace[]>;
 }

@@ -163,7 +163,7 @@ export async function checkRoom(folder: string, bytes: number): Promise<void> {
   const { freeBytes: free, reserveBytes } = await measureRoom(folder);
   const needed = bytes + reserveBytes;
   if (free >= needed) return;
-  const text = `its disk is too full: ${Math.floor(free / 1e6)} MB are free, and ${Math.ceil(needed / 1e6)} MB are needed`;
+  const text = `its disk is too full: ${Math.floor(free / 1e6)} MB are free, and ${Math.ceil(needed / 1e6)} MB are needed ("tscluster image ls" shows the images that nobody needs, for "image rm" and "image prune")`;
   throw new ClusterError('failed_precondition', text);
 }
 

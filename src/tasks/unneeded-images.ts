@@ -1,0 +1,24 @@
+/** What a manager that lacks room says about the pushed images on its disk. Pure. */
+
+import { shellArgument } from '../lib/text.ts';
+import type { ClusterView } from '../model/view.ts';
+import { danglingImages, usersByDigest } from './cluster-images.ts';
+
+const namesMax = 10;
+
+/**
+ * A sentence to append, with the command that removes the oldest of those that nobody needs. Empty
+ * if there are none. Only the user knows whether they can be built again.
+ */
+export function describeUnneededImages(view: ClusterView, now: number): string {
+  if (view.count('image') === 0) return '';
+  const users = usersByDigest(view);
+  const tagged = [...view.list('image')].filter(({ id, names }) => names.length > 0 && !users.has(id));
+  const all = [...tagged, ...danglingImages(view, now)]
+    .sort((one, other) => one.pushedAt - other.pushedAt)
+    .flatMap(({ id, names }) => (names.length > 0 ? names : id.slice(0, 'sha256:'.length + 12)));
+  if (all.length === 0) return '';
+  const more = all.length > namesMax ? ` (and ${all.length - namesMax} newer ones)` : '';
+  const command = `tscluster image rm ${all.slice(0, namesMax).map(shellArgument).join(' ')}`;
+  return `. No service needs these pushed images${more}, but the cluster may have their only copy: "${command}"`;
+}
