@@ -149,7 +149,12 @@ export const swarmInitBody = object<SwarmInitBody>(
     DefaultAddrPool: strings,
     SubnetSize: unsigned,
     Spec: clusterSpec,
-    TsCluster: object<SwarmInitBody['TsCluster']>({ GatewayPools: strings, IngressPool: string, DataPath: string }),
+    TsCluster: object<SwarmInitBody['TsCluster']>({
+      GatewayPools: strings,
+      IngressPool: string,
+      DataPath: string,
+      TakeDataPathPort: boolean,
+    }),
   },
   {
     zero: {
@@ -176,6 +181,7 @@ export const swarmJoinBody = object<JoinBody>(
     RemoteAddrs: strings,
     JoinToken: string,
     Availability: string,
+    TsCluster: object<NonNullable<JoinBody['TsCluster']>>({ TakeDataPathPort: boolean }),
   },
   {
     zero: { ListenAddr: '', AdvertiseAddr: '', DataPathAddr: '', RemoteAddrs: [], JoinToken: '', Availability: '' },

@@ -39,6 +39,8 @@ export interface IssuedCertificate {
   readonly caPem: string;
   /** With the first one: the cluster's data path is encrypted, or becomes so. */
   readonly isEncrypted?: true;
+  /** With the first one, from a leader after 0.3.0. */
+  readonly dataPathPort?: number;
 }
 
 export interface RaftJoinRequest {

@@ -92,6 +92,25 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
     expect(existsSync(join(n4.dir, 'installed'))).toBe(false);
   });
 
+  test("stops for a bad pool and for another program's VXLAN", async () => {
+    await expectFailure(`${install('new', n4)} --gateway-pool 10.20.0.0`, 'invalid base pool');
+    await n5.run('ip', 'link add theirs up type vxlan id 7 dstport 4789'.split(' '));
+    await expectFailure(install('new', n4, n5), /nothing was installed:\n +n5: another program .* udp\/4789/);
+    expect(existsSync(join(n4.dir, 'installed'))).toBe(false);
+  });
+
+  test('names a remedy for NAT that works on a host without settings', async () => {
+    const asRoot = async (script: string) =>
+      expect(await ssh.run('ssh admin@n5 sudo sh', script)).toMatchObject({ code: 0 });
+    await asRoot('mv /etc/tscluster /etc/aside');
+    const line = `${install('new', n5)} --advertise-addr 203.0.113.5`;
+    const [, remedy] = (await ssh.run(line)).stderr.split('as root: ');
+    await asRoot(remedy.replace('PUBLIC_ADDRESS', '203.0.113.5'));
+    // The check of the port comes after that of the address.
+    await expectFailure(line, 'n5: another program');
+    await asRoot('rm -r /etc/tscluster; mv /etc/aside /etc/tscluster');
+  });
+
   test('prints the commands for a firewall in the way, and then makes three managers', async () => {
     const line = `${install('old', n1, n2, n3)} --advertise-addr 10.205.51.0/24`;
     const wall = 'table ip wall { chain in { type filter hook input priority 0; iif eth0 tcp dport 2377 reject; }; }';
@@ -108,7 +127,11 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
   });
 
   test('gives two hosts one manager, and changes nothing in a second run', async () => {
-    expect((await ssh.run(install('new', n4, n5))).stderr).toContain('n5: ready, a worker');
+    const pools = '--default-addr-pool 10.205.128.0/17 --gateway-pool 10.21.0.0/16 --ingress-pool 10.22.0.0/16';
+    const { stderr } = await ssh.run(`${install('new', n4, n5)} ${pools} --take-data-path-port`);
+    expect(stderr).toContain('n5: ready, a worker');
+    expect(stderr).not.toContain('only for a new cluster');
+    expect(await n4.ok(['info'])).toMatch(/10.205.128.0\/17.*10.21.0.0\/16.*10.22.0.0\/16/s);
     await n4.ok(beCalm);
     const again = await ssh.run(`${install('new', n5, n4)} --data-path plain`);
     expectDone(again);

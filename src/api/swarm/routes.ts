@@ -1,10 +1,11 @@
 import type { FastifyInstance } from 'fastify';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
 import { assertWritable } from '../../model/kinds.ts';
 import type { JoinBody } from '../../model/messages/api-types.ts';
-import type { AddressRequest, RaftMemberInfo } from '../../model/messages/control.ts';
+import type { AddressRequest, EntryRequest, RaftMemberInfo } from '../../model/messages/control.ts';
 import { hasReceiver, notifyKind } from '../../model/notify.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
 import { controlOf } from '../access/rights.ts';
@@ -35,8 +36,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const network = checkInit(body);
     refuseMember(context);
     const { nodeId } = await node.init({
-      ...addressesOf(body),
-      availability: checkAvailability(body.Availability),
+      ...readEntry(body),
       spec: initialSpec(body),
       network,
       ...(body.TsCluster.DataPath ? { dataPath: dataPathMode(body.TsCluster.DataPath) } : {}),
@@ -48,10 +48,9 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const body = decodeBody(request.body, swarmJoinBody);
     checkJoin(body);
     await node.join({
-      ...addressesOf(body),
+      ...readEntry(body),
       remoteAddrs: body.RemoteAddrs,
       joinToken: body.JoinToken,
-      availability: checkAvailability(body.Availability),
     });
     return respond.empty(reply);
   });
@@ -134,6 +133,11 @@ function askedNetwork({
 
 function addressesOf(body: SwarmInitBody | JoinBody): AddressRequest {
   return { listenAddr: body.ListenAddr, advertiseAddr: body.AdvertiseAddr, dataPathAddr: body.DataPathAddr };
+}
+
+function readEntry(body: SwarmInitBody | JoinBody): EntryRequest {
+  const availability = checkAvailability(body.Availability);
+  return { ...addressesOf(body), availability, ...defined({ takesPort: body.TsCluster?.TakeDataPathPort }) };
 }
 
 function checkJoin(body: JoinBody): void {

@@ -1,32 +1,27 @@
 import type { Command } from 'commander';
-import type { InitBody } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
-import { collect, collectList, duration, uint } from '../options.ts';
+import { collect, duration, uint } from '../options.ts';
 import { printFirstWarnings } from '../output/warnings.ts';
 import { dataPathOption } from './data-path.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
+import { addNetworkFlags, buildNetworkBody, type NetworkFlags } from './network-flags.ts';
 import { unlockAdvice } from './unlock-key.ts';
 
-interface Options {
+interface Options extends NetworkFlags {
   readonly advertiseAddr?: string;
   readonly autolock?: boolean;
   readonly availability?: string;
   readonly certExpiry?: number;
   readonly dataPath?: string;
   readonly dataPathAddr?: string;
-  readonly dataPathPort?: number;
-  readonly defaultAddrPool?: string[];
-  readonly defaultAddrPoolMaskLength?: number;
   readonly dispatcherHeartbeat?: number;
   readonly externalCa?: string[];
   readonly forceNewCluster?: boolean;
-  readonly gatewayPool?: string[];
-  readonly ingressPool?: string;
   readonly listenAddr?: string;
   readonly maxSnapshots?: number;
   readonly snapshotInterval?: number;
@@ -43,24 +38,13 @@ export function define(command: Command, ctx: Context): void {
     .option('--cert-expiry <duration>', 'Validity period for node certificates (ns|us|ms|s|m|h)', duration)
     .addOption(dataPathOption(' (default plain)'))
     .option('--data-path-addr <addr>', dataPathHelp)
-    .option('--data-path-port <port>', 'Port number to use for data path traffic (1024 - 49151, default 4789)', uint)
-    .option('--default-addr-pool <cidr>', 'Default address pool in CIDR format (default 10.0.0.0/8)', collectList)
-    .option('--default-addr-pool-mask-length <bits>', 'Default address pool subnet mask length (default 24)', uint)
     .option('--dispatcher-heartbeat <duration>', 'Dispatcher heartbeat period (ns|us|ms|s|m|h)', duration)
     .option('--external-ca <spec>', 'Not supported: the managers sign all certificates', collect)
     .option('--force-new-cluster', 'Force create a new cluster from current state')
-    .option(
-      '--gateway-pool <cidr>',
-      'Pool for the links between containers and their node, one /24 per node (default 10.248.0.0/14)',
-      collectList,
-    )
-    .option(
-      '--ingress-pool <cidr>',
-      'Pool for the network that carries published ports between nodes (default 10.255.0.0/16)',
-    )
     .option('--max-snapshots <count>', 'Not supported, except 0: each Raft snapshot replaces the one before it', uint)
     .option('--snapshot-interval <count>', 'Number of log entries between Raft snapshots', uint)
     .option('--task-history-limit <count>', 'Task history retention limit', uint);
+  addNetworkFlags(command);
   addDaemonFlags(command, []);
   command.action(async (options: Options) => {
     adoptSocket(command);
@@ -80,25 +64,17 @@ async function init(ctx: Context, options: Options): Promise<void> {
     ListenAddr: options.listenAddr ?? '',
     AdvertiseAddr: options.advertiseAddr ?? '',
     DataPathAddr: options.dataPathAddr ?? '',
-    DataPathPort: options.dataPathPort ?? 0,
     ForceNewCluster: options.forceNewCluster ?? false,
     Spec: clusterSettings(options),
     AutoLockManagers: options.autolock ?? false,
     Availability: options.availability ?? 'active',
-    DefaultAddrPool: options.defaultAddrPool ?? [],
-    SubnetSize: options.defaultAddrPoolMaskLength ?? 24,
-    ...ownSettings(options),
+    ...buildNetworkBody(options, options.dataPath),
   });
   ctx.stdout.write(
     `Cluster initialized: current node (${nodeId}) is now a manager.\n\n${await joinCommands(client, nodeId)}`,
   );
   if (options.autolock === true) ctx.stdout.write(unlockAdvice(await client.swarm.unlockKey()));
   printFirstWarnings(ctx, await client.info());
-}
-
-function ownSettings({ gatewayPool, ingressPool, dataPath }: Options): Pick<InitBody, 'TsCluster'> {
-  const TsCluster = defined({ GatewayPools: gatewayPool, IngressPool: ingressPool, DataPath: dataPath });
-  return Object.keys(TsCluster).length === 0 ? {} : { TsCluster };
 }
 
 /** Sends only the given flags. The daemon has the defaults. */

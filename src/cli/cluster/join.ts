@@ -8,12 +8,14 @@ import { printFirstWarnings } from '../output/warnings.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { checkAvailability, dataPathHelp } from './init.ts';
+import { takePortOption } from './network-flags.ts';
 
 interface Options {
   readonly advertiseAddr?: string;
   readonly availability?: string;
   readonly dataPathAddr?: string;
   readonly listenAddr?: string;
+  readonly takeDataPathPort?: boolean;
   readonly token?: string;
 }
 
@@ -23,6 +25,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<address>')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
     .option('--data-path-addr <addr>', dataPathHelp)
+    .addOption(takePortOption())
     .option('--token <token>', 'Token for entry into the cluster');
   addDaemonFlags(command, []);
   command.action(async (address: string, options: Options) => {
@@ -58,6 +61,7 @@ async function join(ctx: Context, address: string, options: Options & { readonly
     RemoteAddrs: [address],
     JoinToken: options.token,
     Availability: options.availability ?? 'active',
+    ...(options.takeDataPathPort === true && { TsCluster: { TakeDataPathPort: true } }),
   });
   const info = await client.info();
   const { Swarm } = info;

@@ -11,20 +11,22 @@ import { sleep } from '../../lib/clock.ts';
 import { invalid } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import { quote } from '../../lib/text.ts';
+import { checkAddressPlan } from '../../model/address-plan.ts';
 import type { DataPathMode } from '../../model/data-path.ts';
 import { dataPathOption } from '../cluster/data-path.ts';
 import { showReport } from '../cluster/doctor.ts';
+import { addNetworkFlags, type NetworkFlags, readNetworkFlags } from '../cluster/network-flags.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collectList } from '../options.ts';
 import { Host } from './host.ts';
 import { patiently } from './patience.ts';
-import { nextShellAdvice, type Role } from './plan.ts';
+import { type Goal, listUnmetFlags, nextShellAdvice, type Role } from './plan.ts';
 import { readRelease } from './release.ts';
 import { Rollout } from './rollout.ts';
 import { survey } from './survey.ts';
 
-interface Options {
+interface Options extends NetworkFlags {
   readonly package: string;
   readonly role?: Role;
   readonly dataPath?: DataPathMode;
@@ -48,23 +50,27 @@ export function define(command: Command, ctx: Context): void {
       `
 Hosts need apt-get, systemd, and root or sudo without a password. The cluster is that of -H, --context
 or TSCLUSTER_HOST, else that of the named hosts, else a new one. All hosts are checked before one is
-changed, and "doctor" runs last. If a run breaks off, the same command completes it.`,
+changed, and "doctor" runs last. If a run breaks off, the same command completes it.
+The pools and --data-path-port are only for a new cluster.`,
     )
     .action(async (urls: readonly string[], options: Options) => {
+      checkAddressPlan(readNetworkFlags(options));
       const logins = new SerialQueue();
       const hosts = urls.map((url) => new Host(sshAddress(ctx, url), logins));
       const release = await readRelease(resolve(ctx.cwd, options.package));
-      const goal = { release, role: options.role, dataPath: options.dataPath, advertise: options.advertiseAddr ?? [] };
+      const { role, dataPath, advertiseAddr: advertise = [] } = options;
+      const goal = { release, role, dataPath, advertise, network: options };
       try {
         const found = await survey(ctx, hosts, { goal, given: await givenManager(ctx, command, hosts) });
         const manager = await new Rollout(ctx, goal, found).run();
         await patiently(ctx.clock, () => listOthers(ctx, manager, hosts));
-        await patiently(ctx.clock, () => compareDataPath(ctx, manager, goal.dataPath));
+        await patiently(ctx.clock, () => compareFlags(ctx, manager, goal));
         await endWith(ctx, nextShellAdvice(manager.address), examine(ctx, manager));
       } finally {
         for (const { client } of hosts) client.close();
       }
     });
+  addNetworkFlags(command);
 }
 
 function sshAddress(ctx: Context, url: string): SshAddress {
@@ -91,13 +97,9 @@ async function listOthers(ctx: Context, manager: Client, hosts: readonly Host[])
 }
 
 /** A difference is no error, because the command that founded a cluster also upgrades it. */
-async function compareDataPath(ctx: Context, manager: Client, wanted: DataPathMode | undefined): Promise<void> {
-  if (wanted === undefined) return;
-  const present = (await manager.info()).Swarm.Cluster?.TsCluster?.DataPath ?? 'plain';
-  if (present === wanted) return;
-  ctx.stderr.write(
-    `Warning: the data path stays ${present}, since --data-path is only for a new cluster. To change it, run: tscluster update --data-path ${wanted}\n`,
-  );
+async function compareFlags(ctx: Context, manager: Client, goal: Goal): Promise<void> {
+  const { Swarm } = await manager.info();
+  for (const warning of listUnmetFlags(goal, Swarm.Cluster)) ctx.stderr.write(`Warning: ${warning}\n`);
 }
 
 /** The advice also follows the faults that `doctor` finds, because their remedies need it. */

@@ -6,9 +6,11 @@ import {
   foundingObstacles,
   hostObstacle,
   isCurrent,
+  listUnmetFlags,
   nextRole,
   nextShellAdvice,
   upgradeRank,
+  vxlanObstacles,
 } from './plan.ts';
 import { parseFacts } from './scripts.ts';
 
@@ -103,4 +105,28 @@ test.each([
   ['tcp://host1:2376', undefined],
 ])('the last line for the manager %s is %s', (url, line) => {
   expect(nextShellAdvice(parseAddress(url))?.split('\n').at(-1)).toBe(line);
+});
+
+test.each([
+  ['bound 0x12B5', {}, undefined, true],
+  ['bound 0x12B6', {}, undefined, true],
+  ['bound 0x12B6', {}, { DataPathPort: 4789 }, false],
+  ['bound 0x2118', {}, undefined, false],
+  ['bound 0x12B5', { dataPathPort: 4800 }, undefined, false],
+  ['bound 0x12B5', { dataPathPort: 4800 }, { DataPathPort: 4789 }, true],
+  ['bound 0x12B5', {}, { DataPathPort: 4800 }, false],
+  ['bound 0x12B5', { takeDataPathPort: true }, undefined, false],
+  ['bound 0x12B5\nbound 0x12B6\nused 4789', {}, undefined, false],
+  ['bound 0x12B5\nused 4800\nleftover 4800', {}, undefined, true],
+])('a host with %j, given %j, for the cluster %j, stops if it is new: %s', (lines, network, cluster, stops) => {
+  const host = { name: 'h', facts: factsOf(lines) };
+  expect(vxlanObstacles([host], { network }, cluster)).toHaveLength(stops ? 1 : 0);
+  expect(vxlanObstacles([{ ...host, info: member('a') }], { network }, cluster)).toEqual([]);
+});
+
+test('a pool is warned of only if the cluster lacks it', () => {
+  const warn = (pool) =>
+    listUnmetFlags({ network: { defaultAddrPool: [pool] } }, { DefaultAddrPool: ['10.7.0.0/16', '10.8.0.0/16'] });
+  expect(warn('10.7.1.1/16')).toEqual([]);
+  expect(warn('10.9.0.0/16')).toEqual([expect.stringMatching(/^--default-addr-pool .* keeps 10.7.0.0/)]);
 });

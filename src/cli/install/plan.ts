@@ -3,7 +3,10 @@ import { type Address, formatAddress } from '../../client/address.ts';
 import type { ApiInfo, ApiNode } from '../../client/index.ts';
 import { shellWord } from '../../client/ssh-login.ts';
 import type { DataPathMode } from '../../model/data-path.ts';
-import { contains, parseBlock } from '../../model/values/ip.ts';
+import { findVxlanObstacle } from '../../model/foreign-vxlan.ts';
+import { defaultClusterNetwork } from '../../model/network.ts';
+import { contains, formatBlock, parseAddress, parseBlock } from '../../model/values/ip.ts';
+import type { NetworkFlags } from '../cluster/network-flags.ts';
 import { naturally } from '../output/text.ts';
 import type { Release } from './release.ts';
 import type { Facts } from './scripts.ts';
@@ -24,7 +27,10 @@ export interface Goal {
   readonly role: Role | undefined;
   /** Of a new cluster. Undefined: encrypted, if the release can. */
   readonly dataPath: DataPathMode | undefined;
+  readonly network: NetworkFlags;
 }
+
+type Cluster = ApiInfo['Swarm']['Cluster'];
 
 export function isMember({ info }: Seen): boolean {
   return info !== undefined && info.Swarm.LocalNodeState !== 'inactive';
@@ -57,7 +63,15 @@ export function hostObstacle(seen: Seen, { release, advertise }: Goal): string |
     advertise.length === 0
       ? 'choose its address for the other nodes with --advertise-addr'
       : '--advertise-addr matches none of its addresses';
-  return `${need}: it has ${list.join(', ') || 'none'}`;
+  const mayBeNat = advertise.some((text) => parseAddress(text) !== undefined);
+  return `${need}: it has ${list.join(', ') || 'none'}${mayBeNat ? adviseOnNat(seen) : ''}`;
+}
+
+/** The package keeps a file of settings that is there before it. Such a file may get passwords. */
+function adviseOnNat({ info }: Seen): string {
+  const setting = 'echo TSCLUSTER_ADVERTISE_ADDR=PUBLIC_ADDRESS >>/etc/tscluster/daemon.env';
+  const restart = info === undefined ? '' : ' && systemctl restart tscluster';
+  return `. If it is behind NAT, first run there as root: mkdir -p /etc/tscluster && (umask 077; ${setting})${restart}`;
 }
 
 function numberOf(version: string): string {
@@ -96,6 +110,51 @@ function isOfTailscale({ addresses, tailscaleAddresses }: Facts, advertised: str
   return addresses
     .filter(({ name, address }) => name === wanted || address === wanted)
     .some(({ name, address }) => /^tailscale\d+$/.test(name) || tailscaleAddresses.includes(address));
+}
+
+/** Which new hosts would cut another program's VXLAN, in `cluster` or else in a new one. */
+export function vxlanObstacles(
+  hosts: readonly Seen[],
+  { network, dataPath }: Goal,
+  cluster?: Cluster,
+): readonly string[] {
+  if (network.takeDataPathPort === true) return [];
+  const use = {
+    dataPathPort: (cluster ? cluster.DataPathPort : network.dataPathPort) || defaultClusterNetwork.dataPathPort,
+    isEncrypted: cluster ? cluster.TsCluster?.DataPath === 'encrypted' : dataPath !== 'plain',
+  };
+  return hosts.flatMap((host) => {
+    const obstacle = isMember(host) ? undefined : findVxlanObstacle(host.facts.foreignPorts, use);
+    return obstacle === undefined ? [] : `${host.name}: ${obstacle}`;
+  });
+}
+
+/** Warnings about the flags for a new cluster that this one does not match. */
+export function listUnmetFlags({ network, dataPath }: Goal, cluster: Cluster): readonly string[] {
+  const { GatewayPools, IngressPool, DataPath = 'plain' } = cluster?.TsCluster ?? {};
+  const rows = [
+    ['--data-path-port', network.dataPathPort, cluster?.DataPathPort],
+    ['--default-addr-pool', network.defaultAddrPool, cluster?.DefaultAddrPool],
+    ['--default-addr-pool-mask-length', network.defaultAddrPoolMaskLength, cluster?.SubnetSize],
+    ['--gateway-pool', network.gatewayPool, GatewayPools],
+    ['--ingress-pool', network.ingressPool, IngressPool],
+  ] as const;
+  const warnings = rows
+    .filter(([, wanted, present]) => wanted && !spell(wanted).every((one) => spell(present).includes(one)))
+    .map(([flag, , present]) => `${flag} is only for a new cluster, and this one keeps ${spell(present).join(', ')}`);
+  if (dataPath === undefined || dataPath === DataPath) return warnings;
+  return [
+    ...warnings,
+    `the data path stays ${DataPath}, since --data-path is only for a new cluster. To change it, run: tscluster update --data-path ${dataPath}`,
+  ];
+}
+
+/** A flag's values, with pools as the cluster stores them. */
+function spell(value: unknown): readonly string[] {
+  return [value].flat().map((one) => {
+    const block = parseBlock(String(one));
+    return block === undefined ? String(one) : formatBlock(block);
+  });
 }
 
 /** Why these hosts cannot be in one cluster with `nodes`, which is empty if there is none yet. */

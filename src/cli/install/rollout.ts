@@ -4,6 +4,7 @@ import { assert } from '../../lib/assert.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { tunnelPort } from '../../model/data-path.ts';
 import { backup } from '../cluster/backup.ts';
+import { buildNetworkBody } from '../cluster/network-flags.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { mayPass, notYet, patiently, steadyNodes } from './patience.ts';
@@ -123,7 +124,7 @@ export class Rollout {
 
   async #found(target: Target): Promise<void> {
     const { swarm } = target.host.client;
-    const { dataPath } = this.#goal;
+    const { dataPath, network } = this.#goal;
     const isEncrypted = dataPath !== 'plain' && (await swarm.knowsTunnel());
     if (dataPath === 'encrypted' && !isEncrypted)
       throw new Error('this version cannot encrypt the data path: give a newer --package');
@@ -131,13 +132,10 @@ export class Rollout {
     this.#say(target, `creating a cluster${isEncrypted ? '' : ` with a plain data path${why}`}`);
     await swarm.init({
       ...this.#nodeSettings(target),
-      DataPathPort: 0,
       ForceNewCluster: false,
       Spec: {},
       AutoLockManagers: false,
-      DefaultAddrPool: [],
-      SubnetSize: 24,
-      ...(isEncrypted && { TsCluster: { DataPath: 'encrypted' } }),
+      ...buildNetworkBody(network, isEncrypted ? 'encrypted' : undefined),
     });
   }
 
@@ -153,6 +151,7 @@ export class Rollout {
         ...this.#nodeSettings(target),
         RemoteAddrs: addresses,
         JoinToken: (role === 'manager' ? JoinTokens?.Manager : JoinTokens?.Worker) ?? '',
+        TsCluster: { TakeDataPathPort: this.#goal.network.takeDataPathPort === true },
       });
     } catch (cause) {
       const members = nodes.flatMap(({ Status }) => Status.Addr ?? []);

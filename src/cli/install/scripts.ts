@@ -1,6 +1,7 @@
 /** The shell scripts that `install` runs on a host, and the reader of what they print. Pure. */
 import { readyLine, shellWord } from '../../client/ssh-login.ts';
 import { defaultDataDir } from '../../model/api-socket.ts';
+import { parseForeignPorts, vxlanScript } from '../../model/foreign-vxlan.ts';
 
 export interface Facts {
   readonly hostname: string;
@@ -22,6 +23,8 @@ export interface Facts {
   readonly addresses: readonly { readonly name: string; readonly address: string }[];
   /** What Tailscale's command calls the host's addresses. */
   readonly tailscaleAddresses: readonly string[];
+  /** The UDP ports of other programs. Empty for a member. */
+  readonly foreignPorts: readonly number[];
 }
 
 export const aptLog = '/var/log/tscluster-install.log';
@@ -54,8 +57,9 @@ echo "version $(tscluster --version | cut -d ' ' -f 3)"
 [ -e ${haproxyNote} ] && echo unfinished
 [ -e /usr/local/lib/tscluster/manifest ] && echo archive
 [ -S ${shellWord(socket)} ] && echo socket
-data=$(setting DATA_DIR)
-[ -e "\${data:-${defaultDataDir}}/identity.json" ] && echo identity
+data=$(setting DATA_DIR) prefix=$(setting CONTAINERD_NAMESPACE)
+: "\${data:=${defaultDataDir}}" "\${prefix:=tscluster}"
+if [ -e "$data/identity.json" ]; then echo identity; else ${vxlanScript}; fi
 echo "advertise $(setting ADVERTISE_ADDR)"
 grep -qx ENABLED=yes /etc/ufw/ufw.conf && echo firewall ufw
 systemctl is-active --quiet firewalld && echo firewall firewalld
@@ -84,6 +88,7 @@ export function parseFacts(output: string): Facts {
     firewall: value('firewall'),
     addresses: rows.filter(([key]) => key === 'address').map(([, address = '', name = '']) => ({ name, address })),
     tailscaleAddresses: rows.filter(([key]) => key === 'tailscale').map(([, address = '']) => address),
+    foreignPorts: parseForeignPorts(output),
   };
 }
 

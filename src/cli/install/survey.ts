@@ -5,7 +5,15 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import type { Host } from './host.ts';
 import { notYet, patiently, steadyNodes } from './patience.ts';
-import { clusterObstacles, foundingObstacles, type Goal, hostObstacle, isCurrent, type Seen } from './plan.ts';
+import {
+  clusterObstacles,
+  foundingObstacles,
+  type Goal,
+  hostObstacle,
+  isCurrent,
+  type Seen,
+  vxlanObstacles,
+} from './plan.ts';
 import { factsScript, parseFacts } from './scripts.ts';
 
 export interface Target extends Seen {
@@ -36,7 +44,7 @@ export async function survey(
   const manager = given ?? managers[0]?.host.client;
   if (manager === undefined) {
     refuse(clusterObstacles(targets, []));
-    refuse(foundingObstacles(targets, goal));
+    refuse([...foundingObstacles(targets, goal), ...vxlanObstacles(targets, goal)]);
     return { targets, manager, unlockKey: '' };
   }
   // A login that fails is not repeated.
@@ -44,7 +52,8 @@ export async function survey(
   const nodes = await patiently(ctx.clock, () => steadyNodes(manager), electionLimitMs).catch((error: unknown) => {
     throw refusal(messageOf(error).split('\n'));
   });
-  refuse(clusterObstacles(targets, nodes));
+  const { Swarm } = await patiently(ctx.clock, () => manager.info());
+  refuse([...clusterObstacles(targets, nodes), ...vxlanObstacles(targets, goal, Swarm.Cluster)]);
   const restartsManager = managers.some((one) => !isCurrent(one, goal.release));
   const unlockKey = restartsManager ? await patiently(ctx.clock, () => manager.swarm.unlockKey()) : '';
   // If this run breaks off, only the user's own copy opens a restarted manager.

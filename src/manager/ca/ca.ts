@@ -9,7 +9,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
-import { certGraceLabel } from '../../model/cluster-labels.ts';
+import { certGraceLabel, clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { assertKnowsTunnel } from '../../model/data-path.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import { isFirstRelease } from '../../model/kinds.ts';
@@ -84,13 +84,14 @@ export class CertificateAuthority {
     const nodeId = newId(this.#options.random);
     const node = newNode(nodeId, role, availabilityOf(request.availability), this.#options.clock.now());
     const issued = this.#sign(request.csrPem, node);
-    const isEncrypted = await this.#options.store.transact((tx) => {
+    const cluster = await this.#options.store.transact((tx) => {
       this.#assertFewUnheard();
       assertKnowsTunnel(tx.cluster(), request.reads);
       tx.create('node', node);
-      return tx.cluster()?.dataPath?.wanted === 'encrypted';
+      return tx.cluster();
     });
-    return isEncrypted ? { ...issued, isEncrypted } : issued;
+    const { dataPathPort } = clusterNetworkOf(cluster);
+    return { ...issued, dataPathPort, ...(cluster?.dataPath?.wanted === 'encrypted' && { isEncrypted: true }) };
   }
 
   /** Bounds the nodes that a stolen token could add to the store. */

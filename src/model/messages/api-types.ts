@@ -477,6 +477,8 @@ export interface InitBody {
     readonly IngressPool?: string;
     /** `plain`, the default, or `encrypted`. */
     readonly DataPath?: string;
+    /** Goes on although that cuts another program's VXLAN. */
+    readonly TakeDataPathPort?: boolean;
   };
 }
 
@@ -487,6 +489,8 @@ export interface JoinBody {
   readonly RemoteAddrs: readonly string[];
   readonly JoinToken: string;
   readonly Availability: string;
+  /** As in `InitBody`. */
+  readonly TsCluster?: { readonly TakeDataPathPort?: boolean };
 }
 
 export interface VolumeImported {

@@ -419,8 +419,14 @@ export interface AddressRequest {
   readonly dataPathAddr?: string;
 }
 
-export interface InitRequest extends AddressRequest {
+/** What `init` and `join` share. */
+export interface EntryRequest extends AddressRequest {
   readonly availability: string;
+  /** Goes on although another program has the port of the data path. */
+  readonly takesPort?: boolean;
+}
+
+export interface InitRequest extends EntryRequest {
   readonly spec?: ClusterChanges;
   /** The blocks that the user chose. The others get defaults that suit this host. */
   readonly network?: Partial<ClusterNetwork>;
@@ -428,10 +434,9 @@ export interface InitRequest extends AddressRequest {
   readonly dataPath?: DataPathMode;
 }
 
-export interface JoinRequest extends AddressRequest {
+export interface JoinRequest extends EntryRequest {
   readonly remoteAddrs: readonly string[];
   readonly joinToken: string;
-  readonly availability: string;
 }
 
 export interface NodeInfo {

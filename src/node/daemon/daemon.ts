@@ -30,6 +30,7 @@ import { checkPrograms } from '../../worker/system/programs.ts';
 import { run } from '../../worker/system/run.ts';
 import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
+import { VxlanPorts } from '../member/vxlan-ports.ts';
 import { explainDisk } from '../recovery/disk-errors.ts';
 import { Restic } from '../recovery/restic.ts';
 import { ResticCache } from '../recovery/restic-cache.ts';
@@ -131,6 +132,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
       ...internetThrough(new Outbound({ clock: realClock })),
       repositoryOf: (env) => new Restic(env, { clock: realClock, dataDir: options.dataDir, cache }),
     },
+    vxlanPorts: new VxlanPorts(options.dataDir, options.containerdNamespace, log),
     machine: machineFacts(options, facts),
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),

@@ -43,10 +43,13 @@ import { MemberIdentity } from './member-identity.ts';
 import { lockedMessage, type MemberInfo, Membership, type MembershipOptions, noMember } from './membership.ts';
 import { refused } from './refusals.ts';
 import { assertFree, hostAddresses, hostRoutes, interfaceAddresses, remoteAddress } from './system.ts';
+import type { VxlanPorts } from './vxlan-ports.ts';
 
 export interface ClusterNodeOptions extends MembershipOptions {
   readonly listenAddr: string;
   readonly advertiseAddr: string;
+  /** Absent: this node has no networks in the kernel. */
+  readonly vxlanPorts?: VxlanPorts;
   /** Facts of the machine that do not change. */
   readonly machine: Omit<NodeInfo, keyof MemberInfo | 'state'>;
   readonly resolveImage: (reference: string, auth: string | undefined) => Promise<ResolvedImage>;
@@ -129,12 +132,15 @@ export class ClusterNode implements NodeBackend {
   async init(request: InitRequest): Promise<{ nodeId: string }> {
     this.#assertNoMember();
     return this.#exclusively(async () => {
-      const { clock, random } = this.#options;
+      const { clock, random, vxlanPorts } = this.#options;
       const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
       const network = planAddresses(request.network ?? {}, hostAddresses(), await knownRoutes(this.#options));
       const { nodeId, identity, bootstrap } = newCluster(request, { clock, random, addresses, network });
+      const isEncrypted = request.dataPath === 'encrypted';
+      if (request.takesPort !== true) await vxlanPorts?.refuseForeign({ ...network, isEncrypted });
       await this.#forget();
-      await this.#begin(identity, { isAlone: true, bootstrap, isEncrypted: request.dataPath === 'encrypted' });
+      await this.#begin(identity, { isAlone: true, bootstrap, isEncrypted });
+      await vxlanPorts?.noteUsed(network.dataPathPort);
       return { nodeId };
     });
   }
@@ -240,6 +246,8 @@ export class ClusterNode implements NodeBackend {
     // Exclusive, or the cleanup could delete the identity of a concurrent `init` or `join`.
     return this.#exclusively(async () => {
       const backup = await member.finalBackup();
+      // A restored or upgraded member has no note yet, and its sockets outlast it for a moment.
+      await this.#options.vxlanPorts?.noteUsed(member.info().networks?.state.self?.dataPathPort);
       this.#member = undefined;
       await member.leave().finally(() => this.#forget());
       return backup;
@@ -282,10 +290,18 @@ export class ClusterNode implements NodeBackend {
       clock: this.#options.clock,
       route: this.#options.route,
     });
-    const { nodeId, caPem, certPem, isEncrypted = false } = issued;
+    const { nodeId, caPem, certPem, dataPathPort, isEncrypted = false } = issued;
     const managers = [{ nodeId: '', addr: remote }];
+    const identity: StoredIdentity = { format: 1, caPem, certPem, keyPem, ...addresses, managers };
+    const { vxlanPorts } = this.#options;
+    if (request.takesPort !== true && dataPathPort !== undefined)
+      await vxlanPorts?.refuseForeign({ dataPathPort, isEncrypted }).catch(async (error: unknown) => {
+        await withdraw(identity, this.#options);
+        throw error;
+      });
     await this.#forget();
-    await this.#begin({ format: 1, caPem, certPem, keyPem, ...addresses, managers }, { isAlone: false, isEncrypted });
+    await this.#begin(identity, { isAlone: false, isEncrypted });
+    await vxlanPorts?.noteUsed(dataPathPort);
     return { nodeId };
   }
 
