@@ -92,19 +92,16 @@ describe('a container', () => {
     await ip(['route del 172.28.1.0/24'], 'ext');
   });
 
-  test('cannot pretend to be another', async () => {
-    await on('h1', 'sysctl -qw net.ipv4.conf.all.rp_filter=0');
-    expect(await get('c1', '172.28.1.1:7000')).toBe(`h1 ${addressOf(c1)}`);
+  test.each([0, 1, 2])("cannot pretend to be another where the host's rp_filter is %d", async (value) => {
+    await on('h1', `sysctl -qw net.ipv4.conf.all.rp_filter=${value}`);
+    const counters = [c4, c1].map((task) => `ip saddr ${addressOf(task)} icmp type echo-request counter;`).join(' ');
+    await on('h1', `nft table ip seen { chain late { type filter hook input priority 100; ${counters} }; }`);
     await ip([`addr add ${addressOf(c4)}/32 dev lo`], 'c1');
-    const { code } = await inNetns('c1', 'curl', [
-      '-s',
-      '-m1',
-      '--interface',
-      addressOf(c4),
-      'http://172.28.1.1:7000/',
-    ]);
+    for (const task of [c1, c4, c1]) await on('c1', `busybox ping -c1 -W1 -I ${addressOf(task)} 172.28.1.1`);
     await ip([`addr del ${addressOf(c4)}/32 dev lo`], 'c1');
-    expect(code).toBe(28);
+    const seen = await on('h1', 'nft list table ip seen');
+    await on('h1', 'nft delete table ip seen');
+    expect(seen.match(/packets \d+/g)).toEqual(['packets 0', 'packets 2']);
   });
 
   test("does not reach its host's loopback services", async () => {

@@ -188,6 +188,16 @@ function chainsOf(self: SelfRecord): TablePlan['chains'] {
         ...(familyOf(self.underlay) === 4 ? [guardOfPort('ip', self.dataPathPort)] : []),
       ],
     ],
+    [
+      'sources',
+      [
+        // A container sends only from its own address. Its link's `rp_filter` cannot ensure that,
+        // because a loose `conf/all`, as on Ubuntu, overrides it. Like that check, this one comes
+        // after DNAT: a host may route by the address that was asked for.
+        'type filter hook prerouting priority filter;',
+        `iifname ${links} fib saddr . iif oif missing drop`,
+      ],
+    ],
     ['refuse', ['meta l4proto tcp reject with tcp reset', 'reject']],
     [
       'published',
