@@ -8,13 +8,20 @@
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import { assert } from '../../../lib/assert.ts';
-import type { Clock } from '../../../lib/clock.ts';
+import { type Clock, sleep } from '../../../lib/clock.ts';
+import { deferred } from '../../../lib/deferred.ts';
 import type { Random } from '../../../lib/random.ts';
 import { answers, isTruncated, type Query, rcode, rcodeOf, withId, withLength } from './message.ts';
+import { Silence } from './silence.ts';
 
 /** As in Docker: three resolvers, four seconds each. */
 const upstreamsMax = 3;
 export const upstreamLimitMs = 4_000;
+/**
+ * After this time, the resolver that follows a silent one is asked too. The silent one keeps its
+ * place, because it may be back, and be the only one that knows private names.
+ */
+export const headStartMs = 200;
 /** The most concurrent queries, in total and per container, so that none starves the others. */
 export const forwardLimits = { total: 1_024, perAsker: 256 } as const;
 
@@ -39,10 +46,12 @@ export interface ForwardRequest {
 export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #perAsker = new Map<string, number>();
+  readonly #silence: Silence;
   #total = 0;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
+    this.#silence = new Silence(options.clock);
   }
 
   /** Undefined: no resolver answered, or too many questions are open. Never rejects. */
@@ -64,19 +73,31 @@ export class Forwarder {
   }
 
   async #askAll(request: ForwardRequest): Promise<Buffer | undefined> {
-    const { resolvers, query, transport } = request;
+    const { clock, hostResolvers } = this.#options;
+    const final = deferred<Buffer>();
+    const all: Promise<void>[] = [];
     let last: Buffer | undefined;
-    for (const upstream of (resolvers ?? this.#options.hostResolvers()).slice(0, upstreamsMax)) {
-      const asked = await this.#ask('udp', upstream, request);
-      // Retry a truncated answer over TCP for a TCP client. If that fails, use the truncated one.
-      const whole = asked !== undefined && isTruncated(asked) && transport === 'tcp';
-      const answer = whole ? ((await this.#ask('tcp', upstream, request)) ?? asked) : asked;
-      if (answer === undefined) continue;
-      last = withId(answer, query.id);
+    const take = (answer: Buffer | undefined) => {
+      if (answer === undefined) return;
+      last = withId(answer, request.query.id);
       const code = rcodeOf(answer);
-      if (code !== rcode.failure && code !== rcode.refused && code !== rcode.unsupported) return last;
+      if (code !== rcode.failure && code !== rcode.refused && code !== rcode.unsupported) final.resolve(last);
+    };
+    for (const upstream of this.#silence.sort((request.resolvers ?? hostResolvers()).slice(0, upstreamsMax))) {
+      const headStart = this.#silence.isSilent(upstream) ? [sleep(clock, headStartMs)] : [];
+      const asked = this.#askOne(upstream, request).then(take);
+      all.push(asked);
+      const answer = await Promise.race([final.promise, asked, ...headStart]);
+      if (answer !== undefined) return answer;
     }
-    return last;
+    return Promise.race([final.promise, Promise.all(all).then(() => last)]);
+  }
+
+  async #askOne(upstream: string, request: ForwardRequest): Promise<Buffer | undefined> {
+    const answer = await this.#silence.note(upstream, this.#ask('udp', upstream, request));
+    // Retry a truncated answer over TCP for a TCP client. If that fails, use the truncated one.
+    const whole = answer !== undefined && isTruncated(answer) && request.transport === 'tcp';
+    return whole ? ((await this.#ask('tcp', upstream, request)) ?? answer) : answer;
   }
 
   #ask(transport: 'udp' | 'tcp', address: string, { packet, query }: ForwardRequest): Promise<Buffer | undefined> {

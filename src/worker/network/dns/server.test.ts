@@ -8,10 +8,11 @@ import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
 import { freePort } from '../../../lib/testing/free-port.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import { Forwarder, forwardLimits, upstreamLimitMs } from './forward.ts';
+import { Forwarder, forwardLimits, headStartMs, upstreamLimitMs } from './forward.ts';
 import { udpBytesMax } from './message.ts';
 import { changesBetween, Deriver, noRecords } from './records.ts';
 import { NameServer, tcpLimits } from './server.ts';
+import { openPerSilentMax, silentAfterMs } from './silence.ts';
 import {
   type Asking,
   ask,
@@ -391,6 +392,27 @@ describe('other names', () => {
     await clock.advance(upstreamLimitMs);
     expect((await seen).data).toEqual(['192.0.2.3']);
     expect(order).toEqual(['silent', 'failing', 'good']);
+  });
+
+  test('a silent resolver holds later questions up only briefly, and has the say again once it is back', async () => {
+    let [asked, isBack] = [0, false];
+    await upstream(first, (query, reply) => (isBack ? reply(answerTo(query, '192.0.2.1')) : asked++));
+    await upstream(second, (query, reply) => reply(answerTo(query, '192.0.2.2')));
+    hostResolvers = [first, second];
+    const lookUp = async () => (await ask(from(asker), 'example.com')).data[0];
+    const earliest = lookUp();
+    await expect.poll(() => asked).toBe(1);
+    await clock.advance(silentAfterMs);
+    const later = Array.from({ length: openPerSilentMax - 1 }, lookUp);
+    await expect.poll(() => asked).toBe(openPerSilentMax);
+    await clock.advance(headStartMs);
+    expect(new Set(await Promise.all(later))).toEqual(new Set(['192.0.2.2']));
+    // It gets no more sockets.
+    expect([await lookUp(), asked]).toEqual(['192.0.2.2', openPerSilentMax]);
+    await clock.advance(upstreamLimitMs - headStartMs - silentAfterMs);
+    expect(await earliest).toBe('192.0.2.2');
+    isBack = true;
+    expect(await lookUp()).toBe('192.0.2.1');
   });
 
   test('a name that does not exist is not asked for again; the fourth resolver never is', async () => {
