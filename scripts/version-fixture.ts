@@ -120,7 +120,9 @@ async function useTheRest(): Promise<void> {
 /** By path. Text stays readable, anything else is gzip in base64. */
 function filesOf(host: Host): Record<string, string | { gzip: string }> {
   const dataDir = join(host.dir, 'data');
-  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true }).filter(
+    (entry) => entry.isFile() && entry.parentPath !== join(dataDir, 'spare'),
+  );
   return Object.fromEntries(
     files.map(({ parentPath, name }) => {
       const bytes = readFileSync(join(parentPath, name));
