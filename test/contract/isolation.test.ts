@@ -1,10 +1,11 @@
 /** What confines and limits a container, under real runc and crun. Needs root. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { ownLabels } from '../../src/model/service-labels.ts';
 import type { ContainerSpec } from '../../src/model/spec.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import { hostFacts } from '../../src/worker/containerd/host.ts';
@@ -14,6 +15,8 @@ import { type ContainerdHost, makeTask, startContainerdHost } from './containerd
 
 const never = new AbortController().signal;
 const isX64 = process.arch === 'x64';
+const plain = { env: [], directory: '', privileged: false, terminal: false, input: false, output: true };
+const noFiles = { secret: () => undefined, config: () => undefined };
 let host: ContainerdHost;
 let executor: ContainerdExecutor;
 
@@ -45,9 +48,14 @@ beforeAll(async () => {
 
 afterAll(() => host.close());
 
-async function started(script: string, container: Partial<ContainerSpec>, serviceLabels: Record<string, string>) {
+async function started(
+  script: string,
+  container: Partial<ContainerSpec>,
+  serviceLabels: Record<string, string>,
+  by = executor,
+) {
   const task = { ...makeTask({ Command: ['sh', '-c', script], ...container }), serviceLabels };
-  const controller = executor.controller(task, { secret: () => undefined, config: () => undefined });
+  const controller = by.controller(task, noFiles);
   onTestFinished(() => controller.remove());
   await controller.prepare(never);
   await controller.start(never);
@@ -55,6 +63,7 @@ async function started(script: string, container: Partial<ContainerSpec>, servic
     executor.logs(task.id, { stdout: true, stderr: true, follow, tail: -1, since: 0, until: 0 }, never);
   return {
     id: task.id,
+    task,
     controller,
     async firstLine() {
       for await (const { text } of lines(true)) return text;
@@ -67,7 +76,6 @@ async function started(script: string, container: Partial<ContainerSpec>, servic
       return all;
     },
     async exec(command: string, user = '') {
-      const plain = { env: [], directory: '', privileged: false, terminal: false, input: false, output: true };
       const { stdout } = await executor.exec(task.id, { ...plain, user, args: ['sh', '-c', command] });
       let all = '';
       for await (const bytes of stdout) all += Buffer.from(bytes).toString();
@@ -144,6 +152,44 @@ describe.each(['runc', 'crun'])('under %s', (runtime) => {
     expect(await (await start(script)).output()).toBe(runtime === 'crun' ? '1\n' : '0\n');
     expect(await (await start(script, { OomScoreAdj: 500 })).output()).toBe('500\n');
   });
+
+  test("a command and its children get the container's OOM score", async () => {
+    const { id } = await start('exec sleep 1000', { OomScoreAdj: 500 });
+    await executor.exec(id, { ...plain, output: false, user: '', args: ['sh', '-c', 'sleep 1000 | sleep 1000'] });
+    await expect.poll(() => executor.processes(id)).toHaveLength(4);
+    const scores = (await executor.processes(id)).map(({ pid }) => readFileSync(`/proc/${pid}/oom_score_adj`, 'utf8'));
+    expect(new Set(scores)).toEqual(new Set(['500\n']));
+  });
+});
+
+test.for([
+  ['1.14.1', 'runc', ['plain', 'confined']],
+  ['1.21', 'crun', ['confined']],
+] as const)('with crun %s the default is %s, and containers %j need a restart', async ([version, chosen, outdated]) => {
+  const confined = { Privileges: { NoNewPrivileges: true } };
+  const start = (container = {}, script = 'exec sleep 1000') =>
+    started(script, container, { 'tscluster.runtime': 'crun' });
+  const earlier = { plain: await start(), confined: await start(confined), ended: await start({}, 'true') };
+  const named = await start(confined);
+  await earlier.ended.output();
+  const crun = join(mkdtempSync(join(host.directory, 'version-')), 'crun');
+  const script = `[ "$1" = --version ] || exec ${host.directory}/crun "$@"; echo crun version ${version} +CAP +SECCOMP`;
+  writeFileSync(crun, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const later = host.executor({ runtimes: { crun } });
+  expect(await later.isolation()).toMatchObject({ defaultRuntime: chosen });
+  // As if the earlier daemon had chosen crun for them.
+  for (const { task } of Object.values(earlier)) later.controller({ ...task, serviceLabels: {} }, noFiles);
+  later.controller(named.task, noFiles);
+  expect((await later.describe()).outdatedTasks?.toSorted()).toEqual(outdated.map((name) => earlier[name].id).sort());
+
+  const runtimeOf = async (container: object, labels = {}) => {
+    const { id } = await started('exec sleep 1000', container, labels, later);
+    const bundle = join(host.directory, 'run/io.containerd.runtime.v2.task', host.namespace, id);
+    return readFileSync(join(bundle, 'runtime'), 'utf8') === crun ? 'crun' : 'runc';
+  };
+  expect(await runtimeOf({})).toBe(chosen);
+  expect(await runtimeOf(confined)).toBe('runc');
+  expect(await runtimeOf({}, { [ownLabels.securityOptions.name]: 'no-new-privileges' })).toBe('runc');
 });
 
 test('a container that moves its processes into a sub-group still counts as running', async () => {

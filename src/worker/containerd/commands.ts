@@ -19,6 +19,7 @@ import type { ExecutorContext } from './context.ts';
 import { checkAllowed } from './devices.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import { userHomeAnnotation } from './old-crun.ts';
+import { startWithScore } from './oom-score.ts';
 import { type OciProcess, processSpec } from './process.ts';
 import { mergedEnvironment } from './spec.ts';
 import { resolveUser } from './user.ts';
@@ -51,7 +52,9 @@ export class Commands {
     try {
       const { terminal } = options;
       await containerd.call(TasksService.exec, { ...request, ...nothing, ...pipes?.paths, terminal, spec });
-      const { pid } = await containerd.call(TasksService.start, request);
+      const { oomScoreAdj = 0 } = JSON.parse(spec.value.toString()) as OciProcess;
+      const start = async () => (await containerd.call(TasksService.start, request)).pid;
+      const pid = await startWithScore(`${this.#context.cgroupParent}/${taskId}`, oomScoreAdj, start);
       return this.#running(request, { pid, pipes });
     } catch (error) {
       await this.#remove(request, pipes);

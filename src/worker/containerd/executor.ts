@@ -9,7 +9,7 @@ import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import type { Clock } from '../../lib/clock.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
@@ -57,6 +57,7 @@ import { describeNode, watchNode } from './description.ts';
 import { Status } from './gen/containerd/task.ts';
 import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
+import { OutdatedContainers } from './outdated.ts';
 import { Pauses } from './pauses.ts';
 import { Preparation, taskLabel } from './preparation.ts';
 import { Runtime } from './runtime.ts';
@@ -162,6 +163,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly #registry: Registry;
   #snapshotter: Promise<string> | undefined;
   readonly #runc = new Runc();
+  readonly #outdated = new OutdatedContainers();
 
   constructor(options: ContainerdExecutorOptions) {
     this.#options = options;
@@ -242,7 +244,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     for (const warning of warnings) log.warn(warning);
     const trial = { directory: join(this.#options.stateDir, 'crun-trial'), cgroupParent, host };
     const defaultRuntime = await ociRuntimes.preferCrun((binary) => tryCrun(binary, trial), log);
-    return { ...defined({ runc }), defaultRuntime, appArmor, swapLimit: host.swapAccounting, warnings };
+    await this.#outdated.find(this.#context);
+    const named = { ...Object.fromEntries(ociRuntimes.names().map((name) => [name, name])), ...this.#options.runtimes };
+    return { ...defined({ runc }), named, defaultRuntime, appArmor, swapLimit: host.swapAccounting, warnings };
   }
 
   probe(): Promise<string> {
@@ -269,8 +273,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     return this.#chooseSnapshotter();
   }
 
-  describe(): Promise<NodeDescription> {
-    return describeNode(this.#context, this.#options);
+  async describe(): Promise<NodeDescription> {
+    const description = await describeNode(this.#context, this.#options);
+    return { ...description, ...nonEmpty({ outdatedTasks: this.#outdated.list() }) };
   }
 
   watchDescription(changed: () => void): () => void {
@@ -285,6 +290,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
 
   controller(task: AssignedTask, dependencies: Dependencies): Controller {
     if (isTerminal(task.status.state)) void this.#forwardRest(task);
+    this.#outdated.note(task);
     const controller = new ContainerController(this.#context, task, dependencies);
     this.#controllers.set(task.id, controller);
     return controller;

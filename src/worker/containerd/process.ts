@@ -9,12 +9,13 @@ import { ContainersService } from './gen/containerd/containers.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import { encodeSpec } from './spec.ts';
 
-/** The fields of the OCI process spec that are changed after it is made. */
+/** The fields of the OCI process spec that are read or changed after it is made. */
 export interface OciProcess {
   readonly env: readonly string[];
   readonly cwd: string;
   readonly apparmorProfile?: string;
   readonly oomScoreAdj?: number;
+  readonly noNewPrivileges?: boolean;
 }
 
 const processType = 'types.containerd.io/opencontainers/runtime-spec/1/Process';

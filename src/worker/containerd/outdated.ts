@@ -1,0 +1,50 @@
+/** The running containers that an earlier daemon has started under crun as this one would not. */
+import { messageOf } from '../../lib/errors.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
+import { hostAccess } from '../../model/rules/host.ts';
+import { processIn } from './cgroups.ts';
+import type { ExecutorContext } from './context.ts';
+import { type Container, ContainersService } from './gen/containerd/containers.ts';
+import { hasInheritedScore } from './oom-score.ts';
+import type { OciProcess } from './process.ts';
+import { readRuntimeName } from './runtimes.ts';
+
+/** A node's description has room for these. */
+const reportedMax = 500;
+
+export class OutdatedContainers {
+  /** By task. `choice`: its only fault is that crun would not be the default for it. */
+  readonly #found = new Map<string, 'score' | 'choice'>();
+
+  /** Call it once, after the default runtime is chosen and before a task is resumed. */
+  async find(context: ExecutorContext): Promise<void> {
+    try {
+      if ((await context.states.list()).length === 0) return;
+      for await (const { container } of context.containerd.stream(ContainersService.listStream, { filters: [] }))
+        if (container !== undefined) await this.#examine(context, container);
+    } catch (error) {
+      context.log.warn('looking for containers that need a restart', { reason: messageOf(error) });
+    }
+  }
+
+  /** Spares a task that names its runtime, which a restart would not change. */
+  note({ id, serviceLabels }: AssignedTask): void {
+    if (this.#found.get(id) === 'choice' && hostAccess(serviceLabels).runtime !== '') this.#found.delete(id);
+  }
+
+  /** Their tasks' ids. Some may have ended since, which the managers know. */
+  list(): readonly string[] {
+    return [...this.#found.keys()].slice(0, reportedMax);
+  }
+
+  async #examine({ cgroupParent, ociRuntimes }: ExecutorContext, container: Container): Promise<void> {
+    const { id, spec } = container;
+    if (spec === undefined || readRuntimeName(container) !== 'crun') return;
+    const pid = processIn(`${cgroupParent}/${id}`);
+    // After a reboot, the same task gets a new container.
+    if (pid === undefined) return;
+    const { process } = JSON.parse(Buffer.from(spec.value).toString()) as { readonly process: OciProcess };
+    if (await hasInheritedScore(pid, process.oomScoreAdj ?? 0)) this.#found.set(id, 'score');
+    else if (ociRuntimes.chooseDefault(process.noNewPrivileges === true) !== 'crun') this.#found.set(id, 'choice');
+  }
+}
