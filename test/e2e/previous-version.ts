@@ -24,6 +24,7 @@ export const releases = [
   '3f7fa91162dec287e94640ea2c9b6639a22c7d83',
   'd540bd71fea24b4fe241d005311fd83243daa775',
   '10407aa5b60c65a063281f186102a0aecfccb192',
+  '25b9f8c88a4601b61eb5208f98ea706091c7a077',
 ] as const;
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';
