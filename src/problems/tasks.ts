@@ -11,7 +11,7 @@ import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isReady } from '../scheduler/index.ts';
 import { holdOf } from '../tasks/migration.ts';
-import { displayName, getHostname } from '../tasks/name.ts';
+import { describeTaskError, displayName, getHostname } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
 import { crashLoopRestarts, keepsCrashing, mayMove, restartPolicyOf } from '../tasks/restarts.ts';
@@ -63,7 +63,7 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
 
 function ofGivenUp(task: Task, { view, service }: ServiceFacts): SlotProblem | undefined {
   if (isOnIneligibleNode(task, service, view) || isOneOff(task.serviceLabels)) return undefined;
-  return { code: 'given-up', text: `${notRestartedText(task)}${causeOf(task)}`, verb: 'logs' };
+  return { code: 'given-up', text: `${notRestartedText(task)}${causeOf(task, view)}`, verb: 'logs' };
 }
 
 export function notRestartedText(task: Task): string {
@@ -92,11 +92,11 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   const ended = tasks.findLast(endedByItself);
   const verb = ended?.status.state === TaskState.rejected ? 'explain' : 'logs';
   // It may be running at this moment, and look well in every count.
-  if (keepsCrashing(task, now)) return { code: 'crash-loop', text: `keeps failing${causeOf(ended)}`, verb };
+  if (keepsCrashing(task, now)) return { code: 'crash-loop', text: `keeps failing${causeOf(ended, view)}`, verb };
   if (task.status.state === TaskState.running) return undefined;
   // The next attempt has yet to show whether that was the last failure.
   if (task === ended || (task.failures ?? 0) > 0)
-    return { code: 'restarting', text: `has failed and is restarted${causeOf(ended)}`, verb };
+    return { code: 'restarting', text: `has failed and is restarted${causeOf(ended, view)}`, verb };
   return ofUnstarted(task, facts) ?? ofRepeated(task, ended);
 }
 
@@ -128,11 +128,16 @@ function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProb
   const limitMs = hasError ? errorPatienceMs : ownLabels.progressDeadline.read(service.spec.Labels);
   // A migration may run for any time, and has a problem of its own if it fails.
   if (waitedMs <= limitMs || holdOf(view, service) !== undefined) return undefined;
-  return { code: 'not-starting', text: `does not start: ${err || `it is still ${stateName(state)}`}`, verb: 'explain' };
+  const where = isOnNode(task) ? ` (on node ${getHostname(view, task.nodeId)})` : '';
+  return {
+    code: 'not-starting',
+    text: `does not start: ${err || `it is still ${stateName(state)}`}${where}`,
+    verb: 'explain',
+  };
 }
 
-function causeOf(task: Task | undefined): string {
-  return task?.status.err ? `: ${task.status.err}` : '';
+function causeOf(task: Task | undefined, view: ClusterView): string {
+  return task?.status.err ? `: ${describeTaskError(task, view.get('node', task.nodeId))}` : '';
 }
 
 /** Whether this is a global task whose node is no longer eligible. */

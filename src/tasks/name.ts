@@ -2,6 +2,7 @@
 import type { Node, NodeDescription, Task } from '../model/objects.ts';
 import { type Original, originOf } from '../model/one-off.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
 import type { TemplateContext } from '../model/values/template.ts';
 import type { ClusterView } from '../model/view.ts';
 import { slotOf } from './slot.ts';
@@ -35,6 +36,12 @@ export function hostnameOf({ id, description }: Node): string {
 export function getHostname(view: ClusterView, nodeId: string): string {
   const node = view.get('node', nodeId);
   return node === undefined ? nodeId : hostnameOf(node);
+}
+
+/** The task's error. It names the node that could not prepare the task, which may be the cause. */
+export function describeTaskError({ status: { state, err } }: Task, node: Node | undefined): string {
+  const isUnprepared = state === TaskState.rejected || (state >= TaskState.assigned && state < TaskState.ready);
+  return err !== '' && isUnprepared && node !== undefined ? `${err} (on node ${hostnameOf(node)})` : err;
 }
 
 /** For a printed command: the hostname, unless it would mean another node too, or needs quotes. */

@@ -32,6 +32,8 @@ export class AgentHost {
   readonly executor: MemoryExecutor;
   /** Set it before the start. Without one the agent samples nothing. */
   meter: Executor['meter'];
+  /** Set it before the start. Without them the node is never unfit. */
+  probes: Executor['probes'];
   readonly #world: World;
   readonly #disk: TaskDisk;
   readonly #watchdog: HostWatchdog;
@@ -120,6 +122,7 @@ export class AgentHost {
         watchdog: this.#watchdog,
         blobs: this.blobs?.open(clock),
         meter: this.meter,
+        probes: this.probes,
       },
       network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
       db: this.#disk.open(clock),

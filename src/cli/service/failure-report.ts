@@ -33,17 +33,29 @@ export async function failureReport(client: Client, service: ApiService, verdict
     );
   if (cause === undefined || held !== undefined) return [verdict, ...lines.map(printable)];
   const task = await client.tasks.inspect(cause.ID);
+  const where = await describePlace(client, task);
   // The message of an update quotes the task's error, which belongs at the end.
-  return [verdict.replace(`: ${task.Status.Err}`, ''), ...lines.map(printable), ...taskReport(task)];
+  return [
+    verdict.replace(`: ${task.Status.Err}`, '').replace(where, ''),
+    ...lines.map(printable),
+    ...taskReport(task, where),
+  ];
+}
+
+/** Names the node that could not prepare the task, which may be the cause. */
+async function describePlace(client: Client, { NodeID, Status }: ApiTask): Promise<string> {
+  if (!['assigned', 'accepted', 'preparing', 'rejected'].includes(Status.State)) return '';
+  const node = (await client.nodes.list()).find(({ ID }) => ID === NodeID);
+  return node === undefined ? '' : ` (on node ${node.Description?.Hostname || node.ID})`;
 }
 
 /** `task` must have been read with its output. */
-export function taskReport(task: ApiTask): readonly string[] {
+export function taskReport(task: ApiTask, where = ''): readonly string[] {
   const { State, Output, NeverHealthy } = task.Status;
   const slow =
     '  It was never healthy, and was stopped for that. If it only starts slowly, give its health check more time: start_period: 5m (--health-start-period)';
   return [
-    printable(`Task ${shortId(task.ID)}: ${State}${causeText(task)}`),
+    printable(`Task ${shortId(task.ID)}: ${State}${causeText(task)}${where}`),
     ...(NeverHealthy === true ? [slow] : []),
     ...outputLines(Output),
   ];

@@ -2,6 +2,7 @@
 import { defined } from '../../../lib/defined.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import { describeTaskError } from '../../../tasks/name.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
@@ -62,8 +63,8 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   );
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
-    return { ...common, isOverlapping, ...progressOfMissing(current) };
-  if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current) };
+    return { ...common, isOverlapping, ...progressOfMissing(current, context) };
+  if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current, context) };
   const last = currentTask(kept);
   if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
   // Set if the update already tried this slot, and the restart policy or a pause ended the attempt.
@@ -77,14 +78,14 @@ type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err
  * In a rollback, of a slot in which nothing runs. One that fits no node is no fault of the earlier
  * spec, and must not keep the other slots on the bad one. Its time counts from its last step.
  */
-function progressOfMissing(current: Task): Progress {
+function progressOfMissing(current: Task, context: AssessContext): Progress {
   if (waitOf(current)?.code === 'node') return { stage: 'settled' };
-  const progress = progressOf(current);
+  const progress = progressOf(current, context);
   const isStarting = progress.begunAt !== undefined && current.runningSince === undefined && current.status.err === '';
   return isStarting ? { ...progress, begunAt: current.meta.updatedAt } : progress;
 }
 
-function progressOf(current: Task): Progress {
+function progressOf(current: Task, context: AssessContext): Progress {
   const { updateBegunAt, runningSince } = current;
   if (current.status.state === TaskState.running && current.desired === TaskState.running) {
     if (updateBegunAt === undefined || runningSince === undefined) return { stage: 'updated' };
@@ -95,7 +96,12 @@ function progressOf(current: Task): Progress {
   if (awaitsMove(current)) return { stage: 'underway', taskId: current.id, err: current.status.err };
   // It ran and ended, and has no successor yet.
   const begunAt = runningSince === undefined ? updateBegunAt : endOf(current);
-  return { stage: 'underway', begunAt, taskId: current.id, err: current.status.err };
+  return {
+    stage: 'underway',
+    begunAt,
+    taskId: current.id,
+    err: describeTaskError(current, context.nodeOf(current.nodeId)),
+  };
 }
 
 /** Whether the running update created the task, or inherited it from an update to the same spec. */
@@ -111,7 +117,7 @@ function failureOf(made: readonly Task[], context: AssessContext): Failure | und
     (task) => endedByItself(task) && !(context.isMigration && task.status.state === TaskState.complete),
   );
   const early = ended.find((task) => ranMs(task) <= context.monitorMs);
-  if (early !== undefined) return { taskId: early.id, why: early.status.err };
+  if (early !== undefined) return { taskId: early.id, why: describeTaskError(early, context.nodeOf(early.nodeId)) };
   const last = ended.at(-1);
   if (last === undefined || ended.length < crashesMax) return undefined;
   return { taskId: last.id, why: `it ended ${ended.length} times` };
