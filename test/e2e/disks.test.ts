@@ -166,7 +166,8 @@ test('a daemon on a full disk says so, and starts once there is space', async ()
   const host = hosts.host(1);
   await host.stop();
   await execute('dd', ['if=/dev/zero', `of=${inData(host, 'filler')}`, 'bs=1k']);
-  expect(await refusalOf(host)).toMatch(new RegExp(`the disk of ${inData(host)}\\S* is full.*free some space`));
+  expect(await refusalOf(host)).toContain('The disk is full');
+  expect(host.logTail()).toMatch(new RegExp(`the disk of ${inData(host)}\\S* is full.*free some space`));
   rmSync(inData(host, 'filler'));
   await host.start();
   await write(host, 'after-full');

@@ -19,10 +19,15 @@ import { MetricsServer } from '../../metrics/server.ts';
 import { socketGroup } from '../../model/api-socket.ts';
 import type { NodeInfo } from '../../model/messages/control.ts';
 import { parseRegistryAuth } from '../../model/registry-auth.ts';
+import { describeUnneededImages } from '../../tasks/unneeded-images.ts';
 import { createExaminer } from '../../worker/agent/host-examiner.ts';
 import { createFileTaskDb } from '../../worker/agent/task-db-file.ts';
 import { ApiRelay } from '../../worker/containerd/api-relay.ts';
-import { type ContainerdExecutor, createContainerdExecutor } from '../../worker/containerd/executor.ts';
+import {
+  type ContainerdExecutor,
+  type ContainerdExecutorOptions,
+  createContainerdExecutor,
+} from '../../worker/containerd/executor.ts';
 import { createNetworkDriver } from '../../worker/network/driver.ts';
 import type { NetworkDriver } from '../../worker/network/network-driver.ts';
 import { Outbound } from '../../worker/outbound/outbound.ts';
@@ -34,6 +39,7 @@ import { VxlanPorts } from '../member/vxlan-ports.ts';
 import { explainDisk } from '../recovery/disk-errors.ts';
 import { Restic } from '../recovery/restic.ts';
 import { ResticCache } from '../recovery/restic-cache.ts';
+import { SpareRoom } from '../recovery/spare-room.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
 import { handleBugs } from './bugs.ts';
@@ -69,7 +75,7 @@ export async function runDaemon(options: DaemonOptions, { halts = false } = {}):
     ended: ended.promise,
     clock: realClock,
     log,
-  }).catch((error: unknown) => Promise.reject(explainDisk(error, options.dataDir)));
+  }).catch((error: unknown) => Promise.reject(explainDisk(error, options)));
 }
 
 interface Start {
@@ -102,7 +108,8 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   parts.add(() => network.close());
   const apiRelay = new ApiRelay(join(workerDir, 'api'), options.socket);
   await apiRelay.adopt();
-  const runtime = openRuntime(options, { network, apiRelay }, log);
+  const room = await watchRoom(options.dataDir, { parts, log }, (): ClusterNode => node);
+  const runtime = openRuntime(options, { network, apiRelay, ...room }, log);
   parts.add(() => runtime.close());
   const isolation = await runtime.isolation();
   log.info('containers are isolated by', isolation);
@@ -172,9 +179,29 @@ async function serve(options: DaemonOptions, { node, api, meter, network, parts,
   await notifyReady(log);
 }
 
+type RoomHooks = Pick<ContainerdExecutorOptions, 'admit' | 'describeUnneeded'>;
+
+/** Sets the spare room aside, and returns what the executor needs on a disk that is short. */
+async function watchRoom(
+  dataDir: string,
+  { parts, log }: Pick<Start, 'parts' | 'log'>,
+  node: () => ClusterNode,
+): Promise<RoomHooks> {
+  const spare = new SpareRoom(dataDir, log);
+  parts.add(async () => spare.close());
+  await spare.open(realClock);
+  return {
+    admit: (signal, explain) => spare.admit(signal, explain),
+    describeUnneeded() {
+      const view = node().manager()?.view;
+      return view === undefined ? '' : describeUnneededImages(view, realClock.now());
+    },
+  };
+}
+
 function openRuntime(
   options: DaemonOptions,
-  parts: { readonly network: NetworkDriver; readonly apiRelay: ApiRelay },
+  parts: Pick<ContainerdExecutorOptions, 'network' | 'apiRelay'> & RoomHooks,
   log: Log,
 ): ContainerdExecutor {
   const apiAddr = shownApiAddr(options);

@@ -1,0 +1,87 @@
+/** Room that the daemon sets aside, so that it can start on a full disk: `design/recovery.md`. */
+import { existsSync } from 'node:fs';
+import { rm, statfs, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { abortable } from '../../lib/abortable.ts';
+import { makeFolder } from '../../lib/atomic-file.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
+import { messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import { run } from '../../worker/system/run.ts';
+
+const spare = { bytes: 32e6, inodes: 200 };
+/** With less, the daemon needs what is left. */
+export const freeToSpare = { bytes: 128e6, inodes: 1_000 };
+const checkMs = 2_000;
+
+export function spareFolder(dataDir: string): string {
+  return join(dataDir, 'spare');
+}
+
+export class SpareRoom {
+  readonly #dataDir: string;
+  readonly #folder: string;
+  readonly #log: Log;
+  readonly #closed = new AbortController();
+  /** Present while the daemon lives on the spare room. */
+  #refilled: Promise<void> | undefined;
+
+  constructor(dataDir: string, log: Log) {
+    this.#dataDir = dataDir;
+    this.#folder = spareFolder(dataDir);
+    this.#log = log;
+  }
+
+  /** Sets the room aside, now or as soon as the disk allows it. */
+  async open(clock: Clock): Promise<void> {
+    if (existsSync(join(this.#folder, 'bytes'))) return;
+    if (await this.#hasRoom()) return this.#fill();
+    const fillLater = async (): Promise<void> => {
+      do await sleep(clock, checkMs, this.#closed.signal);
+      while (!(await this.#hasRoom()));
+      await this.#fill();
+      this.#refilled = undefined;
+    };
+    const filled = fillLater();
+    filled.catch(() => {});
+    // The empty folder records that the operator has given the room to the daemon.
+    if (!existsSync(this.#folder)) return;
+    this.#refilled = filled;
+    this.#log.warn(this.#describeWait());
+  }
+
+  /** Holds a start back while the room is in use: the task that filled the disk would take it. */
+  async admit(signal: AbortSignal, explain: (why: string) => void): Promise<void> {
+    if (this.#refilled === undefined) return;
+    explain(this.#describeWait());
+    await abortable(this.#refilled, signal);
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  #describeWait(): string {
+    return `the disk of ${this.#dataDir} was full: no container starts until ${freeToSpare.bytes / 1e6} MB and ${freeToSpare.inodes} inodes are free. See "A disk is full" in the runbook`;
+  }
+
+  /** Counts the blocks that are reserved for root. btrfs has no number of inodes. */
+  #hasRoom(): Promise<boolean> {
+    return statfs(this.#dataDir).then(
+      ({ bfree, bsize, files, ffree }) =>
+        bfree * bsize >= freeToSpare.bytes && (files === 0 || ffree >= freeToSpare.inodes),
+      () => false,
+    );
+  }
+
+  async #fill(): Promise<void> {
+    try {
+      await makeFolder(this.#folder);
+      await Promise.all(Array.from({ length: spare.inodes }, (_, at) => writeFile(join(this.#folder, `${at}`), '')));
+      await run('fallocate', ['-l', `${spare.bytes}`, join(this.#folder, 'bytes')]);
+    } catch (error) {
+      this.#log.warn('no room is set aside for a start on a full disk', { reason: messageOf(error) });
+      await rm(this.#folder, { recursive: true, force: true }).catch(() => {});
+    }
+  }
+}
