@@ -559,7 +559,7 @@ describe('restarts', () => {
     await host.stopContainerd();
     writeFileSync(join(gate, 'open'), '');
     await expect(executor.probe()).rejects.toThrow(
-      `Cannot connect to containerd at unix://${host.address}: is it running? Install it with: apt-get install containerd`,
+      `Cannot connect to containerd at unix://${host.address}: is it running? Start it with "systemctl start containerd", or install it with: apt-get install containerd`,
     );
     await host.restartContainerd();
     // Only containerd 1.6 still asks a shim for the exit that it missed.

@@ -153,7 +153,7 @@ export class Containerd {
 }
 
 function unreachableDaemon(address: string, cause: unknown): ClusterError {
-  const text = `Cannot connect to containerd at unix://${address}: is it running? Install it with: apt-get install containerd`;
+  const text = `Cannot connect to containerd at unix://${address}: is it running? Start it with "systemctl start containerd", or install it with: apt-get install containerd`;
   return new ClusterError('unavailable', text, { cause });
 }
 
