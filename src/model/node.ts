@@ -146,6 +146,8 @@ export interface NodeStatus {
   readonly since: number;
   /** It went down together with many others, and the brake still holds its tasks in place. */
   readonly braked?: true;
+  /** Several live hosts have its identity, and call from these addresses. NAT may make them one. */
+  readonly cloneAddrs?: readonly string[];
 }
 
 /** Whether the node has reported that it cannot start tasks. */

@@ -7,6 +7,7 @@ export const problemCodes = [
   'notify-failing',
   'ping-failing',
   'node-down',
+  'node-cloned',
   'node-fault',
   'node-unfit',
   'node-outdated',

@@ -62,7 +62,7 @@ function* ofNode(
     const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
     const text = `node ${name} is down. If it is gone for good, ${removal}${loss}. Otherwise start it again`;
     yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, start) };
-  } else yield* [...unrouted(node, view), ...undrained(node, view)];
+  } else yield* [...cloned(node), ...unrouted(node, view), ...undrained(node, view)];
   // The reports of a node that is down are out of date, unless it is this one.
   if (node.status.state === 'down' && node.id !== own?.nodeId) return;
   for (const found of reportedProblems(name, untoldReports(node, dead))) {
@@ -91,6 +91,19 @@ function unfitRemedy(name: string, lacks: NetworkProblem['lacks']): Problem['rem
   // The containers belong to their shims, and outlast it.
   if (lacks === 'runtime') return on(name, 'systemctl restart containerd');
   return lacks === 'disk' ? on(name, kernelLog) : [];
+}
+
+/**
+ * It has no command for a named host, because only the user knows which one is the copy. A manager
+ * that leaves could take the original out of the Raft group.
+ */
+function* cloned(node: Node): Iterable<Found> {
+  const { cloneAddrs: addrs, addr } = node.status;
+  if (addrs === undefined) return;
+  const own = addrs.length > 1 && addrs.includes(addr) ? ` (the node advertises ${addr})` : '';
+  const leave = node.role === 'worker' ? ', or run "tscluster leave" on it' : '';
+  const text = `node ${hostnameOf(node)} runs on several hosts, which call from ${listed(addrs)}${own}: one has a copy of the other's disk, so requests and writes may reach the wrong one. Power the copy off${leave}, and check its volumes for new data before you delete it. Do not remove the node`;
+  yield { code: 'node-cloned', level: 'critical', check: 'nodes', text };
 }
 
 /** A version that knows no certificates knows no routes either, and admits no proxy. */

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { isAll } from '../support/tier.ts';
 import { capture, switchOf } from './capture.ts';
-import { beCalm, containerMap, page, running } from './cluster.ts';
+import { beCalm, containerMap, containers, page, running } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { hasPreviousCommit, previousProgram } from './previous-version.ts';
@@ -108,6 +108,27 @@ test('the tunnel carries full-sized packets through both kinds of NAT', async ()
   expect(seen.kinds).not.toContain('fragment');
   expect(seen.kinds).not.toContain('udp/4789');
   for (const via of [open, mapped]) expect(await until('n8 answers', () => page(via.address, 8088))).toMatch(/^n8 /);
+});
+
+test('a host with a copy of a data directory is named, and leaves without harm to the original', async () => {
+  const [one, original, copy] = [hosts.host(1), hosts.host(2), hosts.host(3)];
+  await Promise.all([one.start(), original.start()]);
+  await one.ok(['init', '--data-path', 'encrypted']);
+  await join(original, one);
+  const tasks = await deploy(one, [one, original]);
+  const before = await containers(hosts, original);
+  await original.stop();
+  await must('mkdir', ['-p', copy.dir]);
+  await must('rm', ['-rf', `${copy.dir}/data`]);
+  await must('cp', ['-ax', `${original.dir}/data`, copy.dir]);
+  await Promise.all([original.start(), copy.start(['--boot-id', 'copy', '--hostname', original.name])]);
+  const warnings = async () => (await one.cli(['node', 'ls'])).stderr;
+  await expect.poll(warnings, { interval: 1_000 }).toContain(`call from ${original.address} and ${copy.address}`);
+  await expect.poll(async () => [...(await containers(hosts, copy)).keys()]).toEqual([...before.keys()]);
+  expect(await copy.ok(['leave'])).toContain('do not remove their node');
+  await expect.poll(warnings, { interval: 1_000 }).not.toContain('several hosts');
+  await expectConnected(one, tasks);
+  expect(await containers(hosts, original)).toEqual(before);
 });
 
 test.for([

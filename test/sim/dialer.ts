@@ -1,6 +1,6 @@
 /**
  * Calls between nodes over the simulated network, replacing `src/rpc`. A node's identity is its
- * host's name.
+ * host's name, unless that host is a clone.
  */
 
 import type { Frame } from '../../src/lib/byte-stream.ts';
@@ -15,16 +15,15 @@ import type { World } from './world.ts';
 
 export const clusterId = 'simcluster';
 
-export function createDialer(world: World, caller: ProcessClock): Dialer {
-  return { dial: (addr) => peer(world, caller, addr.split(':')[0] ?? '') };
+export function createDialer(world: World, caller: ProcessClock, nodeId = caller.host): Dialer {
+  return { dial: (addr) => peer(world, caller, addr.split(':')[0] ?? '', identityOf(nodeId)) };
 }
 
 function identityOf(host: string): Identity {
   return { nodeId: host, role: host.startsWith('m') ? 'manager' : 'worker', clusterId };
 }
 
-function peer(world: World, caller: ProcessClock, to: string): Peer {
-  const identity = identityOf(caller.host);
+function peer(world: World, caller: ProcessClock, to: string, identity: Identity): Peer {
   const call = <T>(run: (service: ManagerService) => Promise<T>): Promise<T> =>
     world.network.call(caller, to, () => {
       const served = world.serving(to);

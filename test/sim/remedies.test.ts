@@ -7,6 +7,7 @@ import { isTrial } from '../../src/model/data-path.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
 import { stepText } from '../../src/model/problem.ts';
 import { problemCodes } from '../../src/problems/codes.ts';
+import { bootClone, cloneHost } from './clone.ts';
 import { Scene } from './scene.ts';
 import { cutOff } from './storms.ts';
 
@@ -120,6 +121,12 @@ const ofManagers: Record<string, Row> = {
 
 const ofNodes: Record<string, Row> = {
   'node-down': { provoke: (scene) => scene.powerOff('a1'), prints: 'a1# systemctl start tscluster' },
+  'node-cloned': {
+    provoke: (scene) => bootClone(scene.world, 'a1'),
+    prints: 'tscluster leave',
+    outside: 'it runs on the copy, as in clones.test.ts',
+    next: (scene) => scene.world.network.powerOff(cloneHost),
+  },
   'failover-braked': {
     provoke: (scene) => void cutOff(scene.world, scene.world.agents.slice(0, 4)),
     outside: 'the network of the managers has failed',

@@ -38,5 +38,7 @@ function nextStep({ Swarm }: ApiInfo): string {
   const { LocalNodeState: state, ControlAvailable: isManager, NodeID } = Swarm;
   if (state !== 'active') return '';
   const demote = isManager ? `tscluster node demote ${NodeID} && ` : '';
-  return `In a few seconds the other nodes list it as down. To remove it then, run on a manager: ${demote}tscluster node rm ${NodeID}\n`;
+  // A copy cannot know that it is one: it may never have reached a manager.
+  return `If this host is a copy of one that still runs, you are done: do not remove their node.
+Otherwise, in a few seconds the other nodes list it as down. To remove it then, run on a manager: ${demote}tscluster node rm ${NodeID}\n`;
 }

@@ -39,6 +39,7 @@ import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
 import { Brake } from './brake.ts';
 import { Certificates } from './certificates.ts';
+import { Clones } from './clones.ts';
 import { Heartbeats, registrationWindows } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
 import type { Leases } from './leases.ts';
@@ -97,6 +98,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   readonly #heartbeats: Heartbeats;
   readonly #liveness: Liveness;
   readonly #brake: Brake;
+  readonly #clones: Clones;
   readonly #writer: NodeWriter;
   readonly #intake: StatusIntake;
   readonly #networks: Networks;
@@ -120,6 +122,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const isBecomingReady = (nodeId: string) => this.#writer.pending(nodeId)?.state === 'ready';
     this.#brake = new Brake({ view: store.view, clock, liveness: this.#liveness, release, isBecomingReady });
     this.#writer = new NodeWriter(store, { clock, log });
+    this.#clones = new Clones(clock, (nodeId, cloneAddrs) => this.#writer.write(nodeId, { cloneAddrs }));
     this.#intake = new StatusIntake({ store, clock, log, waitingMax: this.#limits.waitingStatusesMax });
     this.#certificates = new Certificates({
       clock,
@@ -156,6 +159,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#networks.start();
     this.#brake.start();
     const { store, clock } = this.#options;
+    this.#clones.start(store.view.list('node'));
     for (const [id, ms] of registrationWindows(store.view, clock.now(), this.#limits)) this.#liveness.watch(id, ms);
   }
 
@@ -164,6 +168,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const updated = this.#updates.stop();
     this.#liveness.clear();
     this.#brake.stop();
+    this.#clones.stop();
     this.#networks.stop();
     this.#certificates.clear();
     const registered = [...this.#nodes.values()].map((node) => node.session);
@@ -195,7 +200,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   // Messages from agents.
 
-  hello(session: Session, { description, addr, tunnel }: Hello): void {
+  hello(session: Session, { description, addr, tunnel, firstSession }: Hello): void {
     this.#admission.settled(session);
     const { nodeId } = session;
     const { store, log } = this.#options;
@@ -203,6 +208,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (isRemovedNode(store.view, nodeId)) return sendRemoved(session);
     const refusal = this.#admission.refusal(nodeId);
     if (refusal !== undefined) throw refusal;
+    if (firstSession !== undefined) this.#clones.note(nodeId, firstSession, hostOf(session.peerAddress));
     this.#admission.charge(nodeId);
     assertKnowsTunnel(store.view.cluster(), description.reads);
     if (tunnel !== undefined && keptEncryption(store.view, nodeId, tunnel) !== undefined) {
@@ -349,6 +355,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   #nodeRemoved(nodeId: string): void {
     this.#liveness.forget(nodeId);
     this.#admission.forget(nodeId);
+    this.#clones.forget(nodeId);
     const session = this.#nodes.get(nodeId)?.session;
     // Deferred, because this runs inside a commit handler.
     if (session !== undefined) this.#options.clock.defer(() => sendRemoved(session));

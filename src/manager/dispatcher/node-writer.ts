@@ -1,5 +1,5 @@
 import type { Clock } from '../../lib/clock.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
@@ -16,6 +16,7 @@ export interface NodeUpdate {
   readonly message?: string;
   readonly addr?: string;
   readonly braked?: boolean;
+  readonly cloneAddrs?: readonly string[];
   readonly description?: NodeDescription;
   readonly networkProblems?: readonly NetworkProblem[];
   readonly tunnel?: TunnelReport;
@@ -101,7 +102,15 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
   const { description = node.description, networkProblems = reported } = update;
   const since = node.status.state === state ? node.status.since : tx.now;
   const isBraked = state === 'down' && (update.braked ?? node.status.braked) === true;
-  const status: NodeStatus = { state, message, addr, since, ...(isBraked ? { braked: true } : {}) };
+  const { cloneAddrs = node.status.cloneAddrs ?? [] } = update;
+  const status: NodeStatus = {
+    state,
+    message,
+    addr,
+    since,
+    ...nonEmpty({ cloneAddrs }),
+    ...(isBraked ? { braked: true } : {}),
+  };
   const readmission = state === 'ready' ? undefined : asked;
   const tunnel = withOwnKey(tx, node, update.tunnel) ?? node.tunnel;
   const stored = [node.status, node.description, reported, asked, node.tunnel] as const;
@@ -138,5 +147,7 @@ function same(
   const sameStatus = (['state', 'message', 'addr', 'braked'] as const).every(
     (key) => status[key] === storedStatus[key],
   );
-  return sameStatus && JSON.stringify(others) === JSON.stringify(stored);
+  return (
+    sameStatus && JSON.stringify([status.cloneAddrs, others]) === JSON.stringify([storedStatus.cloneAddrs, stored])
+  );
 }

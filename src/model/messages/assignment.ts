@@ -128,6 +128,8 @@ export type AgentMessage =
       readonly addr: string;
       /** Its step of the data path before this session, which a restored cluster may not know. */
       readonly tunnel?: Pick<TunnelReport, 'step' | 'turn'>;
+      /** The `session` of this agent's first `welcome`. It tells two hosts of one node apart. */
+      readonly firstSession?: string;
     }
   | { readonly kind: 'describe'; readonly description: NodeDescription }
   | { readonly kind: 'beat' }

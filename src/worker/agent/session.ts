@@ -69,6 +69,7 @@ export class ManagerSession {
   #dialled = '';
   #logged = '';
   #recoveredAt: number;
+  #firstSession: string | undefined;
   #connection: Connection | undefined;
   #done: Promise<void> = Promise.resolve();
 
@@ -166,13 +167,19 @@ export class ManagerSession {
       const description = this.#completed(host); // no await from here until the certificate is shown
       this.#dialled = manager.addr;
       peer = dialer.dial(manager.addr);
-      const opened = (at: number) => this.#opened(at);
+      const opened = (at: number, session: string) => this.#opened(at, session);
       const stream = peer.openSession();
       const connection = new Connection({ stream, clock, recoveredAt: this.#recoveredAt, opened, received });
       this.#connection = connection;
       const report = this.#options.tunnel?.();
       const tunnel = report && { tunnel: { step: report.step, turn: report.turn } };
-      connection.start({ kind: 'hello', description, addr, ...tunnel });
+      connection.start({
+        kind: 'hello',
+        description,
+        addr,
+        ...tunnel,
+        ...defined({ firstSession: this.#firstSession }),
+      });
       const end = await connection.ended;
       if (connection.welcomed) closed();
       return { end, welcomed: connection.welcomed };
@@ -184,7 +191,8 @@ export class ManagerSession {
     }
   }
 
-  #opened(recoveredAt: number): void {
+  #opened(recoveredAt: number, session: string): void {
+    this.#firstSession ??= session;
     const { recovered, opened } = this.#options;
     if (recoveredAt > this.#recoveredAt) recovered(recoveredAt);
     this.#recoveredAt = recoveredAt;
@@ -226,7 +234,7 @@ interface ConnectionOptions {
   readonly clock: Clock;
   /** See `SessionOptions`. */
   readonly recoveredAt: number;
-  readonly opened: (recoveredAt: number) => void;
+  readonly opened: (recoveredAt: number, session: string) => void;
   readonly received: (message: ManagerMessage) => void;
 }
 
@@ -290,7 +298,7 @@ class Connection {
     if (this.#welcomed) this.#options.received(message);
   }
 
-  #welcome({ heartbeatMs, recoveredAt = 0 }: Welcome): void {
+  #welcome({ session, heartbeatMs, recoveredAt = 0 }: Welcome): void {
     if (this.#welcomed) return;
     if (recoveredAt < this.#options.recoveredAt) {
       const outdated = 'this manager does not know yet that the cluster was recovered';
@@ -300,7 +308,7 @@ class Connection {
     this.#cancelTimer();
     this.#newPeriod(heartbeatMs);
     this.#schedule();
-    this.#options.opened(recoveredAt);
+    this.#options.opened(recoveredAt, session);
   }
 
   #newPeriod(heartbeatMs: number): void {
