@@ -101,6 +101,8 @@ export interface NodeDescription {
   readonly allows?: readonly string[];
   /** Names of its OCI runtimes. Absent: only runc. */
   readonly runtimes?: readonly string[];
+  /** Ids of the tasks whose containers needed a restart when the daemon began. Absent: none. */
+  readonly outdatedTasks?: readonly string[];
   /** e.g. `nvidia.com/gpu=0`. Absent: the node's version does not report them. */
   readonly cdiDevices?: readonly string[];
   /**

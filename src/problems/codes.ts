@@ -49,6 +49,7 @@ export const problemCodes = [
   'run-missed',
   'run-skipped',
   'crowded',
+  'restart-needed',
   'volume-unavailable',
   'volume-held',
   'volume-moving',

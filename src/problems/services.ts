@@ -6,6 +6,7 @@ import { listed } from '../lib/listed.ts';
 import { isBetweenRuns } from '../model/job.ts';
 import { networksOf } from '../model/network.ts';
 import type { Service } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
 import type { Problem } from '../model/problem.ts';
 import { worstFirst } from '../model/problem.ts';
 import { runProblemOf } from '../model/runs.ts';
@@ -14,12 +15,12 @@ import { isPaused } from '../model/update.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { crowding, isReady } from '../scheduler/index.ts';
-import { holdOf, migrationsOf } from '../tasks/migration.ts';
+import { holdOf, isMigration, migrationsOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
-import { currentTask, isGlobal, slotsOf } from '../tasks/slot.ts';
+import { currentTask, isGlobal, isJob, slotsOf } from '../tasks/slot.ts';
 import { isWanted } from '../tasks/task.ts';
 import type { VolumeConsumer } from '../volumes/consumers.ts';
 import { describeOtherCopies, findDataWait, listOwningSlots, warnOfSharedHosts } from '../volumes/data-notes.ts';
@@ -59,7 +60,17 @@ const isCritical = ({ level }: Found): boolean => level === 'critical';
 function findProblems(facts: ServiceFacts): readonly Found[] {
   const finders = isStopped(facts.service)
     ? [stopped, ofVolumes, routeProblems]
-    : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement, uncoveredProblems];
+    : [
+        ofRelease,
+        ofSchedule,
+        ofVolumes,
+        taskProblems,
+        ofNetworks,
+        routeProblems,
+        ofPlacement,
+        ofUpgrade,
+        uncoveredProblems,
+      ];
   return finders.flatMap((find) => [...find(facts)]);
 }
 
@@ -199,6 +210,26 @@ function* ofNetworks({ view, service, reports }: ServiceFacts): Iterable<Found> 
     const text = `${same.length === 1 ? 'node' : 'nodes'} ${listed(same.map(({ host }) => host))}: ${message}`;
     yield { code: 'node-fault', check: 'nodes', text };
   }
+}
+
+/** It is advice, so that an upgrade that went well does not end as a failure. */
+function* ofUpgrade({ view, service, slots }: ServiceFacts): Iterable<Found> {
+  const { Name, Labels } = service.spec;
+  const names = slots.flatMap(({ running }) => {
+    if (running === undefined) return [];
+    const node = view.get('node', running.nodeId);
+    return node?.description?.outdatedTasks?.includes(running.id) === true ? [hostnameOf(node)] : [];
+  });
+  // These end by themselves, and a restart would repeat their work.
+  if (names.length === 0 || isJob(service) || isOneOff(Labels) || isMigration(view, service)) return;
+  const text = `service ${Name} needs a restart: on ${listed([...new Set(names)].sort())} it still runs as an earlier daemon started it under crun, which may shield it from the OOM killer, leave out HOME or deny it the network`;
+  yield {
+    code: 'restart-needed',
+    level: 'advice',
+    check: 'services',
+    text,
+    remedy: serviceCommands(service, 'restart'),
+  };
 }
 
 function* ofPlacement({ view, service, slots }: ServiceFacts): Iterable<Found> {

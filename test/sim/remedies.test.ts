@@ -494,6 +494,13 @@ const ofServices: Record<string, Row> = {
     shows: /to prepare its image/,
     next: (scene) => void (scene.world.slowContainers = false),
   },
+  'restart-needed': {
+    async provoke(scene) {
+      const outdatedTasks = [...scene.view.tasksOfNode('a1')].map(({ id }) => id);
+      await scene.edit('node', 'a1', ({ description }) => ({ description: { ...description, outdatedTasks } }));
+    },
+    prints: 'tscluster service restart db',
+  },
   crowded: {
     provoke: (scene) => crowd(scene, ''),
     prints: 'tscluster rebalance web',
