@@ -87,6 +87,8 @@ export interface TaskRecord {
   readonly active: boolean;
   /** It is on its way to being active. Its own names resolve, so that it can join its peers. */
   readonly starting?: boolean;
+  /** An update waits for it to open these, so proxies prefer the other tasks. */
+  readonly owedPorts?: readonly number[];
 }
 
 export interface ServiceRecord {

@@ -37,6 +37,11 @@ export function routesOf(spec: Pick<ServiceSpec, 'Labels'>): readonly Route[] {
   return routes;
 }
 
+/** Lists the ports of its containers to which routes lead. */
+export function listRoutedPorts(spec: Pick<ServiceSpec, 'Labels'>): readonly number[] {
+  return [...new Set(routesOf(spec).flatMap(({ port }) => port ?? []))];
+}
+
 /** A port that the service publishes, and that routes would need. */
 export function proxyPortOf({ EndpointSpec: endpoint }: ServiceSpec): number | undefined {
   return endpoint?.Ports?.find(

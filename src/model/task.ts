@@ -50,6 +50,14 @@ export interface Task extends StoreObject {
    * version.
    */
   readonly updateBegunAt?: number;
+  /** The routed ports that it has to open before the update counts its slot (`tasks/proof.ts`). */
+  readonly awaitedPorts?: readonly number[];
+  /** When it first ran with none of those closed, by the leader's clock, ms since the epoch. */
+  readonly acceptingSince?: number;
+  /** The routed ports on which it has ever accepted a connection. */
+  readonly acceptedPorts?: readonly number[];
+  /** A task of a later spec may have started in its slot or on its files, and is deleted. */
+  readonly isSuperseded?: true;
   /**
    * When its slot began to move off a drained node, or after an eviction, ms. Also set on further
    * attempts, until one runs.
@@ -151,8 +159,18 @@ export interface TaskStatus {
    * after the boot, unless it is replaced.
    */
   readonly halted?: true;
+  /** While it runs. Absent: it has no route, or its node does not check. */
+  readonly routed?: RoutedPorts;
+  /** It is rejected, but an earlier run of its agent may have started it. */
+  readonly mayHaveRun?: true;
   /** Only in an agent's report. The store has it in `Task.output`, which no assignment carries. */
   readonly output?: TaskOutput;
+}
+
+/** Whether a task accepts its own node's connections. A port in neither list cannot be checked. */
+export interface RoutedPorts {
+  readonly open: readonly number[];
+  readonly closed: readonly number[];
 }
 
 export interface ContainerStatus {

@@ -17,6 +17,7 @@ import { pathsMax } from '../model/messages/paths.ts';
 import { usageStepsMax } from '../model/messages/usage.ts';
 import { busyTasksMax, statusClasses } from '../model/proxy.ts';
 import { loggedRequestsMax } from '../model/route-log.ts';
+import { routesMax } from '../model/routes.ts';
 import { parseAddress } from '../model/values/ip.ts';
 import {
   address,
@@ -137,6 +138,8 @@ const status = record({
   ),
   ports: optional(list(port, 1000)),
   halted: optional(set),
+  routed: optional(record({ open: list(portNumber, routesMax), closed: list(portNumber, routesMax) })),
+  mayHaveRun: optional(set),
   output: optional(record({ log: text, healthCheck: optional(text) })),
 });
 const genericResource = shown({

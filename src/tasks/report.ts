@@ -1,6 +1,8 @@
 import type { Task, TaskStatus } from '../model/objects.ts';
+import { routesMax } from '../model/routes.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import { boundedOutput } from './output.ts';
+import { isWorking } from './proof.ts';
 
 /** Applies a status report to the task. `now` is the leader's time. */
 export function reported(task: Task, { output, ...status }: TaskStatus, now: number): Task {
@@ -9,7 +11,18 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
   const stamps = { ...(starts ? { runningSince: now } : {}), ...(ends ? { endedAt: now } : {}) };
   const isEvicted = task.leave?.reason === 'eviction' && status.state === TaskState.shutdown;
   const kept = output !== undefined && status.state === TaskState.failed ? { output: boundedOutput(output) } : {};
-  return { ...task, status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept };
+  return notePorts({ ...task, status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept }, now);
+}
+
+function notePorts(task: Task, now: number): Task {
+  const { status, awaitedPorts, acceptingSince = now, acceptedPorts = [] } = task;
+  const open = status.routed?.open ?? [];
+  if (open.length === 0 && awaitedPorts === undefined) return task;
+  return {
+    ...task,
+    ...(open.length > 0 && { acceptedPorts: [...new Set([...open, ...acceptedPorts])].slice(0, routesMax) }),
+    ...(awaitedPorts !== undefined && isWorking(task) && { acceptingSince }),
+  };
 }
 
 /** Docker's message for an evicted task. */

@@ -122,12 +122,13 @@ function moves(view: ClusterView, { nodeId, report }: Item): boolean {
   return task !== undefined && task.nodeId === nodeId && isNews(task, report.status);
 }
 
-/** Whether to retry the report. After a successful batch, only state changes and halts are. */
+/** Whether to retry the report. After a successful batch, only what loops wait for is. */
 function missing(view: ClusterView, item: Item, stored: boolean): boolean {
   if (!moves(view, item)) return false;
-  const { state, halted } = item.report.status;
+  const { state, halted, routed } = item.report.status;
   const known = view.get('task', item.report.taskId)?.status;
-  return !stored || known?.state !== state || known.halted !== halted;
+  if (!stored || known?.state !== state || known.halted !== halted) return true;
+  return JSON.stringify(known.routed) !== JSON.stringify(routed);
 }
 
 function apply(tx: Transaction, item: Item): void {
@@ -144,10 +145,10 @@ function isNews(task: Task, status: TaskStatus): boolean {
   if (!states.has(state) || state < TaskState.accepted || state > TaskState.rejected) return false;
   if (state !== task.status.state) return state > task.status.state;
   if (isTerminal(state)) return false;
-  const { message, err, container, ports, halted } = task.status;
+  const { message, err, container, ports, halted, routed } = task.status;
   return (
-    JSON.stringify([message, err, container, ports, halted]) !==
-    JSON.stringify([status.message, status.err, status.container, status.ports, status.halted])
+    JSON.stringify([message, err, container, ports, halted, routed]) !==
+    JSON.stringify([status.message, status.err, status.container, status.ports, status.halted, status.routed])
   );
 }
 
@@ -155,14 +156,15 @@ const textMax = 4096;
 
 /** Only known fields of bounded length: every manager stores them. */
 function cleanStatus(status: TaskStatus): TaskStatus {
-  const { state, timestamp, message, err, container, ports, halted, output } = status;
+  const { state, timestamp, message, err, container, ports, halted, routed, mayHaveRun, output } = status;
   return {
     state,
     timestamp,
     message: message.slice(0, textMax),
     err: err.slice(0, textMax),
     ...defined({ container: container && cleanContainer(container), ports: ports?.map(cleanPort) }),
-    ...defined({ halted, output: output && boundedOutput(output) }),
+    ...defined({ routed: routed && { open: routed.open, closed: routed.closed } }),
+    ...defined({ halted, mayHaveRun, output: output && boundedOutput(output) }),
   };
 }
 

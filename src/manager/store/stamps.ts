@@ -36,6 +36,7 @@ function settledTask(task: Task, now: number): Task {
   const delayMs = Math.max(0, (task.notBefore ?? 0) - task.meta.createdAt);
   const limits: Limits<Task> = {
     runningSince: now,
+    acceptingSince: now,
     stopAskedAt: now,
     endedAt: now,
     updateBegunAt: now,

@@ -40,6 +40,7 @@ import { ManagerStreams } from './manager-streams.ts';
 import { type AppliedNetworks, NodeNetworks } from './node-networks.ts';
 import { replyTo } from './node-requests.ts';
 import { NodeTasks } from './node-tasks.ts';
+import { PortChecks } from './port-checks.ts';
 import { Reporter } from './reporter.ts';
 import { ManagerSession } from './session.ts';
 import { SpareCopies } from './spare-copies.ts';
@@ -161,6 +162,7 @@ class NodeAgent implements Agent {
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     this.#tasks = new NodeTasks({
       volumeReports: this.#volumes,
+      portChecks: this.#createPortChecks(),
       executor,
       fromManagers,
       db,
@@ -219,6 +221,11 @@ class NodeAgent implements Agent {
       removed: () => void this.#removed(),
     });
     this.#halt = new Halt({ tasks: this.#tasks, session: this.#session, reporter: this.#reporter, clock, log });
+  }
+
+  #createPortChecks(): PortChecks | undefined {
+    const { network, clock } = this.#options;
+    return network?.checkPort && new PortChecks({ clock, check: network.checkPort, networks: () => this.#networks });
   }
 
   async start(): Promise<void> {

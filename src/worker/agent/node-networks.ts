@@ -8,6 +8,7 @@ import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
+import { Signal } from '../../lib/signal.ts';
 import { type AgentMessage, boundedProblems } from '../../model/messages/assignment.ts';
 import type { NetworkSet, NetworkState } from '../../model/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
@@ -38,6 +39,8 @@ const retryMs = 1_000;
 export const noVersion = Number.MAX_SAFE_INTEGER;
 
 export class NodeNetworks {
+  /** Fires when `latest` has other services. */
+  readonly changed = new Signal();
   readonly #options: NodeNetworksOptions;
   readonly #inbox = new NetworkInbox();
   readonly #loop: Loop;
@@ -125,7 +128,9 @@ export class NodeNetworks {
     const others = (this.#options.others ?? []).flatMap((other) => other.problems());
     const all = boundedProblems([...this.#inbox.problems(), ...problems, ...others]);
     const state = this.#handedOver ?? this.#latest?.state;
+    const before = this.#latest?.state.services;
     this.#latest = state && { state, problems: all };
+    if (state?.services !== before) this.changed.notify();
     const busyTasks = this.#options.driver?.routeProxy?.busyTasks().slice(0, busyTasksMax) ?? [];
     const busy = busyTasks.length === 0 ? {} : { busyTasks };
     // What the driver has from its disk or an earlier leader answers no order of this one.

@@ -24,6 +24,7 @@ import type { Executor } from '../executor/port.ts';
 import { DependencyStore } from './assignments.ts';
 import { ClaimGate } from './claim-gate.ts';
 import { lastOutput } from './last-output.ts';
+import { type PortChecks } from './port-checks.ts';
 import type { Reporter } from './reporter.ts';
 import type { StoredTask, TaskDb, TaskDbChange } from './task-db.ts';
 import type { TaskLeases } from './task-leases.ts';
@@ -38,6 +39,7 @@ export interface NodeTasksOptions {
   readonly db: TaskDb;
   readonly reporter: Pick<Reporter, 'has' | 'put' | 'forget'>;
   readonly volumeReports?: Pick<VolumeReports, 'setStamps' | 'stamp' | 'again'>;
+  readonly portChecks?: PortChecks | undefined;
   /** Absent: no task will start. */
   readonly leases?: Pick<TaskLeases, 'guard'>;
   readonly clock: Clock;
@@ -257,9 +259,12 @@ export class NodeTasks {
     manager.update(task);
     this.#gate.set(task.id, task.claims);
     const { reporter } = this.#options;
-    const { state, halted } = manager.status;
+    const { state, halted, routed } = manager.status;
     // In the same state a report may still be news: after a boot, the task has another container.
-    const isKnown = task.status.state === state && task.status.halted === halted;
+    const isKnown =
+      task.status.state === state &&
+      task.status.halted === halted &&
+      JSON.stringify(task.status.routed) === JSON.stringify(routed);
     if (task.status.state > state) reporter.forget(task.id);
     // The managers lost this status in a recovery from older state.
     else if (!isKnown && !reporter.has(task.id)) reporter.put(task.id, manager.status);
@@ -290,6 +295,7 @@ export class NodeTasks {
     this.#gate.set(task.id, task.claims);
     const manager = new TaskManager({
       gate: this.#gate,
+      portChecks: this.#options.portChecks,
       task,
       status,
       lost,

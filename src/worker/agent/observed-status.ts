@@ -1,7 +1,7 @@
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import type { ContainerStatus, TaskStatus } from '../../model/objects.ts';
-import type { ExitReason, TaskOutput } from '../../model/task.ts';
+import type { ExitReason, RoutedPorts, TaskOutput } from '../../model/task.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { Controller } from '../executor/port.ts';
 import { advance } from './task-step.ts';
@@ -23,6 +23,8 @@ interface Details {
   readonly at?: number;
   readonly exitCode?: number;
   readonly exitReason?: ExitReason;
+  readonly routed?: RoutedPorts | undefined;
+  readonly mayHaveRun?: true;
 }
 
 /** The observed status of one task. Its state is monotonic, and terminal states are final. */
@@ -56,7 +58,8 @@ export class ObservedStatus {
   }
 
   /** Like `reach`, but refreshes the container status from the executor. */
-  async reachWithContainer(state: TaskState, { message, err = '', at, ...exit }: Details): Promise<void> {
+  async reachWithContainer(state: TaskState, details: Details): Promise<void> {
+    const { message, err = '', at, routed, mayHaveRun, ...exit } = details;
     const known = (await this.#container()) ?? this.#current.container;
     const container = known && { ...known, ...exit };
     const output = state === TaskState.failed ? await this.#options.lastOutput() : undefined;
@@ -67,7 +70,7 @@ export class ObservedStatus {
       timestamp: at !== undefined && at > 0 && at < now ? at : now,
       message,
       err,
-      ...defined({ container, output }),
+      ...defined({ container, output, routed, mayHaveRun }),
       ...(ports.length === 0 ? {} : { ports }),
     });
   }
@@ -75,13 +78,19 @@ export class ObservedStatus {
   /** Its container has stopped for a shutdown. The state stays, until the next step sets it. */
   halt(): void {
     this.#set({
-      ...defined({ container: this.#current.container }),
+      ...defined({ container: this.#current.container, routed: this.#current.routed }),
       state: this.state < TaskState.accepted ? TaskState.accepted : this.state,
       timestamp: this.#options.clock.now(),
       message: 'halted',
       err: 'stopped for the shutdown of its host',
       halted: true,
     });
+  }
+
+  /** The timestamp stays, because clients show it as the task's start. */
+  setRouted(routed: RoutedPorts | undefined): void {
+    const { routed: before, ...rest } = this.#current;
+    if (JSON.stringify(routed) !== JSON.stringify(before)) this.#set({ ...rest, ...defined({ routed }) });
   }
 
   /** Says why the task stays in its state. */

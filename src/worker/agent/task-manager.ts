@@ -23,6 +23,7 @@ import { outcome } from '../executor/outcome.ts';
 import type { Controller, Exit } from '../executor/port.ts';
 import { ClaimGate } from './claim-gate.ts';
 import { ObservedStatus } from './observed-status.ts';
+import { type PortChecks } from './port-checks.ts';
 import { isStopping, nextStep, type Situation, type Step } from './task-step.ts';
 
 export interface TaskManagerOptions {
@@ -43,6 +44,8 @@ export interface TaskManagerOptions {
   readonly dependencies: (task: AssignedTask, signal: AbortSignal) => Promise<void>;
   /** Absent: no claim holds the task back. */
   readonly gate?: Pick<ClaimGate, 'pass'>;
+  /** Absent: this node checks no ports. */
+  readonly portChecks?: PortChecks | undefined;
   /** Called for every new status. */
   readonly observed: (taskId: string, status: TaskStatus) => void;
   /** Called once, when nothing of an unassigned task is left. */
@@ -224,7 +227,7 @@ export class TaskManager {
       await this.#pass('start', signal);
       await controller.start(signal, (why) => this.#status.explain(why));
       this.#lost = false;
-      await this.#status.reachWithContainer(TaskState.running, { message: 'started' });
+      await this.#started();
       return;
     }
     this.#lost = false;
@@ -239,7 +242,12 @@ export class TaskManager {
     if (this.#status.state < TaskState.starting) this.#status.reach(TaskState.starting, 'starting');
     await this.#pass('start', signal);
     await this.#options.controller.start(signal, (why) => this.#status.explain(why));
-    await this.#status.reachWithContainer(TaskState.running, { message: 'started' });
+    await this.#started();
+  }
+
+  #started(): Promise<void> {
+    const routed = this.#options.portChecks?.assume(this.task);
+    return this.#status.reachWithContainer(TaskState.running, { message: 'started', routed });
   }
 
   async #pass(step: 'prepare' | 'start', signal: AbortSignal): Promise<void> {
@@ -247,7 +255,10 @@ export class TaskManager {
   }
 
   async #wait(signal: AbortSignal): Promise<void> {
-    await this.#ended(await this.#options.controller.wait(signal));
+    const { controller, portChecks } = this.#options;
+    const over = new AbortController();
+    void portChecks?.watch(this.task, this.#status, over.signal);
+    await this.#ended(await controller.wait(signal).finally(() => over.abort()));
   }
 
   async #haltContainer(): Promise<void> {
@@ -300,6 +311,7 @@ export class TaskManager {
     await this.#status.reachWithContainer(before ? TaskState.rejected : TaskState.failed, {
       message: shown,
       err: message,
+      ...(before && mayRun && this.task.desired > TaskState.ready && { mayHaveRun: true }),
     });
   }
 

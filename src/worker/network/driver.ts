@@ -22,6 +22,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
 import { Batches, type Call } from './batches.ts';
+import { checkPort } from './check-port.ts';
 import { createNamesPart } from './dns/index.ts';
 import { containerSysctls } from './host/gateway-link.ts';
 import { createHostPart } from './host/index.ts';
@@ -169,6 +170,8 @@ class Driver implements NetworkDriver {
   inPlace(): NetworkState | undefined {
     return this.#inPlace;
   }
+
+  readonly checkPort = checkPort;
 
   routeAnswers(): Promise<RouteAnswers> {
     return this.#parts.routeAnswers();

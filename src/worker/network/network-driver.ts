@@ -66,6 +66,8 @@ export interface RouteProxy {
   onBusyTasks(handle: () => void): void;
 }
 
+export type PortState = 'open' | 'closed' | 'unknown';
+
 /** What passes the tunnel, in both directions. */
 export type Reach = 'nothing' | 'handshake' | 'traffic';
 
@@ -90,6 +92,8 @@ export interface NetworkStateDriver {
    * `apply` while a failed sync is retried. Without this method, every `apply` counts as applied.
    */
   inPlace?(): NetworkState | undefined;
+  /** Connects to the gateway address of a task of this node. It never fails. */
+  readonly checkPort?: (address: string, port: number) => Promise<PortState>;
   /** What this node's proxy has answered. */
   routeAnswers?(): Promise<RouteAnswers>;
   readonly routeProxy?: RouteProxy | undefined;

@@ -98,6 +98,7 @@ const task = record<TaskRecord>({
   gateway: optional(ipv4Address),
   active: flag,
   starting: optional(flag),
+  owedPorts: optional(list(port)),
 });
 const service = record<ServiceRecord>({
   id,

@@ -13,7 +13,7 @@ import {
   type TaskRecord,
 } from '../../../model/network.ts';
 import type { Cluster, Network, Node, Service, Task } from '../../../model/objects.ts';
-import { routesOf } from '../../../model/routing.ts';
+import { listRoutedPorts } from '../../../model/routing.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { contains, parseAddress, parseBlock } from '../../../model/values/ip.ts';
@@ -21,6 +21,7 @@ import { isEncrypted } from '../../../model/values/network-options.ts';
 import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
 import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
+import { listOwedPorts } from '../../../tasks/proof.ts';
 import { isLiveOn, isRunningOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
@@ -69,7 +70,7 @@ export function serviceRecord(service: Service): ServiceRecord | undefined {
   const { id, spec, endpoint } = service;
   const networks = serviceNetworks(service);
   const ports = (endpoint?.ports ?? []).flatMap(ingressPort);
-  const routedPorts = [...new Set(routesOf(spec).flatMap(({ port }) => port ?? []))];
+  const routedPorts = listRoutedPorts(spec);
   if (networks.length === 0 && ports.length === 0 && routedPorts.length === 0) return undefined;
   const mode = spec.EndpointSpec?.Mode === 'dnsrr' ? 'dnsrr' : 'vip';
   return { id, name: spec.Name, mode, networks, ports, ...(routedPorts.length === 0 ? {} : { routedPorts }) };
@@ -123,6 +124,7 @@ export function isLastResort(task: Task, node: Node | undefined): boolean {
 export function taskRecord(task: Task, node: Node | undefined, active: boolean): TaskRecord {
   const { id, nodeId, serviceId, attachments = [] } = task;
   const gateway = gatewayOf(task, node);
+  const owedPorts = listOwedPorts(task);
   return {
     taskId: id,
     nodeId,
@@ -130,6 +132,7 @@ export function taskRecord(task: Task, node: Node | undefined, active: boolean):
     names: namesOf(task, node),
     attachments,
     ...defined({ gateway }),
+    ...(owedPorts.length > 0 && { owedPorts }),
     active,
     ...(!active && isExpected(task, node) ? { starting: true } : {}),
   };

@@ -121,7 +121,10 @@ function targetOf({ serviceId, port = 0, protocol }: SiteRoute): string {
   return `${serviceId}:${port}:${protocol}`;
 }
 
-function serversOf({ port, protocol }: SiteRoute, tasks: readonly TaskRecord[]): readonly [string, string][] {
+function serversOf({ port, protocol }: SiteRoute, active: readonly TaskRecord[]): readonly [string, string][] {
+  // A new server gets requests until its first check, and several could use up a request's tries.
+  const proven = active.filter(({ owedPorts = [] }) => !owedPorts.includes(port ?? 0));
+  const tasks = proven.length > 0 ? proven : active;
   // Idle connections end before common servers close them.
   const options = `weight 1 pool-max-conn 256 pool-purge-delay 500ms${protocol === 'h2c' ? ' proto h2 ws h1' : ''}`;
   const server = ({ taskId, gateway }: TaskRecord, suffix: string, more: string): [string, string] => [
