@@ -248,13 +248,14 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
         iptables -w -A $chain -j REJECT; done; iptables -w -I INPUT -p tcp -m multiport --dports 22,2000:2400 -j ACCEPT`,
       undo: 'iptables -w -F',
     })),
-  ])('$what is left alone, and reported with the commands that mend it', async ({ what, rules, undo }) => {
+  ])('$what: what stays closed is reported with the commands that mend it', async ({ what, rules, undo }) => {
     await on(3, rules);
     // The kernel announces no change of legacy iptables.
     const look = async () => what.includes('legacy') && lab.node(3).sync();
     await look();
-    const problems = await reports(3, names, forwarded, vxlan);
-    expect(await lab.get('w3', outside)).toMatch(/refused|no answer/);
+    const admitsLinks = what.startsWith('iptables');
+    const problems = await reports(3, ...(admitsLinks ? [] : [names, forwarded]), vxlan);
+    await expect.poll(() => lab.get('w3', outside)).toMatch(admitsLinks ? /^outside / : /refused|no answer/);
     expect(Math.max(...problems.map(({ length }) => length))).toBeLessThan(500);
     await follow(3, problems);
     await look();

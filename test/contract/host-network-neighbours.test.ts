@@ -236,7 +236,8 @@ describe('beside other programs', () => {
   });
 
   test("Docker's firewall lets our links through", async () => {
-    const drop = 'table ip filter { chain FORWARD { type filter hook forward priority filter; policy drop; }; }';
+    const drop =
+      'table ip filter { chain FORWARD { type filter hook forward priority filter; policy drop; }; chain DOCKER-USER { }; }';
     const docker = 'table ip filter { chain DOCKER-USER { counter return; }; chain FORWARD { jump DOCKER-USER; }; }';
     for (const number of [1, 2]) await on(`h${number}`, 'nft', drop);
     expect(await get('ext', `${host(1)}:8080`)).toBe('silence');

@@ -1,40 +1,47 @@
 /**
- * The commands with which we admit our own traffic to ufw, Docker's rules and firewalld, and take
- * that back. They change what is in effect, never what is saved. Pure.
+ * The commands with which we admit our own traffic to ufw, Docker's rules, plain iptables and
+ * firewalld, and take that back. They change what is in effect, never what is saved. Pure.
  */
-import { ruleComment } from '../names.ts';
+import { ingressLink, linkPrefix, ruleComment } from '../names.ts';
 import { type Iptables, linesOf } from './iptables.ts';
 import { blocksOf, iptablesMatch, type Need, ourLinks, tunnelLinks, zoneChain } from './needs.ts';
 import type { Rule, Ruleset } from './rules.ts';
 
 export type Command = readonly [program: string, ...args: string[]];
 
+type Lines = ReturnType<typeof linesOf>;
+
+interface OwnRule {
+  readonly chain: string;
+  readonly comment: string;
+}
+
+interface Place {
+  readonly chain: string;
+  /** The number that a new rule gets. Absent: it goes to the top. */
+  readonly number?: number;
+}
+
 /**
- * ufw leaves the built-in chains alone when it reloads, and Docker leaves DOCKER-USER alone. Rules
- * go to the top, because both end in a verdict. `iptables` writes them: it refuses a whole table
- * that has a rule in a form of `nft` that it does not know.
+ * `iptables` writes the rules: it refuses a whole table that has a rule in a form of `nft` that it
+ * does not know.
  */
 export function iptablesChanges(program: Iptables, listing: string, needs: readonly Need[]): readonly Command[] {
   const lines = linesOf(listing);
-  const has = (...chains: readonly string[]) =>
-    lines.some(([verb, name = '']) => verb === '-N' && chains.includes(name));
-  const hasUfw = has('ufw-before-input', 'ufw6-before-input');
-  const chains = {
-    input: hasUfw ? ['INPUT'] : [],
-    forward: [...(hasUfw ? ['FORWARD'] : []), ...(has('DOCKER-USER') ? ['DOCKER-USER'] : [])],
-  };
   const wanted = needs
     .filter(({ kind, family }) => kind !== 'port' && (family === 'ipv4') === (program === 'iptables'))
-    .flatMap(({ hook, openings }) => chains[hook].flatMap((chain) => openings.map((opening) => ({ chain, opening }))))
-    .map(({ chain, opening }) => ({
+    .flatMap((need) =>
+      placesFor(need, lines).flatMap((place) => need.openings.map((opening) => ({ ...place, opening }))),
+    )
+    .map(({ chain, number, opening }) => ({
       chain,
       comment: `${ruleComment}: ${opening.name}`,
-      words: iptablesMatch(opening),
+      words: [...(number === undefined ? [] : [`${number}`]), ...iptablesMatch(opening)],
     }));
   const observed = lines
-    .map(([, chain = '', ...words]) => ({ chain, comment: words[words.indexOf('--comment') + 1] ?? '', words }))
-    .filter(({ comment }) => comment.startsWith(`${ruleComment}: `));
-  const notIn = (others: typeof wanted) => (rule: (typeof wanted)[number]) =>
+    .filter(isOurs)
+    .map(([, chain = '', ...words]) => ({ chain, comment: valueOf('--comment', words), words }));
+  const notIn = (others: readonly OwnRule[]) => (rule: OwnRule) =>
     !others.some(({ chain, comment }) => chain === rule.chain && comment === rule.comment);
   return [
     ...wanted
@@ -52,6 +59,51 @@ export function iptablesChanges(program: Iptables, listing: string, needs: reado
       ]),
     ...observed.filter(notIn(wanted)).map(({ chain, words }) => ['-D', chain, ...words]),
   ].map((words) => [program, '-w', ...words]);
+}
+
+/**
+ * ufw leaves the built-in chains alone when it reloads, and Docker leaves DOCKER-USER alone. Rules
+ * go to the top, because both end in a verdict. In plain rules, such as those of Oracle Cloud's
+ * images, ours override only the refusal of everything else.
+ */
+function placesFor({ kind, hook }: Need, lines: Lines): readonly Place[] {
+  const has = (...chains: readonly string[]) =>
+    lines.some(([verb, name = '']) => verb === '-N' && chains.includes(name));
+  const chain = hook.toUpperCase();
+  const known = [
+    ...(has('ufw-before-input', 'ufw6-before-input') ? [{ chain }] : []),
+    ...(hook === 'forward' && has('DOCKER-USER') ? [{ chain: 'DOCKER-USER' }] : []),
+  ];
+  // INPUT_ZONES is firewalld's. ESP comes from outside, so it is the administrator's to admit.
+  if (known.length > 0 || has('INPUT_ZONES') || kind === 'encrypted') return known;
+  return hook === 'forward' && lines.some(forwardsOurLinks) ? [] : aheadOfRefusal(chain, lines);
+}
+
+/** An administrator who admits some traffic of our links means the rest to be refused. */
+function forwardsOurLinks(words: readonly string[]): boolean {
+  const links = [valueOf('-i', words), valueOf('-o', words)];
+  const namesOurs = links.some((link) => link === ingressLink || link.startsWith(linkPrefix));
+  const mayAdmit = !['DROP', 'REJECT', 'LOG', ''].includes(valueOf('-j', words) || valueOf('-g', words));
+  return words[1] === 'FORWARD' && namesOurs && mayAdmit && !isOurs(words);
+}
+
+/** The place before the rule or policy that refuses every packet, if the chain has one. */
+function aheadOfRefusal(chain: string, lines: Lines): readonly Place[] {
+  const rules = lines.filter(([verb, name]) => verb === '-A' && name === chain);
+  const at = rules.findIndex(([, , ...words]) => {
+    const [option, target = ''] = words[1] === 'comment' ? words.slice(4) : words;
+    return option === '-j' && ['DROP', 'REJECT'].includes(target);
+  });
+  if (at >= 0) return [{ chain, number: at + 1 }];
+  return lines.some((words) => words.join(' ') === `-P ${chain} DROP`) ? [{ chain, number: rules.length + 1 }] : [];
+}
+
+function isOurs(words: readonly string[]): boolean {
+  return valueOf('--comment', words).startsWith(`${ruleComment}: `);
+}
+
+function valueOf(option: string, words: readonly string[]): string {
+  return words.includes(option) ? (words[words.indexOf(option) + 1] ?? '') : '';
 }
 
 /** Marks our rich rules. They come after the zone's own. */

@@ -89,6 +89,39 @@ test.each([
   expect(passesUntracked(rulesets, needs())).toBe(false);
 });
 
+const [reject, ours] = [
+  '-A FORWARD -j REJECT',
+  '-A FORWARD -i ing0 -m comment --comment "tscluster: from nodes" -j ACCEPT',
+];
+
+test.each([
+  [[], []],
+  [[reject], ['-I FORWARD 1']],
+  [['-A INPUT -i lo -j ACCEPT', '-A INPUT -m comment --comment "the rest" -j DROP'], ['-I INPUT 2']],
+  [['-P FORWARD DROP', '-A FORWARD -d 192.0.2.0/24 -j DROP'], ['-I FORWARD 2']],
+  [['-A FORWARD -i tscg+ -o eth1 -j DROP', ours, reject], ['-I FORWARD 3']],
+  [['-A FORWARD -m mark --mark 0x40000 -j ACCEPT', reject], ['-I FORWARD 2']],
+  [['-A FORWARD -i tscg+ -j DROP'], []],
+  [['-A FORWARD -i tscg+ -p tcp -m tcp --dport 443 -j ACCEPT', reject], []],
+  [['-N INPUT_ZONES', reject], []],
+  [['-N DOCKER-USER', '-P FORWARD DROP'], ['-I DOCKER-USER']],
+  [[ours], ['-D FORWARD']],
+])('in the plain rules %j, only our links are admitted, and only past a general refusal: %j', (rules, places) => {
+  const changes = iptablesChanges('iptables', rules.join('\n'), needs());
+  const found = changes.map((words) => /-w (.*) -[io] (tscg\+|ing0) /.exec(words.join(' '))?.[1]);
+  expect([...new Set(found)]).toEqual(places);
+});
+
+test.each([
+  ['', 'iptables -w -I INPUT -i tscw+ -p udp --dport 4789 -j ACCEPT'],
+  ['-N ufw-user-input', 'ufw allow in on tscw+ to any port 4789 proto udp'],
+  ['-N INPUT_ZONES', 'firewall-cmd --zone=trusted --change-interface=tscw+'],
+])('beside "%s", the command for what leaves the tunnel holds for later nodes too', (chain, command) => {
+  const all = needs({ ...node(1), tunnel: { step: 'sealed', wanted: 'encrypted', turn: 1 } }, []);
+  const blocks = blocksOf([parseIptables('iptables', `-P INPUT DROP\n${chain}`)], all);
+  expect(messageFor(blocks.find(({ need }) => need.kind === 'tunnel'))).toContain(`: ${command}`);
+});
+
 const match = (left: object, right: unknown, op = '==') => ({ match: { op, left, right } });
 const header = (protocol: string, field: string) => ({ payload: { protocol, field } });
 

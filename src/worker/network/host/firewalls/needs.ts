@@ -155,7 +155,7 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
 }
 
 /** VXLAN passes the firewall when it leaves the tunnel, which only nodes can send into. */
-function innerNeed(plain: Need, self: SelfRecord, state: NetworkState): Need {
+function innerNeed({ sources: _, ...plain }: Need, self: SelfRecord, state: NetworkState): Need {
   const ports = [self.dataPathPort, ...(hasEncrypted(state) ? [encryptedPort(self)] : [])];
   const from = tunnelLink(self.nodeId);
   return {
@@ -273,9 +273,10 @@ function firewalldCommands(need: Need, zone: string | undefined, sources?: reado
     const command = ['firewall-cmd $saved', ...inZone, ...rules].join(' ');
     return [forEachNode(sources, `for saved in "" --permanent; do ${command}; done`)];
   }
+  const links = kind === 'tunnel' ? [tunnelLinks] : ourLinks;
   const options =
-    kind === 'links'
-      ? ['--zone=trusted', ...ourLinks.map((link) => `--change-interface=${link}`)]
+    kind === 'links' || kind === 'tunnel'
+      ? ['--zone=trusted', ...links.map((link) => `--change-interface=${link}`)]
       : [...inZone, ...openings.map(({ protocol, port }) => `--add-port=${port}/${protocol}`)];
   return [`firewall-cmd ${options.join(' ')}`, `firewall-cmd --permanent ${options.join(' ')}`];
 }
