@@ -46,11 +46,17 @@ const noNames: DriverPart = {
   close: async () => {},
   destroy: async () => {},
 };
+/** How long the host's part waits where it would wait a minute. */
+const minuteMs = Number(process.env['MINUTE_MS'] ?? 60_000);
+const hostClock: typeof realClock = {
+  ...realClock,
+  timer: (delayMs, run) => realClock.timer(delayMs === 60_000 ? minuteMs : delayMs, run),
+};
 let again = () => {};
 const driver = composeDriver({ stateDir, prefix, clock: realClock, random: realRandom, log }, (fullSync) => {
   again = fullSync;
   return {
-    host: createHostPart({ clock: realClock, log, kernel: kernels.host, ...(isWhole ? { again } : {}) }),
+    host: createHostPart({ clock: hostClock, log, kernel: kernels.host, ...(isWhole ? { again } : {}) }),
     overlay: createOverlayPart({ prefix, clock: realClock, log, kernel: moody }),
     names: isWhole
       ? createNamesPart({ stateDir: `${stateDir}/names`, clock: realClock, random: realRandom, log, again })

@@ -24,9 +24,10 @@ export async function admitCommands(kernel: Kernel, needs: readonly Need[]): Pro
       .flatMap((block) => (block.base.hook === need.hook ? commandsFor(block) : []));
     return [...new Set(commands)].slice(0, commandsMax);
   };
+  const isForwardingOff = (await kernel.setting('ipv4/ip_forward')) === '0';
   return {
     names: admit(({ kind, hook }) => kind === 'links' && hook === 'input'),
-    forwarding: admit(({ hook }) => hook === 'forward'),
+    forwarding: isForwardingOff ? ['sysctl -w net.ipv4.ip_forward=1'] : admit(({ hook }) => hook === 'forward'),
     overlay: admit(({ kind, openings }) => kind === 'port' && openings[0]?.protocol === 'udp'),
     encrypted: admit(({ kind }) => kind === 'encrypted'),
   };

@@ -8,7 +8,7 @@ import type { NetworkProblem } from '../../../model/objects.ts';
 import { notInstalled } from '../../system/programs.ts';
 import { Connections } from '../kernel/connections.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import type { Underlay } from '../kernel/read.ts';
+import type { RouteJson, Underlay } from '../kernel/read.ts';
 import { type NamespaceState, together, withoutLinks } from '../kernel/state.ts';
 import { Tables } from '../kernel/table.ts';
 import { deleteLinks } from '../kernel/write.ts';
@@ -27,18 +27,18 @@ import { briefEntries } from './conntrack.ts';
 import { Firewalls } from './firewalls/index.ts';
 import { needsOf } from './firewalls/needs.ts';
 import { type GatewayLink, gatewayLink, isInternal, linkState, makeLinks } from './gateway-link.ts';
-import { type HostPlan, planHost } from './links-and-routes.ts';
+import { type HostPlan, overlapProblems, planHost } from './links-and-routes.ts';
 import { gatewayAddress, linkName } from './names.ts';
 import { hostTable, hostTable6 } from './nftables.ts';
 import { PortClaims } from './port-claims.ts';
-import { readHost, readObserved } from './read.ts';
+import { readHost, readHostRoutes, readObserved } from './read.ts';
 import { growNeighbourTable, removeHost, syncHost } from './sync.ts';
-import { anything, firewallRules, Watch } from './watch.ts';
+import { anything, firewallRules, routing, Watch } from './watch.ts';
 
 export interface PartOptions {
   readonly clock: Clock;
   readonly log: Log;
-  readonly again?: () => void;
+  readonly again?: (full?: boolean) => void;
 }
 
 export class HostPart implements DriverPart {
@@ -47,6 +47,7 @@ export class HostPart implements DriverPart {
   readonly #ports: PortClaims;
   readonly #rules: Watch | undefined;
   readonly #changes: Watch | undefined;
+  readonly #routing: Watch | undefined;
   readonly #connections: Connections;
   readonly #backends: Backends;
   readonly #tables: Tables;
@@ -57,8 +58,11 @@ export class HostPart implements DriverPart {
    */
   #observed: NamespaceState | undefined;
   #underlay: Underlay = { address: '', isLocal: false, innerMtu: 1_450 };
-  /** Problems found by the last read of the host: conflicting programs and routes. */
+  /** Problems found by the last read of the host: conflicting programs. */
   #found: readonly NetworkProblem[] = [];
+  /** The routes of other programs, as last read. */
+  #routes: readonly RouteJson[] = [];
+  #haveRoutesChanged = false;
   #cancelRetry: Cancel | undefined;
   #isClosed = false;
   /** As last written. */
@@ -78,7 +82,12 @@ export class HostPart implements DriverPart {
     this.#firewalls = new Firewalls(kernel, options);
     const { again, clock, log } = options;
     if (again === undefined) return;
-    this.#changes = new Watch(clock, anything, again);
+    this.#changes = new Watch(clock, anything, () => again(true));
+    this.#routing = new Watch(clock, routing, (mayBeOurs) => {
+      if (mayBeOurs) log.info('net.ipv4.ip_forward may have been switched off: comparing all settings');
+      this.#haveRoutesChanged = true;
+      again(mayBeOurs);
+    });
     this.#rules = new Watch(clock, firewallRules, (mayBeOurs) => {
       if (!mayBeOurs) return this.#firewalls.recheck();
       log.info('firewall rules may have been removed: comparing all of them');
@@ -113,14 +122,16 @@ export class HostPart implements DriverPart {
     const ports = await this.#ports.takeAll(desired);
     if (full) this.#forget();
     this.#changes?.start(); // first: what changes while the host is read counts as well
+    this.#routing?.start();
     const problems = await this.#reconcile(self, desired);
+    const overlaps = overlapProblems(desired, await this.#readChangedRoutes());
     // After our tables: they lose their rules when they are replaced, and filter what is admitted.
     this.#rules?.start();
     const blocked = await this.#firewalls.sync(needsOf(self, desired.state, this.#underlay), full);
     if (this.#isUntracked !== (this.#firewalls.passesUntracked ?? false)) await this.#writeTables(self, desired);
     await this.#ports.releaseUnwanted();
     this.#scheduleRetry();
-    return [...ports, ...blocked, ...problems, ...(this.#connections.isMissing ? [conntrackMissing] : [])];
+    return [...ports, ...blocked, ...overlaps, ...problems, ...(this.#connections.isMissing ? [conntrackMissing] : [])];
   }
 
   async close(): Promise<void> {
@@ -141,6 +152,7 @@ export class HostPart implements DriverPart {
   async #stop(): Promise<void> {
     this.#rules?.stop();
     this.#changes?.stop();
+    this.#routing?.stop();
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
     await Promise.all([this.#connections.close(), this.#firewalls.stop()]);
@@ -197,7 +209,7 @@ export class HostPart implements DriverPart {
   async #reconcile(self: SelfRecord, desired: Desired): Promise<readonly NetworkProblem[]> {
     if (this.#underlay.address !== self.underlay) this.#forget();
     const isRead = this.#observed === undefined;
-    const before = this.#observed ?? (await this.#read(self, desired));
+    const before = this.#observed ?? (await this.#read(self));
     this.#observed = undefined;
     const plan = this.#plan(self, desired);
     await this.#writeTables(self, desired, plan);
@@ -212,12 +224,20 @@ export class HostPart implements DriverPart {
     return planHost(self, { desired, internal: this.#internalTasks(desired), underlay: this.#underlay });
   }
 
-  async #read(self: SelfRecord, desired: Desired): Promise<NamespaceState> {
+  async #read(self: SelfRecord): Promise<NamespaceState> {
     await growNeighbourTable(this.#kernel);
-    const { observed, underlay, problems } = await readHost(this.#kernel, self, desired);
+    const { observed, underlay, routes, problems } = await readHost(this.#kernel, self);
+    this.#routes = routes;
     this.#underlay = underlay;
     this.#found = problems;
     return observed;
+  }
+
+  async #readChangedRoutes(): Promise<readonly RouteJson[]> {
+    if (!this.#haveRoutesChanged) return this.#routes;
+    this.#haveRoutesChanged = false;
+    this.#routes = (await readHostRoutes(this.#kernel)).foreign;
+    return this.#routes;
   }
 
   async #writeTables(self: SelfRecord, desired: Desired, plan = this.#plan(self, desired)): Promise<void> {

@@ -13,8 +13,8 @@ import { HostPart } from './host-part.ts';
 export interface HostPartOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** Requests another sync, e.g. to retry a port. Never called after `close`. */
-  readonly again?: () => void;
+  /** Requests another sync, by default a full one. Never called after `close`. */
+  readonly again?: (full?: boolean) => void;
   /** For tests. Default: the real kernel, in this process's namespace. */
   readonly kernel?: Kernel;
 }

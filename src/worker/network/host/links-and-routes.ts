@@ -135,14 +135,18 @@ function routingRules(marks: readonly number[], gatewaySubnet: string): readonly
   ].map((rule) => ruleEntry(rule));
 }
 
-/** Reports the routes of others that overlap the cluster's pools or subnets. */
+/** The kernel's number for the route to an address of the host. A /32 has no other. */
+const localType = '2';
+
+/** Reports the addresses and routes of others that overlap the cluster's pools or subnets. */
 export function overlapProblems({ state }: Desired, routes: readonly RouteJson[]): readonly NetworkProblem[] {
   const { self } = state;
   if (self === undefined) return [];
-  const foreign = routes.flatMap(({ dst, dev: device = '', table }) => {
+  const foreign = routes.flatMap(({ dst, dev: device = '', table, type }) => {
     const block = parseBlock(dst.includes('/') ? dst : `${dst}/32`);
     const isOurs = device === ingressLink || device.startsWith(linkPrefix);
-    return block === undefined || isOurs || table !== undefined || device === 'lo' ? [] : [{ block, device }];
+    const counts = table === undefined || `${type}` === localType;
+    return block === undefined || isOurs || !counts || device === 'lo' ? [] : [{ block, device }];
   });
   const problems: NetworkProblem[] = [];
   const check = (text: string, what: string, advice: string, networkId?: string) => {

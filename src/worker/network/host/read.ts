@@ -7,25 +7,24 @@ import type { NetworkProblem } from '../../../model/objects.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { type RouteJson, readNamespace, readRoutes, readUnderlay, type Underlay } from '../kernel/read.ts';
 import { emptyNamespace, type NamespaceState, together } from '../kernel/state.ts';
-import type { Desired } from '../parts.ts';
-import { overlapProblems } from './links-and-routes.ts';
 import { dnsPort, earlierPreferences, ingressLink, isGatewayLink, rulePreference } from './names.ts';
 import { listenersOf } from './port-claims.ts';
 
 export interface HostView {
   readonly observed: NamespaceState;
   readonly underlay: Underlay;
+  /** Those of other programs. */
+  readonly routes: readonly RouteJson[];
   readonly problems: readonly NetworkProblem[];
 }
 
-export async function readHost(kernel: Kernel, self: SelfRecord, desired: Desired): Promise<HostView> {
-  const [underlay, { observed, routes }, names] = await Promise.all([
+export async function readHost(kernel: Kernel, self: SelfRecord): Promise<HostView> {
+  const [underlay, { observed, routes }, problems] = await Promise.all([
     readUnderlay(kernel, self),
     readObserved(kernel),
     namesProblems(kernel),
   ]);
-  const problems = [...overlapProblems(desired, routes), ...names];
-  return { observed, underlay, problems };
+  return { observed, underlay, routes, problems };
 }
 
 export async function readObserved(
@@ -38,12 +37,16 @@ export async function readObserved(
       undefined,
       (name, { identity }) => isGatewayLink(name) || (name === ingressLink && identity.startsWith(ingress)),
     ),
-    readRoutes(kernel, {
-      isLink: (name) => isGatewayLink(name) || name === ingressLink,
-      preferences: [...Object.values(rulePreference), ...earlierPreferences],
-    }),
+    readHostRoutes(kernel),
   ]);
   return { observed: together([state, { ...emptyNamespace, entries }]), routes };
+}
+
+export function readHostRoutes(kernel: Kernel): ReturnType<typeof readRoutes> {
+  return readRoutes(kernel, {
+    isLink: (name) => isGatewayLink(name) || name === ingressLink,
+    preferences: [...Object.values(rulePreference), ...earlierPreferences],
+  });
 }
 
 /** Reports a wildcard listener on the DNS port, which would block our bind. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { deferred } from '../../../lib/deferred.ts';
 import { realClock } from '../../../lib/real.ts';
-import { anything, firewallRules, Watch } from './watch.ts';
+import { anything, firewallRules, routing, Watch } from './watch.ts';
 
 /** A clock that gives its timers to the test. */
 function handClock() {
@@ -46,6 +46,19 @@ test('what changes with every task, and the elements of sets, are not reported',
     '# new generation 7 by process 8 (nft)',
   ];
   expect(lines.filter((line) => firewallRules.matters.test(line))).toEqual([]);
+});
+
+test.each([
+  ['inet all forwarding off ', 'ours'],
+  ['10.0.1.0/24 dev eth1 proto kernel scope link src 10.0.1.2 ', 'foreign'],
+  ['Deleted local 10.0.1.2 dev eth1 table local proto kernel scope host src 10.0.1.2 ', 'foreign'],
+  ['inet all forwarding on ', null],
+  ['inet veth0 forwarding off rp_filter off mc_forwarding off ', null],
+  ['Deleted 172.28.1.2 dev tscg12345678 proto 116 scope link ', null],
+  ['172.28.2.0/24 via 10.255.0.2 dev ing0 proto 116 onlink ', null],
+])('the change of routing "%s" counts as %s', (line, expected) => {
+  const match = routing.matters.exec(line);
+  expect(match && (match.groups?.['ours'] === undefined ? 'foreign' : 'ours')).toBe(expected);
 });
 
 test('a program that does not last reports once, until it is started again', async () => {

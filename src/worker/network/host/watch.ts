@@ -7,6 +7,7 @@ import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { type Running, start } from '../../system/run.ts';
 import { tableName } from '../kernel/names.ts';
 import { branchPrefix } from '../kernel/table.ts';
+import { ingressLink, linkPrefix } from './names.ts';
 
 export interface Watched {
   /** Prints a line for each change. */
@@ -29,6 +30,19 @@ export const firewallRules: Watched = {
   program: 'nft monitor',
   matters: new RegExp(
     `^(?<ours>delete rule (?:ip6?|inet) ${tableName} (?!${branchPrefix}))|^\\w+ (rule|chain|table) \\w+ (?!${tableName}( |$))`,
+  ),
+  settleMs: 500,
+  isLasting: true,
+};
+
+/**
+ * Sees forwarding being switched off, as `sysctl --system` does on Google Cloud's images, and the
+ * routes of other links change. Each address of the host has a route.
+ */
+export const routing: Watched = {
+  program: 'ip -4 monitor route netconf',
+  matters: new RegExp(
+    `(?<ours> all forwarding off)|^(Deleted )?([a-z]+ )?\\d+\\.(?!.* dev (${linkPrefix}|${ingressLink} ))`,
   ),
   settleMs: 500,
   isLasting: true,
