@@ -1,8 +1,10 @@
 /** Upgrades a cluster of real hosts from a release, node by node and under load. */
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
+import type { Problem } from '../../src/model/problem.ts';
+import { isCrunBefore, wrapCrun } from '../fixtures/crun.ts';
 import { isAll } from '../support/tier.ts';
 import { capture, switchOf } from './capture.ts';
 import {
@@ -16,13 +18,14 @@ import {
   running,
   taskTable,
 } from './cluster.ts';
-import { type Host, Hosts, until } from './hosts.ts';
+import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';
 import { hasPreviousCommit, previousProgram, previousVersion, releases } from './previous-version.ts';
 
 let hosts: Hosts;
 let previous: string;
+let crunFolder: string;
 const loads: Load[] = [];
 
 afterEach(async () => {
@@ -30,7 +33,13 @@ afterEach(async () => {
   await hosts?.down();
 });
 
-const startPrevious = (host: Host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
+/** n4 finds a crun that works, which the releases make their default. No setting names it. */
+function startDaemon(host: Host, program: string): Promise<void> {
+  const env = host.name === 'n4' ? [`PATH=${crunFolder}:${process.env['PATH']}`] : [];
+  return host.startEngine('env', [...env, process.execPath, program, 'daemon', ...host.daemonFlags]);
+}
+
+const startPrevious = (host: Host) => startDaemon(host, previous);
 /** The first three releases have neither. */
 const hasClaimsAndTunnel = (commit: string) => !releases.slice(0, 3).some((one) => one === commit);
 const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
@@ -39,6 +48,8 @@ async function startPreviousCluster(commit: string): Promise<void> {
   hosts = await Hosts.up({ prefix: 'tsup', network: '10.132.0', count: 5 });
   [previous] = await Promise.all([previousProgram(commit), serveLocalImages(hosts)]);
   await serveWhoami(hosts);
+  crunFolder = mkdtempSync(join(hosts.dir, 'bin-'));
+  if (hasClaimsAndTunnel(commit)) wrapCrun(crunFolder);
   await Promise.all(hosts.hosts.map(startPrevious));
   await formCluster(hosts, 3, 5, hasClaimsAndTunnel(commit) ? ['--data-path', 'encrypted'] : []);
   const first = hosts.host(1);
@@ -73,7 +84,46 @@ async function expectDatabaseMoves(): Promise<void> {
   expect(await first.ok(['volume', 'ls', '--format', '{{.Name}}:{{.Node}}:{{.HomeOf}}'])).toContain('rows:n4:db.1\n');
   await first.ok(['volume', 'move', 'rows', 'n5']);
   await expect.poll(() => running(first, 'db')).toMatchObject([{ node: 'n5' }]);
-  expect(await addRow('after')).toBe('before\nafter\n');
+  expect(await addRow('after')).toBe('before\nupgraded\nafter\n');
+}
+
+async function startUnderCrun(): Promise<void> {
+  const deploy = '{placement: {constraints: [node.hostname==n4]}, update_config: {monitor: 1s}}';
+  const service = `{image: busybox, command: sleep 1d, runtime: crun, user: "999", stop_grace_period: 0s, deploy: ${deploy}}`;
+  await hosts.host(1).ok(['stack', 'deploy', '-c', '-', 'named'], `services: {crun: ${service}}`);
+  await until('a task under crun', async () => (await running(hosts.host(1), 'named_crun'))[0]);
+}
+
+/** The services for which `manager` advises a restart. */
+async function listAdvised(manager: Host): Promise<readonly string[]> {
+  const { stdout } = await execute('curl', [
+    '-s',
+    '--unix-socket',
+    manager.socket,
+    'http://localhost/tscluster/problems',
+  ]);
+  const problems: readonly Problem[] = JSON.parse(stdout);
+  return problems.flatMap(({ code, subject }) => (code === 'restart-needed' ? subject.name : [])).sort();
+}
+
+/** A service that names crun keeps it, and needs a restart only for an inherited OOM score. */
+async function expectRestartsAdvised(manager: Host): Promise<void> {
+  const expected = [...(isCrunBefore(21) ? ['db', 'web'] : []), ...(isCrunBefore(9) ? ['named_crun'] : [])].sort();
+  await expect.poll(() => listAdvised(manager)).toEqual(expected);
+  const { stderr } = await manager.cli(['service', 'ls']);
+  for (const name of expected) expect(stderr).toContain(`"tscluster service restart ${name}"`);
+}
+
+/** `db` has moved, so only `web` still has its old container. */
+async function expectRestartMends(manager: Host): Promise<void> {
+  const { DefaultRuntime, Runtimes } = JSON.parse(await hosts.host(4).ok(['info', '--format', '{{json .}}']));
+  expect([DefaultRuntime, Object.keys(Runtimes).sort()]).toEqual([
+    isCrunBefore(21) ? 'runc' : 'crun',
+    ['crun', 'runc'],
+  ]);
+  await manager.ok(['service', 'restart', 'named_crun']);
+  await expect.poll(() => listAdvised(manager)).toEqual(isCrunBefore(21) ? ['web'] : []);
+  expect(await manager.ok(['exec', 'named_crun.1', 'sh', '-c', 'echo $HOME'])).toBe('/\n');
 }
 
 /** Requests to the published port of every host, and by name from a container on every host. */
@@ -104,7 +154,7 @@ async function restart(host: Host): Promise<number> {
   const began = performance.now();
   await host.stop();
   const stopMs = Math.round(performance.now() - began);
-  await host.start();
+  await startDaemon(host, tscluster);
   await isReady(host, version);
   return stopMs;
 }
@@ -192,7 +242,8 @@ async function containerIds(): Promise<readonly string[]> {
   return (await hosts.host(1).ok(['inspect', '--type', 'task', '--format', format, ...tasks])).trim().split('\n');
 }
 
-test.for(isAll ? releases : releases.slice(-1))(
+// CI has the last release, and 10407aa5, whose routing rules are replaced under load.
+test.for(isAll ? releases : [releases[3], ...releases.slice(-1)])(
   'an upgrade of five nodes from %s loses no request and restarts no container',
   async (commit, context) => {
     if (!hasPreviousCommit(commit)) {
@@ -203,7 +254,7 @@ test.for(isAll ? releases : releases.slice(-1))(
     await startPreviousCluster(commit);
     const idsBefore = await containerIds();
     await startLoad();
-    if (hasClaimsAndTunnel(commit)) await startDatabase();
+    if (hasClaimsAndTunnel(commit)) await Promise.all([startDatabase(), startUnderCrun()]);
     const before = await containerMap(hosts);
     const leader = await leaderOf(hosts, hosts.host(1));
     const followers = hosts.hosts.slice(0, 3).filter((host) => host !== leader);
@@ -211,6 +262,7 @@ test.for(isAll ? releases : releases.slice(-1))(
 
     for (const host of [hosts.host(4), ...followers]) await upgrade(host);
     await useMixedCluster('old-leader', commit);
+    if (hasClaimsAndTunnel(commit)) for (const host of followers) await expectRestartsAdvised(host);
     await upgrade(leader);
     await useMixedCluster('old-worker', commit);
     await changeRoles(hosts.host(5), commit);
@@ -233,14 +285,18 @@ test.for(isAll ? releases : releases.slice(-1))(
     await leader.stop();
     await startPrevious(leader);
     await isReady(leader, previousVersion);
-    const services = hasClaimsAndTunnel(commit) ? 'db\nweb\n' : 'web\n';
+    const services = hasClaimsAndTunnel(commit) ? 'db\nnamed_crun\nweb\n' : 'web\n';
     await until(
       'the end of the jobs',
       async () => (await leader.ok(['service', 'ls', '--format', '{{.Name}}'])) === services || undefined,
     );
     expect(await containerMap(hosts)).toBe(before);
     expect(await taskTable(leader, 'web')).toHaveLength(5);
-    if (hasClaimsAndTunnel(commit)) await expectDatabaseMoves();
+    if (hasClaimsAndTunnel(commit)) {
+      expect(await addRow('upgraded')).toBe('before\nupgraded\n');
+      await expectDatabaseMoves();
+      await expectRestartMends(followers[0]);
+    }
     // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
     const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
     const ofFirstRelease = ['Error: unrecognized flag --interrupt-budget=20000', 'Try --help for options'];
