@@ -499,7 +499,7 @@ const ofServices: Record<string, Row> = {
       const outdatedTasks = [...scene.view.tasksOfNode('a1')].map(({ id }) => id);
       await scene.edit('node', 'a1', ({ description }) => ({ description: { ...description, outdatedTasks } }));
     },
-    prints: 'tscluster service restart db',
+    prints: 'tscluster service restart service-0',
   },
   crowded: {
     provoke: (scene) => crowd(scene, ''),
