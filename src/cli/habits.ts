@@ -69,20 +69,6 @@ export function adviceForBackup(word: string): string | undefined {
   return verb && `Did you mean "tscluster backups ${verb}"?`;
 }
 
-const composeFile = 'Name the file with -c FILE.';
-const composeFlags: Readonly<Record<string, string>> = {
-  '-f': composeFile,
-  '--file': composeFile,
-  '--wait': 'To wait for the services, use "stack deploy --detach=false".',
-  '--env-file': 'Name the file in a variable: COMPOSE_ENV_FILES=FILE tscluster stack ...',
-  '--profile': 'Name the profiles in a variable: COMPOSE_PROFILES=NAME tscluster stack ...',
-};
-
-/** For the commands that read a stack file. */
-export function adviceForComposeFlag(flag: string): string | undefined {
-  return Object.hasOwn(composeFlags, flag) ? composeFlags[flag] : undefined;
-}
-
 export function adviceFor(word: string): string | undefined {
   if (Object.hasOwn(substitutes, word)) return `Did you mean: tscluster ${substitutes[word]}`;
   return Object.hasOwn(advice, word) ? advice[word] : undefined;

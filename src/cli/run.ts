@@ -11,7 +11,7 @@ import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
 import { chooseEndpoint, hasLocalDaemon } from './endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
-import { adviceFor, adviceForComposeFlag, translate } from './habits.ts';
+import { adviceFor, translate } from './habits.ts';
 import { escaping } from './output/safe-output.ts';
 import { groups, matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { firstSteps, rootCommand } from './root-command.ts';
@@ -183,7 +183,7 @@ class Session {
     if (error.exitCode === 0 || error.code === 'commander.help') return 0;
     const { stderr } = this.#world;
     const isArgumentCount = error.code === 'commander.missingArgument' || error.code === 'commander.excessArguments';
-    const message = isArgumentCount ? argumentError(this.#command) : flagError(error, this.#command);
+    const message = isArgumentCount ? argumentError(this.#command) : flagError(error);
     stderr.write(`${message}\n\n${usageHint(this.#command)}\n`);
     return isArgumentCount ? exitCodes.failure : exitCodes.flag;
   }
@@ -204,13 +204,11 @@ function unknownCommand(parent: string, word: string, known: readonly (Verb | No
   );
 }
 
-function flagError(error: CommanderError, { options }: Command): string {
+function flagError(error: CommanderError): string {
   const text = error.message.replace(/^error: /, '');
   const unknown = /^unknown option '([^']*)'/.exec(text)?.[1];
   if (unknown !== undefined) {
     const flag = unknown.replace(/=.*$/s, '');
-    const advice = options.some(({ long }) => long === '--compose-file') ? adviceForComposeFlag(flag) : undefined;
-    if (advice !== undefined) return `Error: unknown flag: ${flag}\n${advice}`;
     const hint = /\(Did you mean ([^?]*)\?\)/.exec(text)?.[1];
     return `Error: unknown flag: ${flag}${hint === undefined ? '' : ` (did you mean ${hint}?)`}`;
   }

@@ -34,6 +34,7 @@ import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
 import { at } from './location.ts';
 import { type ConvertInput, dnsName, imageLabel, scopedName, stackLabels } from './names.ts';
+import { chooseHostname } from './own-name.ts';
 import { checkHostIp } from './ports.ts';
 import { routeLabels } from './routes.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
@@ -148,7 +149,7 @@ function taskSpec(key: string, entry: ServiceEntry, input: ConvertInput): TaskSp
   const { placement } = entry.deploy ?? {};
   const { logging } = entry;
   return {
-    ContainerSpec: containerSpec(entry, input),
+    ContainerSpec: containerSpec(key, entry, input),
     Resources: resources(entry),
     Placement: nonEmpty({
       Constraints: [
@@ -184,7 +185,7 @@ function platformConstraints(platform = ''): string[] {
   ];
 }
 
-function containerSpec(entry: ServiceEntry, input: ConvertInput): ContainerSpec {
+function containerSpec(key: string, entry: ServiceEntry, input: ConvertInput): ContainerSpec {
   const capabilities = effectiveCapabilities(entry.cap_add ?? [], entry.cap_drop ?? []);
   const secrets = (entry.secrets ?? []).map((use) => secretReference(use, input));
   const configs = (entry.configs ?? []).map((use) => configReference(use, input));
@@ -198,7 +199,7 @@ function containerSpec(entry: ServiceEntry, input: ConvertInput): ContainerSpec 
     ...nonEmpty({
       Command: hasNoEntrypoint && hasCommand ? [''] : entry.entrypoint,
       Args: entry.command,
-      Hostname: entry.hostname,
+      Hostname: chooseHostname(key, entry, input.file),
       Env: environment(entry),
       Dir: entry.working_dir,
       User: entry.user,
@@ -267,10 +268,8 @@ function ulimits({ ulimits: entries = {} }: ServiceEntry): Ulimit[] {
 
 function healthcheck({ healthcheck: entry }: ServiceEntry): Healthcheck | undefined {
   if (entry === undefined) return undefined;
-  if (entry.disable === true) {
-    if ((entry.test?.length ?? 0) > 0) throw invalid("healthcheck: test and disable can't be set at the same time");
-    return { Test: ['NONE'] };
-  }
+  // As in Compose, so that a later file can switch off the test of an earlier one.
+  if (entry.disable === true) return { Test: ['NONE'] };
   return nonEmpty({
     Test: entry.test,
     Interval: optional(entry.interval, parseDuration),

@@ -20,7 +20,7 @@ export const ownKeys: Readonly<Record<string, string>> = {
 /** The application runs the same without them. */
 const harmless = ['annotations', 'attach', 'develop', 'expose', 'ports.app_protocol', 'pull_policy'];
 
-const fixedAddress = "nothing answers at this address: use the service's name instead";
+const fixedAddress = "the cluster chooses the address: use the service's name instead";
 const cpuLimit = 'the service has no such limit: write "cpus: NUMBER"';
 const consequences = new Map([
   ['networks.ipv4_address', fixedAddress],
@@ -29,6 +29,10 @@ const consequences = new Map([
   ['cpu_percent', cpuLimit],
   ['cpu_quota', cpuLimit],
   ['cpuset', cpuLimit],
+  [
+    'depends_on.restart',
+    'the service keeps running when the other one is updated: let it reconnect, or exit so that it is restarted',
+  ],
   ['external_links', 'these names do not resolve: give the other service "aliases: [NAME]" on a network that both use'],
   [
     'post_start',
@@ -37,8 +41,9 @@ const consequences = new Map([
   ['pre_stop', 'its command does not run: let the program do that work when it gets its "stop_signal"'],
 ]);
 
-export function matters({ name }: IgnoredKey): boolean {
-  return !harmless.includes(name);
+/** Whether the key matters, but has no finding that says how. */
+export function isOnlyNamed(key: IgnoredKey): boolean {
+  return !harmless.includes(key.name) && ignoredFindings(key).length === 0;
 }
 
 export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] {
@@ -47,7 +52,7 @@ export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] 
   if (meant === undefined)
     return [consequences.get(name) ?? []]
       .flat()
-      .map((text) => ({ kind: name, path, text: `${key} has no effect, and ${text}` }));
+      .map((text) => ({ kind: name, path, text: `${name} has no effect, and ${text}` }));
   const result = meant === 'x-schedule' ? ', so the job runs all the time' : '';
   return [
     {

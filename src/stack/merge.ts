@@ -1,12 +1,13 @@
 /**
  * Merges several files. Later files win for single values, mappings merge, lists append (a few
- * merge by a key).
+ * merge by a key). docs/reference/client.md lists where this differs from Compose.
  */
 
 import { compareStrings } from '../lib/compare.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import type { Data, ServiceEntry, StackFile } from './document.ts';
 import type { PathTree } from './location.ts';
+import { cleanTarget } from './names.ts';
 import { addressOfEntry } from './routes.ts';
 
 export interface MergePart {
@@ -65,22 +66,56 @@ const byKey =
     return [...items.values()];
   };
 
+/** Drops the items of `base` whose key an item of `other` has, unless `other` repeats them. */
+function withoutReplaced(base: unknown, other: unknown, keyOf: (item: unknown) => unknown): unknown[] {
+  const later = new Set(asList(other));
+  const taken = new Set(asList(other).map(keyOf));
+  return asList(base).filter((item) => later.has(item) || !taken.has(keyOf(item)));
+}
+
+/** Docker's stacks replace a secret or a config by its source, and Compose by its target. */
+const mergeFileUses: Merge = (base, other) => {
+  const all = asList(byKey((use) => use['source'])(base, other));
+  const later = asList(byKey((use) => use['source'])([], other));
+  return withoutReplaced(all, later, (use) => (isRecord(use) ? (use['target'] ?? use['source']) : use));
+};
+
+/** Two lists stay a list, which delays no start. */
+const mergeDependencies: Merge = (base, other) => {
+  const conditions = (value: unknown) =>
+    Array.isArray(value) ? Object.fromEntries(value.map((name) => [name, { condition: 'service_started' }])) : value;
+  return isRecord(base) || isRecord(other) ? mergeValue(conditions(base), conditions(other)) : mergeValue(base, other);
+};
+
+/** Replaces the entries of a mapping whole. A mere name keeps the earlier entry. */
+const byName: Merge = (base, other) => {
+  if (!isRecord(base) || !isRecord(other)) return other;
+  const given = Object.entries(other).filter(([name, entry]) => entry !== null || !Object.hasOwn(base, name));
+  return { ...base, ...Object.fromEntries(given) };
+};
+
 const rules: Readonly<Record<string, Merge>> = {
   command: replace,
   entrypoint: replace,
-  ulimits: replace,
+  depends_on: mergeDependencies,
+  ulimits: byName,
+  tmpfs: (base, other) =>
+    mergeValue(
+      withoutReplaced(base, other, (text) => String(text).split(':')[0]),
+      other,
+    ),
   ports: byKey(
     ({ host_ip = '', published, target, protocol = 'tcp' }) =>
       `${String(host_ip)}:${String(published ?? `target ${String(target)}`)}/${String(protocol)}`,
   ),
-  volumes: (base, other) => sortBy(byKey((volume) => volume['target'])(base, other), 'target'),
+  volumes: (base, other) => sortBy(byKey(({ target }) => cleanTarget(String(target)))(base, other), 'target'),
   'x-routes': (base, other) => {
     const replaced = new Set(asList(other).map(addressOfEntry));
     return [...asList(base).filter((entry) => !replaced.has(addressOfEntry(entry))), ...asList(other)];
   },
-  secrets: byKey((use) => use['source']),
-  configs: byKey((use) => use['source']),
-  networks: (base, other) => ({ ...(isRecord(base) ? base : {}), ...(isRecord(other) ? other : {}) }),
+  secrets: mergeFileUses,
+  configs: mergeFileUses,
+  networks: byName,
   logging: (base, other) =>
     isRecord(base) &&
     isRecord(other) &&

@@ -1,4 +1,5 @@
 /** The input of conversion, and the names and labels of a stack's objects. */
+import { posix } from 'node:path';
 import { stackLabel } from '../model/service-labels.ts';
 import type { NetworkEntry, Pairs, StackFile } from './document.ts';
 
@@ -30,4 +31,9 @@ export function dnsName(stack: string, key: string, entry?: NetworkEntry): strin
 
 export function stackLabels(stack: string, labels: Pairs | undefined): Pairs {
   return { ...labels, [stackLabel]: stack };
+}
+
+/** `/data/` and `/data` are one place in a container. */
+export function cleanTarget(target: string): string {
+  return posix.resolve('/', target);
 }

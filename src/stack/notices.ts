@@ -18,10 +18,13 @@ export interface Notice {
  */
 export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
   'no-volume': 'data',
+  'anonymous-volume': 'data',
   'other-data': 'data',
   'files-appeared': 'data',
   'loose-database': 'data',
   'stays-bound': 'data',
+  'left-behind': 'data',
+  'source-code': 'data',
   submodule: 'data',
   'has-backup': 'data',
   'earlier-reading': 'data',
@@ -51,6 +54,14 @@ export function isDue({ kind, services }: Notice, changes: Changes): boolean {
   return services === undefined ? changes.services.size > 0 : services.some((key) => changes.services.has(key));
 }
 
+/** Any notice may be the cause of a refusal, apart from a comparison with other clients. */
+export function mayExplainRefusal({ kind }: Notice): boolean {
+  return kind !== 'dotenv' && kind !== 'env-syntax';
+}
+
+/** The notes on what a service needs of its node. `no-node` says that too, and has the remedy. */
+const needKinds = ['runtime', 'devices'];
+
 export interface NoticeLines {
   readonly first: readonly string[];
   /** What will stop a service. */
@@ -58,7 +69,10 @@ export interface NoticeLines {
 }
 
 export function linesOf(all: readonly Notice[]): NoticeLines {
-  const notices = [...new Map(all.map((one) => [one.text, one])).values()];
+  const unplaced = new Set(all.flatMap(({ kind, services = [] }) => (kind === 'no-node' ? services : [])));
+  const notices = [...new Map(all.map((one) => [one.text, one])).values()].filter(
+    ({ kind, services }) => !(needKinds.includes(kind) && services?.every((key) => unplaced.has(key))),
+  );
   const weighing = (weight: string | undefined) => notices.filter(({ kind }) => warningKinds[kind] === weight);
   const notes = [...groupBy(weighing(undefined), ({ kind }) => kind).values()].flatMap(folded);
   return {

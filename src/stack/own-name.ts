@@ -1,6 +1,10 @@
-/** Finds a health check that calls its own service. That name leads only to healthy tasks. Pure. */
+/**
+ * Finds a health check that calls its own service. That name leads only to healthy tasks, unless it
+ * is the task's hostname. Pure.
+ */
 
-import type { ServiceEntry } from './document.ts';
+import { networkUses, otherNames } from './attachments.ts';
+import type { ServiceEntry, StackFile } from './document.ts';
 
 /** What comes before a host. A mere word may be a user or a database, as in `-U postgres`. */
 const beforeHost = [
@@ -13,16 +17,45 @@ const beforeHost = [
 const hosts = new RegExp(String.raw`(?:${beforeHost.join('|')})["']?(\w[\w.-]*)(?![\w.-]|://)`, 'g');
 /** It bounds the time of the search. */
 const testCharsMax = 4_096;
+const hostnameCharsMax = 64;
 
-export function ownNameWarnings(key: string, entry: ServiceEntry): string[] {
-  const { healthcheck, hostname, container_name: container = key, networks = {}, extra_hosts: extra = [] } = entry;
-  if (healthcheck?.disable === true || entry.network_mode === 'host') return [];
-  const aliases = Object.values(networks).flatMap((use) => use?.aliases ?? []);
-  const local = ['localhost', hostname, ...extra.map((text) => text.split(':')[0])];
-  const own = [key, container, ...aliases].filter((name) => !local.includes(name));
-  const test = [healthcheck?.test ?? []].flat().join(' ').slice(0, testCharsMax);
-  const name = Array.from(test.matchAll(hosts), ([, host = '']) => host).find((host) => own.includes(host));
+/** Chooses the written hostname, or else the name by which the health check calls its own task. */
+export function chooseHostname(key: string, entry: ServiceEntry, file: StackFile): string | undefined {
+  return (
+    entry.hostname ||
+    (findOwnNames(key, entry, file).find(({ length }) => length <= hostnameCharsMax) ?? entry.hostname)
+  );
+}
+
+export function ownNameWarnings(key: string, entry: ServiceEntry, file: StackFile): string[] {
+  const hostname = chooseHostname(key, entry, file);
+  const name = findOwnNames(key, entry, file).find((one) => one !== hostname);
   if (name === undefined) return [];
-  const remedy = hostname === undefined ? `write hostname: ${name}` : `write 127.0.0.1 in place of ${name}`;
-  return [`its health check calls "${name}", which leads only to healthy tasks, so none becomes healthy: ${remedy}`];
+  return [
+    `its health check calls "${name}", which leads only to healthy tasks, so none becomes healthy: write 127.0.0.1 in place of ${name}`,
+  ];
+}
+
+function findOwnNames(key: string, entry: ServiceEntry, file: StackFile): string[] {
+  const { healthcheck, extra_hosts: extra = [] } = entry;
+  if (healthcheck === undefined || healthcheck.disable === true) return [];
+  const own = Object.entries(networkUses(entry, file)).flatMap(([network, use]) => [
+    key,
+    ...(use?.aliases ?? []),
+    ...(otherNames(file).given.get(`${network} ${key}`) ?? []),
+  ]);
+  const local = ['localhost', ...extra.map((text) => text.split(':')[0])];
+  const called = Array.from(expandTest(entry).matchAll(hosts), ([, host = '']) => host);
+  return called.filter((host) => own.includes(host) && !local.includes(host));
+}
+
+/** Fills in the service's variables, as the container's shell will. */
+function expandTest({ healthcheck, environment = {} }: ServiceEntry): string {
+  const cut = (text: string) => text.slice(0, testCharsMax);
+  const test = cut([healthcheck?.test ?? []].flat().join(' '));
+  const filled = test.replace(/\$(?:(\w+)|\{(\w+)(?::?-([^}]*))?\})/g, (written, plain, braced, fallback) => {
+    const name: string = plain ?? braced;
+    return cut((Object.hasOwn(environment, name) && environment[name]) || (fallback ?? written));
+  });
+  return cut(filled);
 }

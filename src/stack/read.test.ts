@@ -94,12 +94,11 @@ volumes: { data: }`);
     const { warnings } = await plan(
       'services: { a: { image: busybox, x-mine: 1, x-exlusive: true, deploy: { x-exclusive: true } } }',
     );
-    expect(warnings).toEqual([
-      'Ignoring unsupported options: deploy.x-exclusive, x-exlusive',
-      ...['x-exlusive', 'x-exclusive'].map(
+    expect(warnings).toEqual(
+      ['x-exlusive', 'x-exclusive'].map(
         (key) => `stack.yml:1: services.a: ${key} has no effect here: write "x-exclusive:" directly under the service`,
       ),
-    ]);
+    );
   });
 
   test('a Windows path is a path, which no node has', async () => {

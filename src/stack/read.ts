@@ -11,7 +11,7 @@ import { type Build, buildsOf, withoutBuildSecrets } from './build.ts';
 import { convertStack, type StackPlan } from './convert.ts';
 import type { ServiceEntry, StackFile, VolumeUse } from './document.ts';
 import { Environments } from './environment.ts';
-import { ignoredFindings, matters } from './ignored.ts';
+import { ignoredFindings, isOnlyNamed } from './ignored.ts';
 import type { LookUp, Variables } from './interpolate.ts';
 import type { Finding, Refuse } from './location.ts';
 import { atOnce, locatedError, type Path, PathError } from './location.ts';
@@ -28,6 +28,10 @@ export interface ReadRequest {
   readonly files: readonly string[];
   /** The user has not named `files`, so `COMPOSE_FILE` replaces them. */
   readonly areDefault?: boolean;
+  /** They replace `COMPOSE_ENV_FILES`. */
+  readonly envFiles?: readonly string[] | undefined;
+  /** They replace `COMPOSE_PROFILES`. */
+  readonly profiles?: readonly string[] | undefined;
   /** The name that the user has given. */
   readonly stack?: string | undefined;
   /** As the releases did: ignores `COMPOSE_FILE` of `.env`, sets no `COMPOSE_PROJECT_NAME`. */
@@ -80,12 +84,15 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
     if (!follows) (request.refuse ?? atOnce)(toClusterError(located(error)));
   };
   const merged = withContexts(mergeFiles(parts), parts);
-  const file = request.skipInterpolation === true ? merged : await settled(merged, environments, environment, refuse);
+  const file =
+    request.skipInterpolation === true
+      ? merged
+      : await settled(withProfiles(merged, request, environment), environments, environment, refuse);
   const names = [...Object.values(file.secrets), ...Object.values(file.configs)].flatMap(
     (one) => one.environment ?? [],
   );
   const contents = Object.fromEntries(names.map((name) => [name, environment(name)]));
-  const keys = all.flatMap((part) => part.ignored).filter(matters);
+  const keys = all.flatMap((part) => part.ignored).filter(isOnlyNamed);
   const ignored = [...new Set(keys.map((key) => key.name))].sort();
   const notices = [
     ...(ignored.length > 0 ? [{ kind: 'ignored', text: `Ignoring unsupported options: ${ignored.join(', ')}` }] : []),
@@ -114,7 +121,7 @@ async function findProject(request: ReadRequest, reader: Reader) {
   const { cwd, asReleased, areDefault } = request;
   const { environments } = reader;
   const { shell } = environments;
-  const named = (shell('COMPOSE_ENV_FILES') ?? '').split(',').filter((name) => name !== '');
+  const named = request.envFiles ?? (shell('COMPOSE_ENV_FILES') ?? '').split(',').filter((name) => name !== '');
   const variablesIn = (directory: string, outer: LookUp) =>
     named.length > 0
       ? environments.withFiles(
@@ -349,18 +356,25 @@ interface Extension {
   readonly trail: readonly string[];
 }
 
-/** Drops services of inactive profiles and resolves environment variables. */
+/** Drops the services of inactive profiles. */
+function withProfiles(file: StackFile, request: ReadRequest, variables: LookUp): StackFile {
+  const active = new Set(request.profiles ?? (variables('COMPOSE_PROFILES') ?? '').split(','));
+  const services = Object.entries(file.services).filter(
+    ([, { profiles = [] }]) => profiles.length === 0 || active.has('*') || profiles.some((one) => active.has(one)),
+  );
+  return { ...file, services: Object.fromEntries(services) };
+}
+
+/** Resolves environment variables. */
 async function settled(
   file: StackFile,
   environments: Environments,
   variables: LookUp,
   refuse: Refuse,
 ): Promise<StackFile> {
-  const active = new Set((variables('COMPOSE_PROFILES') ?? '').split(','));
   const services: Record<string, ServiceEntry> = {};
   for (const [name, service] of Object.entries(file.services)) {
-    const { profiles = [], env_file: _, label_file: __, ...entry } = service;
-    if (profiles.length > 0 && !active.has('*') && !profiles.some((profile) => active.has(profile))) continue;
+    const { profiles: _, env_file: __, label_file: ___, ...entry } = service;
     const fail = (key: string) => (error: unknown) => refuse(namedAt(['services', name, key], error));
     const environment = await environments.ofService(service, variables).catch(fail('env_file'));
     const labels = await environments.labelsOf(service, variables).catch(fail('label_file'));

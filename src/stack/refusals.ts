@@ -21,6 +21,8 @@ export const refusals = {
     `would take the place of ${held}, without its files. Nothing was changed. Write one of:${lines}`,
   replacesUpload: (remedy: string, lines: string): string =>
     `has no files here, and would take the place of those that an earlier deploy has uploaded. Nothing was changed. ${remedy}, or write:${lines}`,
+  uncovers: (seen: string, covered: string, command: string, line: string): string =>
+    `is mounted twice now. Its tasks see ${seen}, and would see ${covered} instead. Nothing was changed. To go on without the files that they see, first run: ${command}\n    To keep them, remove the later file's mount${line && `, or write in its place:${line}`}`,
   nested: (blind: string, outer: string, line: string, apart: string): string =>
     `is a volume of its own, so ${blind} would not see its files in ${outer}. Add "${line}" to the volumes of ${blind}, or keep them apart with ${apart}`,
   linkOut: (real: string): string =>

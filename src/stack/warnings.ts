@@ -4,6 +4,7 @@ import { socketWarnings } from '../model/api-socket.ts';
 import { allGpus } from '../model/rules/host.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { ownLabels } from '../model/service-labels.ts';
+import { warnOfAnonymousVolumes } from './anonymous-volumes.ts';
 import { hostNetwork, otherNames, publishedPorts, sharesNamespace } from './attachments.ts';
 import { databaseWarnings } from './databases.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
@@ -37,6 +38,7 @@ export function isBridgeNetwork({ driver, external }: NetworkEntry): boolean {
 /** The other kinds are named after the key that they are about. */
 const keysOfKinds: Readonly<Record<string, string>> = {
   'no-volume': 'volumes',
+  'anonymous-volume': 'volumes',
   'docker-socket': 'volumes',
   'own-name': 'healthcheck',
 };
@@ -66,10 +68,11 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
     restart: hasConditions(file) ? [] : restartWarnings(entry),
     command: commandWarnings(entry),
     'no-volume': databaseWarnings(name, entry),
+    'anonymous-volume': warnOfAnonymousVolumes(name, entry),
     'docker-socket': socketWarnings(
       entry.volumes?.map(({ type, source = '', target }) => ({ Type: type, Source: source, Target: target })),
     ),
-    'own-name': ownNameWarnings(name, entry),
+    'own-name': ownNameWarnings(name, entry, file),
     'x-schedule': scheduleWarnings(entry),
     depends_on: scheduledDependencies(name, file).map(
       (job) =>

@@ -163,6 +163,15 @@ const rows: Readonly<Record<string, Row>> = {
     says: /an earlier deploy has uploaded/,
     remedy: checkOut,
   },
+  uncovers: {
+    async provoke(p) {
+      Object.assign(p.file.volumes, { dev: {}, prod: {} });
+      p.mounts('prod:/d', 'dev:/d/');
+      await p.deployed();
+      p.mounts('prod:/d');
+    },
+    says: /mounted twice now. Its tasks see volume "app_dev"/,
+  },
   nested: {
     provoke: (p) => (p.mounts('./d:/d'), p.set('b', { volumes: ['./d/e:/e'] })),
     says: /would not see its files/,
@@ -223,6 +232,28 @@ const rows: Readonly<Record<string, Row>> = {
       Object.assign(p.file.volumes, parse(/and "(.*?)" under/.exec(text)[1]));
     },
   },
+  'anonymous-volume': {
+    provoke: (p) => p.mounts('/d'),
+    says: /is an anonymous volume/,
+    remedy(p, text) {
+      p.mounts(/write "(.*?)"/.exec(text)[1]);
+      Object.assign(p.file.volumes, parse(/and "(.*?)" under/.exec(text)[1]));
+    },
+  },
+  'left-behind': {
+    provoke(p) {
+      for (const name of ['d/sample', 'd/own', '.gitignore']) p.write(name, 'own');
+      p.git('add d');
+      p.mounts('./d:/d:ro');
+    },
+    says: /which git ignores/,
+    remedy: (p, text) => p.file.services.a.volumes.push(/its own: "(.*?)"/.exec(text)[1]),
+  },
+  'source-code': {
+    provoke: (p) => (p.write('d/main', 'text'), p.git('add d'), p.set('a', { build: 'd', volumes: ['./d:/d'] })),
+    says: /writes to it fail. Add :ro/,
+    remedy: (p) => p.mounts('./d:/d:ro'),
+  },
   'other-data': {
     provoke: (p) => (p.set('db', { volumes: [`new:${databaseFolder}`] }), (p.file.volumes.new = {})),
     says: /in place of volume "app\.pg/,
@@ -281,9 +312,9 @@ const rows: Readonly<Record<string, Row>> = {
   },
   'missing-path': { provoke: (p) => p.mounts('/srv/d:/d'), says: /is on no node/ },
   'own-name': {
-    provoke: (p) => p.set('a', { healthcheck: { test: 'wget http://a/' } }),
+    provoke: (p) => p.set('a', { hostname: 'b', healthcheck: { test: 'wget http://a/' } }),
     says: /health check calls "a"/,
-    remedy: writeKey('a', /write (hostname: .*)/),
+    remedy: (p, text) => p.set('a', { healthcheck: { test: `wget http://${/write (\S+) in place/.exec(text)[1]}/` } }),
   },
   'docker-socket': {
     provoke: (p) => p.mounts('/var/run/docker.sock:/s'),

@@ -23,6 +23,7 @@ import type {
   Ulimit,
 } from '../../model/spec.ts';
 import { publishMode } from '../../model/values/ports.ts';
+import { cleanTarget } from '../../stack/names.ts';
 import { parsePublish, splitOnce } from '../../stack/ports.ts';
 import { normalizeCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
@@ -313,9 +314,10 @@ function changedMounts(current: readonly Mount[], flags: UpdateFlags): Mount[] {
   const add = [...(flags.mountAdd ?? []), ...sharedMemory(flags)];
   if (new Set(add.map((mount) => mount.Target)).size < add.length) throw invalid('duplicate mount target');
   const mounts = keyedChange(current, (mount) => mount.Target, { add, remove: undefined });
-  return mounts
-    .filter((mount) => !remove.includes(mount.Target))
-    .sort((a, b) => compareStrings(a.Source ?? '', b.Source ?? '') || compareStrings(a.Target, b.Target));
+  const kept = mounts.filter((mount) => !remove.includes(mount.Target));
+  // A task sees the later of `/data` and `/data/`, so another order would show it other files.
+  if (new Set(kept.map((mount) => cleanTarget(mount.Target))).size < kept.length) return kept;
+  return kept.sort((a, b) => compareStrings(a.Source ?? '', b.Source ?? '') || compareStrings(a.Target, b.Target));
 }
 
 /** Adding a dropped capability only cancels the drop, and the other way round. */

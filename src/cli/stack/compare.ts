@@ -1,20 +1,25 @@
 /** Keeps a deploy from hiding the files that a service has now. */
 
 import type { Client } from '../../client/index.ts';
+import { shellWord } from '../../client/ssh-login.ts';
 import { groupBy } from '../../lib/group-by.ts';
 import { printable } from '../../lib/text.ts';
 import { packedLabel } from '../../model/packed-files.ts';
+import { PathError } from '../../stack/location.ts';
 import { type ClusterFacts, mountLine } from '../../stack/mounts/choose.ts';
 import {
+  findUncovered,
   holdingText,
   isData,
   lineToKeep,
   mayHaveFiles,
   type Succession,
   successions,
+  type Uncovering,
 } from '../../stack/mounts/holdings.ts';
 import type { Settled } from '../../stack/mounts/replace.ts';
-import { cleanTarget, type MountSource } from '../../stack/mounts/sources.ts';
+import type { MountSource } from '../../stack/mounts/sources.ts';
+import { cleanTarget } from '../../stack/names.ts';
 import type { Notice } from '../../stack/notices.ts';
 import { refusals } from '../../stack/refusals.ts';
 import type { StackSource } from './plan.ts';
@@ -40,8 +45,11 @@ export async function compareMounts(client: Client, stack: StackSource, mounts: 
   const stops: Stop[] = [];
   const notices: Notice[] = [];
   const keeping = (one: Succession) => lineToKeep(one, stack.stack, stack.loaded.file);
+  const uncovered = findUncovered(stack.plan.services, mounts.cluster);
+  for (const one of uncovered) stack.loaded.refuse(explainUncovering(one, keeping(one)));
   for (const one of successions(stack.plan.services, mounts.cluster)) {
     const { key, now, next } = one;
+    if (uncovered.some((other) => other.key === key && other.next.Target === next.Target)) continue;
     const source = unchosenSource(one, mounts.sources);
     if (source !== undefined && (await bringsNothing(client, one, mounts.settled.get(source), mounts.cluster)))
       stops.push({ ...one, source });
@@ -64,6 +72,16 @@ export async function compareMounts(client: Client, stack: StackSource, mounts: 
     }),
   );
   return { stops: new Map(texts), notices };
+}
+
+function explainUncovering({ key, service, now, next, others }: Uncovering, keeping: string): PathError {
+  const flags = others.map(({ Type, Source = '', Target }) =>
+    Type === 'files' ? `--secret-rm ${shellWord(Source)}` : `--mount-rm ${shellWord(Target)}`,
+  );
+  const command = printable(`tscluster service update ${flags.join(' ')} ${service}`);
+  const line = now.Source && now.Type !== 'files' ? keeping : '';
+  const text = refusals.uncovers(holdingText(now), holdingText(next), command, line);
+  return new PathError(['services', key, 'volumes'], `: ${next.Target} ${text}`);
 }
 
 /** The relative mount of that target, unless `x-mount` says what it is. */

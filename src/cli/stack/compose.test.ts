@@ -21,6 +21,7 @@ import { createClient } from '../../client/index.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { readTar } from '../../lib/tar.ts';
 import type { NodePaths } from '../../model/messages/paths.ts';
+import { TaskState } from '../../model/task-state.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
 
 type Files = Record<string, string | Buffer | object>;
@@ -35,6 +36,7 @@ async function project(files: Files) {
   });
   const env = { TSCLUSTER_HOST: `unix://${top}/api.sock`, PATH: process.env['PATH'], HOME: top };
   const self = {
+    api,
     cwd: join(top, 'app'),
     /** Undefined: the daemon is a release. */
     nodes: [node('n1')] as NodePaths[] | undefined,
@@ -164,7 +166,7 @@ describe('a relative mount', () => {
     app.nodes = [node('n1'), node('n2', 'silent')];
     expect(await app.deploy()).toMatchObject(says(1, /on n2, which cannot be asked/));
     app.write({ d: 'text' });
-    expect(await app.deploy()).toMatchObject(says(0, /^[^\n]*is uploaded read-only[^\n]*\n$/));
+    expect(await app.deploy()).toMatchObject({ code: 0, stdout: expect.stringContaining('uploaded, read-only') });
   });
 
   test.each([[[node('n1'), node('n2', 'outdated')]], [undefined]])('is a bind beside a release: %j', async (nodes) => {
@@ -204,7 +206,7 @@ describe('what is uploaded', () => {
     symlinkSync('../outer', app.path('link'));
     app.track();
     app.write({ new: 'n' });
-    expect(await app.deploy()).toMatchObject(says(0, /The image has that code already.*without cache.*links out/s));
+    expect(await app.deploy()).toMatchObject(says(0, /links out.*WARNING.*copies this code.*WARNING.*without cache/s));
     const archive = Buffer.from(app.view().get('secret', app.secret()).spec.Data, 'base64');
     const entries = [];
     for await (const { entry } of readTar(Readable.from([archive]))) entries.push(`${entry.type} ${entry.name}`);
@@ -260,7 +262,9 @@ describe('a deploy compares with what runs', () => {
     await app.deploy();
     const old = app.mount()?.Source;
     app.write(second);
-    expect(await app.deploy('-q app')).toMatchObject(says(0, new RegExp(`^WARNING: .* in place of volume "${old}"`)));
+    expect(await app.deploy('-q app')).toMatchObject(
+      says(0, new RegExp(`^WARNING: .* in place of volume "${old}"`, 'm')),
+    );
     expect(app.mount()?.Source).not.toBe(old);
   });
 
@@ -332,23 +336,26 @@ describe('a deploy says little', () => {
   const linesOf = (text: string) => text.split('\n').filter((line) => /^\S/.test(line));
   const matching = (...patterns: RegExp[]) => patterns.map((one) => expect.stringMatching(one));
 
-  test('of a sound project: each object once, each kind of notice once, and only of what changes', async () => {
+  test('of a sound project: each object once, and notices only of what changes', async () => {
     const app = await project(sound(1));
     const first = await app.deploy();
     expect(linesOf(first.stdout).filter((line) => line.includes('app_db'))).toEqual(['Creating service app_db']);
     expect(first.stdout).toMatch(/app_db\n +\.\/pg at .*\nNot waiting/s);
-    expect(linesOf(first.stderr)).toEqual(
-      matching(
-        /^Ignoring compose.override/,
-        /init.sql is uploaded read-only.*Likewise: .\/app.ini$/,
-        /app_db has its own volume(?!.*failover).*Likewise: app_files, app_web$/,
-      ),
-    );
+    expect(first.stdout.match(/^ +has its own volume/gm)).toHaveLength(3);
+    expect(linesOf(first.stderr)).toEqual(matching(/^Ignoring compose.override/));
     expect((await app.deploy()).stderr).toBe('');
     app.write(sound(2));
-    expect(linesOf((await app.deploy()).stderr)).toEqual(
-      matching(/override/, /gives another value/, /app.ini is uploaded(?!.*Likewise)/),
-    );
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/override/, /gives another value/));
+  });
+
+  test('and joins the notes of one kind, for the services that change', async () => {
+    const services = (image: string) =>
+      file({ a: { image: 'x', volumes: ['./d:/d'] }, b: { image, volumes: ['./e:/e'] } });
+    const app = await project({ ...services('x'), 'd/a': 'text', 'e/a': 'text' });
+    app.track();
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/d is uploaded read-only.*Likewise: .\/e$/));
+    app.write(services('y'));
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/e is uploaded(?!.*Likewise)/));
   });
 
   test('and puts what will stop a service last, with a count', async () => {
@@ -359,14 +366,13 @@ describe('a deploy says little', () => {
       }),
     );
     const lines = matching(
-      /^Ignoring/,
       /cpuset/,
       /^WARNING: .*no named volume/,
       /^WILL FAIL \(1 of 2\).*node.role==manager/,
-      /^WILL FAIL \(2 of 2\).*on no node/,
+      /^WILL FAIL \(2 of 2\).*on no node.*create \/\S+\/cfg on a node/,
     );
     for (const flags of ['--dry-run app', 'app']) expect(linesOf((await app.deploy(flags)).stderr)).toEqual(lines);
-    expect(linesOf((await app.deploy()).stderr)).toEqual(lines.slice(2));
+    expect(linesOf((await app.deploy()).stderr)).toEqual(lines.slice(1));
   });
 
   test.each<[string, Files, string[]]>([
@@ -379,19 +385,71 @@ describe('a deploy says little', () => {
   });
 
   test.each<[string, object, string | undefined]>([
-    ['wget -qO- http://db/', {}, 'hostname: db'],
-    ['pg_isready -h db', {}, 'hostname: db'],
-    ['curl -f db:80/up', {}, 'hostname: db'],
-    ['psql postgres://u:p@pg/x', { container_name: 'pg' }, 'hostname: pg'],
-    ['nc -z sql 5432', { networks: { default: { aliases: ['sql'] } } }, 'hostname: sql'],
-    ['mysqladmin ping --host=db', { hostname: 'other' }, '127.0.0.1 in place of db'],
-    ['pg_isready -h db', { hostname: 'db' }, undefined],
+    ['wget -qO- http://db/', {}, 'db'],
+    ['pg_isready -h db', {}, 'db'],
+    ['curl -f db:80/up', {}, 'db'],
+    ['wget -qO- $$URL', { environment: { URL: 'http://db/' } }, 'db'],
+    ['pg_isready -h "$${HOST:-db}"', {}, 'db'],
+    ['psql postgres://u:p@pg/x', { container_name: 'pg' }, 'pg'],
+    ['nc -z sql 5432', { networks: { default: { aliases: ['sql'] } } }, 'sql'],
+    ['mysqladmin ping --host=db', { hostname: 'other' }, 'other'],
+    ['pg_isready -h db', { hostname: 'db' }, 'db'],
+    ['pg_isready -h db', { network_mode: 'host' }, undefined],
+    ['pg_isready -h b', { container_name: 'b' }, undefined],
     ['pg_isready -U db -d db', {}, undefined],
     ['curl -u db:pw http://localhost/db', {}, undefined],
     ['curl http://db.example.org http://db-2', {}, undefined],
-  ])('and knows whether "%s" with %j calls its own service', async (test, more, line) => {
-    const { stderr } = await (await project(file({ db: { image: 'x', healthcheck: { test }, ...more } }))).deploy();
-    expect(/^WILL FAIL.*health check.*: write (.*)/.exec(stderr)?.[1]).toBe(line);
+  ])('and gives the check "%s" with %j the hostname %s', async (test, more, hostname) => {
+    const app = await project(file({ db: { image: 'x', healthcheck: { test }, ...more }, b: { image: 'x' } }));
+    const { stderr } = await app.deploy();
+    expect(app.task('app_db').ContainerSpec.Hostname).toBe(hostname);
+    expect(/^WILL FAIL.*write 127.0.0.1 in place of db/.test(stderr)).toBe(hostname === 'other');
+  });
+
+  test.each<[string[], number]>([
+    [['/data', '/srv/uploads/'], 2],
+    [['/var/lib/mysql'], 1],
+    [['/app/node_modules', '/tmp'], 0],
+    [['/srv:/app', '/app/build'], 0],
+  ])('and has for the anonymous volumes of %j %d warnings', async (mounts, count) => {
+    const { stderr } = await (await project(mounting(...mounts))).deploy();
+    expect(stderr.match(/^WARNING.*each restart/gm) ?? []).toHaveLength(count);
+  });
+
+  test("and warns of an image's volume once a task shows it, until the file mounts something there", async () => {
+    const app = await project(mounting());
+    await app.deploy();
+    const container = { containerId: 'c', anonymousVolumes: [{ name: 'f'.repeat(64), target: '/data' }] };
+    const status = { state: TaskState.running, timestamp: 1, message: 'started', container };
+    await app.api.node.addTask('t'.repeat(25), app.view().serviceByName('app_a').id, { status, spec: app.task() });
+    expect(await app.deploy()).toMatchObject(says(0, /^WARNING: services.a: \/data .*"a-data:\/data"/));
+    app.write(file({ a: { image: 'x', tmpfs: '/data' } }));
+    expect((await app.deploy()).stderr).toBe('');
+  });
+
+  test.each(['./d:/d:ro', long({ 'x-mount': 'files' })])(
+    'and always warns of what git keeps from %j',
+    async (mount) => {
+      const app = await project({ ...mounting(mount), 'd/sample': 'a', 'd/app.yml': 'a', '.gitignore': 'app.yml' });
+      app.track();
+      for (const _time of [1, 2]) expect(await app.deploy()).toMatchObject(says(0, /^WARNING: .*without app.yml/));
+    },
+  );
+
+  test('and shows the path that ~ stands for, also where a node has it', async () => {
+    const app = await project(mounting('~/cfg:/cfg'));
+    app.nodes = [node('n1', 'answered', app.path('../cfg'))];
+    expect((await app.deploy()).stdout).toContain(`~/cfg at /cfg: bind of ${app.path('../cfg')}`);
+  });
+
+  test.each([
+    [{ networks: { default: { ipv4_address: '10.0.0.2' } } }, /:1: .*ipv4_address.*the cluster chooses/],
+    [{ depends_on: { b: { condition: 'service_started', restart: true } } }, /:1: .*depends_on.restart.*keeps running/],
+    [{ runtime: 'kata' }, /^WILL FAIL.*--runtime kata/],
+    [{ user: '$WHO', volumes: ['none:/d'] }, /^Error: .*undefined volume/],
+  ])('and has one message for %j', async (more, pattern) => {
+    const app = await project({ ...file({ a: { image: 'x', ...more }, b: { image: 'x' } }), '.env': 'WHO=0' });
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(pattern));
   });
 
   test('and names a name that leads to another stack, whichever of the two is deployed', async () => {
@@ -420,14 +478,76 @@ describe('a deploy says little', () => {
     expect((await app.deploy()).stderr).toBe('');
     expect(app.task().RestartPolicy?.Condition).toBe('on-failure');
   });
+});
+
+describe("Compose's flags", () => {
+  test('-f, --env-file and --profile choose the same in deploy, diff and config', async () => {
+    const app = await project({
+      ...file({ a: { image: 'x', user: '1' }, b: { image: 'x', profiles: ['b'] }, c: { image: 'x', profiles: ['c'] } }),
+      '2.yaml': { services: { a: { user: '2' } } },
+      '3.yaml': { services: { a: { user: '$A$B${C:-}' } } },
+      '.env': 'C=9',
+      'one,env': 'A=1\nB=1\nCOMPOSE_PROFILES=c',
+      two: 'B=2',
+    });
+    const flags = '-f compose.yaml -c 2.yaml --file=3.yaml --env-file one,env --env-file=two --profile b';
+    await app.deploy(`${flags} app`);
+    expect([app.task().ContainerSpec.User, app.view().count('service')]).toEqual(['12', 2]);
+    expect((await app.run(`stack diff --resolve-image never ${flags} app`)).code).toBe(0);
+    expect((await app.run(`stack config ${flags}`)).stdout).toMatch(/user: "12"\n {2}b:\n +image: x\n$/);
+    expect(await app.deploy('--env-file none app')).toMatchObject(says(1, /none/));
+  });
+
+  test('--wait waits, also beside -d', async () => {
+    const app = await project(mounting());
+    expect(await app.deploy('--wait --timeout 100ms app')).toMatchObject(says(1, /app_a: Error/));
+  });
+});
+
+describe('a service that an earlier release has merged into two mounts at one place', () => {
+  const both = '-c compose.yaml -c prod.yaml app';
+  const stack = (...volumes: string[]) => file({ a: { image: 'x', volumes } }, { volumes: { dev: {}, prod: {} } });
+
+  /** One file with both mounts gives the spec of that merge. */
+  async function merged(stored: string[], base: string, override: string) {
+    const app = await project({ ...stack(...stored), 'seed/a': 'text' });
+    app.nodes = [node('n1', 'answered', '/one', '/two')];
+    expect((await app.deploy()).code).toBe(0);
+    app.write({ ...stack(base), 'prod.yaml': stack(override)['compose.yaml'] });
+    return app;
+  }
 
   test.each([
-    ['deploy -f x.yaml', 125, '-c FILE'],
-    ['deploy --wait', 125, '--detach=false'],
-    ['config --env-file=a.env', 125, 'COMPOSE_ENV_FILES'],
-    ['diff --profile tools', 2, 'COMPOSE_PROFILES'],
-  ])("and answers Compose's stack %s", async (line, code, ours) => {
-    expect(await runCommand(`stack ${line}`.split(' '), {})).toMatchObject(says(code, new RegExp(ours)));
+    ['dev:/d/', 'prod:/d', 'app_prod'],
+    ['./seed:/d/:ro', 'prod:/d', 'app_prod'],
+    ['/d/', 'prod:/d', 'app_prod'],
+    ['/one:/d/', '/two:/d', '/two'],
+  ])('keeps %s over %s until the printed command has run', async (base, override, Source) => {
+    const app = await merged([override, base], base, override);
+    const before = app.task();
+    const { code, stderr } = await app.deploy(both);
+    expect([code, app.task()]).toEqual([1, before]);
+    const [, command] = /first run: tscluster (.*)/.exec(stderr) ?? expect.fail(stderr);
+    expect((await app.run(`${command.replaceAll("'", '')} -d`)).code).toBe(0);
+    expect((await app.deploy(both)).code).toBe(0);
+    expect([app.task().ContainerSpec.Mounts, app.secret()]).toMatchObject([[{ Source }], undefined]);
+  });
+
+  test('loses the covered one without a word', async () => {
+    const app = await merged(['dev:/d', 'prod:/d/'], 'dev:/d', 'prod:/d/');
+    expect(await app.deploy(both)).toMatchObject({ code: 0, stderr: '' });
+    expect(app.task().ContainerSpec.Mounts).toMatchObject([{ Source: 'app_prod' }]);
+  });
+
+  test('scales, is updated and rolls back with both in their order', async () => {
+    const app = await merged(['prod:/d', 'dev:/d/'], 'dev:/d/', 'prod:/d');
+    const { Mounts } = app.task().ContainerSpec;
+    for (const line of ['scale -d app_a=2', 'update -d --mount-add dst=/e app_a', 'rollback -d app_a']) {
+      expect((await app.run(`service ${line}`)).code).toBe(0);
+      expect(app.task().ContainerSpec.Mounts?.slice(0, 2)).toEqual(Mounts);
+    }
+    expect([(await app.deploy()).code, (await app.run('stack rollback -d app')).code]).toEqual([0, 0]);
+    expect(app.task().ContainerSpec.Mounts).toEqual(Mounts);
   });
 });
 
@@ -503,7 +623,6 @@ describe('the report', () => {
 `;
   const linesOf = (text: string) => text.split('\n').filter((line) => /^\S/.test(line));
   const warnings = [
-    /^Ignoring unsupported options: x-shedule$/,
     /^compose.yaml:5: .*runs all the time: write "x-schedule:"/,
     /^compose.yaml:9: .*x-schedule: "0 0 \*\/2 \* \+1"/,
     /^WARNING: compose.yaml:2: .*empty after each restart.*db-data:\/var\/lib\/postgresql\/data/,

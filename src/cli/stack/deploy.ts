@@ -13,6 +13,7 @@ import { countsText, summaryText } from './summary.ts';
 
 interface Options extends BuildOptions, WaitOptions {
   readonly detach?: boolean;
+  readonly wait?: boolean;
 }
 
 export function define(command: Command, ctx: Context): void {
@@ -28,12 +29,14 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--dry-run', 'Show what would change, and change nothing')
     .option('-q, --quiet', 'Suppress progress output')
+    .option('--wait', 'Wait for the services, like --detach=false')
     .action((stack: string | undefined, options: Options) => deploy(ctx, stack, options));
   addTimeoutOption(command);
 }
 
 async function deploy(ctx: Context, stack: string | undefined, given: Options): Promise<void> {
-  const options = given.build === true ? { detach: false, ...given } : given;
+  // As in `docker compose up -d --wait`, waiting wins.
+  const options = { ...given, detach: given.wait !== true && (given.detach ?? given.build !== true) };
   if (options.builder !== undefined && options.build !== true) throw new CliError('Error: --builder needs --build');
   if (options.timeout !== undefined && options.detach !== false) {
     throw new CliError('Error: --timeout limits the wait, and a deploy waits only with --detach=false');
@@ -46,7 +49,7 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
     return;
   }
   const isQuiet = options.quiet === true;
-  const { first, last } = linesOf(notices.filter(({ kind }) => !isQuiet || kind !== 'tied'));
+  const { first, last } = linesOf(notices);
   const targets = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
     printNotices(ctx, notices);
     throw error;

@@ -2,7 +2,6 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { adviceForComposeFlag } from '../habits.ts';
 import { addPlanOptions, type PlanOptions } from './plan.ts';
 import { prepareDeploy, printNotices } from './prepare.ts';
 import { summaryText } from './summary.ts';
@@ -20,11 +19,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--format <format>', `Output format: 'json'`)
     .exitOverride((error) => {
       if (error.exitCode === 0) throw error;
-      const advice = adviceForComposeFlag(/unknown option '([^'=]*)/.exec(error.message)?.[1] ?? '');
-      throw new CliError(
-        `${error.message}\n${advice === undefined ? '' : `${advice}\n`}See 'tscluster stack diff --help'.`,
-        errorCode,
-      );
+      throw new CliError(`${error.message}\nSee 'tscluster stack diff --help'.`, errorCode);
     })
     .action((stack: string | undefined, options: Options) =>
       diff(ctx, stack, options).catch((error: unknown) => {

@@ -11,23 +11,35 @@ import { collect } from '../options.ts';
 
 export interface FileOptions {
   readonly composeFile?: string[];
+  readonly envFile?: string[];
+  readonly profile?: string[];
 }
 
 export function addFileOption(command: Command): void {
-  command.option(
-    '-c, --compose-file <file>',
-    'Path to a Compose file, or "-" to read from stdin (default compose.yaml)',
-    collect,
-  );
+  command
+    .option(
+      '-c, --compose-file <file>',
+      'Path to a Compose file, or "-" to read from stdin (default compose.yaml)',
+      collect,
+    )
+    .option('-f, --file <file>', 'The same as --compose-file')
+    .option('--env-file <file>', 'Read variables from this file instead of .env', collect)
+    .option('--profile <name>', 'Include the services of this profile', collect)
+    // Both flags fill one list, because the order of the files matters.
+    .on('option:file', (file: string) =>
+      command.setOptionValue('composeFile', collect(file, command.opts<FileOptions>().composeFile)),
+    );
 }
 
 /** Compose's names, in its order. */
 const defaultNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 
-export function readRequest(ctx: Context, { composeFile }: FileOptions): ReadRequest {
+export function readRequest(ctx: Context, { composeFile, envFile, profile }: FileOptions): ReadRequest {
   return {
     files: composeFile ?? defaultNames.filter((name) => existsSync(join(ctx.cwd, name))).slice(0, 1),
     areDefault: composeFile === undefined,
+    envFiles: envFile,
+    profiles: profile,
     cwd: ctx.cwd,
     environment: ctx.env,
     readStdin: (kind) => ctx.readStdin(kind),

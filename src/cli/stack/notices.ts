@@ -26,11 +26,11 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy): Chan
 export function leaderNotices({ services }: StackPlan, { checked }: Deploy): readonly Notice[] {
   return services.flatMap(({ key, spec }) => {
     const results = (checked.services ?? []).filter(({ name }) => name === spec.Name);
-    // The file's own warning has the line.
+    // The file's own warning has the line, and the plan shows a service's own volume.
     const told = socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts);
     const warnings = results.flatMap(({ warnings, kinds = [] }) =>
       warnings.flatMap((text, at) => {
-        if (told.includes(text)) return [];
+        if (told.includes(text) || kinds[at] === 'tied') return [];
         // Without a kind, only equal warnings share a line.
         const kind = kinds[at] || text;
         return { kind, text: printable(kind === text ? `${spec.Name}: ${text}` : text) };

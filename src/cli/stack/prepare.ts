@@ -2,10 +2,11 @@
 
 import { printable, printableLines } from '../../lib/text.ts';
 import { foreignNames } from '../../stack/foreign-names.ts';
-import { isDue, linesOf, type Notice } from '../../stack/notices.ts';
+import { isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
 import { networkNames } from '../../stack/operations.ts';
 import type { Context } from '../context.ts';
 import { type BuildOptions, buildStack } from './build.ts';
+import { findImageVolumes } from './image-volumes.ts';
 import { changesOf, leaderNotices } from './notices.ts';
 import { type Deploy, planDeploy, type StackSource } from './plan.ts';
 import { readStack } from './read.ts';
@@ -20,20 +21,24 @@ export interface Prepared {
   readonly notices: readonly Notice[];
 }
 
-/** If it fails, it first prints all notices so far: one of them may be the cause. */
+/** If it fails, it first prints the notices so far: one of them may be the cause. */
 export async function prepareDeploy(ctx: Context, stack: string | undefined, options: BuildOptions): Promise<Prepared> {
   const notices: Notice[] = [];
   try {
     const read = await readStack(ctx, stack, options, notices);
     const source = options.build === true ? await buildStack(ctx, read, options) : read;
     const planned = await planDeploy(ctx, source, options);
-    const [saved, foreign] = await Promise.all([findSavedVolumes(ctx, planned), foreignNotices(ctx, source, planned)]);
+    const [saved, foreign, anonymous] = await Promise.all([
+      findSavedVolumes(ctx, planned),
+      foreignNotices(ctx, source, planned),
+      findImageVolumes(ctx, source, planned),
+    ]);
     const backups = [...saved.values()].flat().map((text) => ({ kind: 'has-backup', text }));
     const changes = changesOf(source.plan, planned);
-    const all = [...notices, ...foreign, ...leaderNotices(source.plan, planned), ...backups];
+    const all = [...notices, ...foreign, ...anonymous, ...leaderNotices(source.plan, planned), ...backups];
     return { source, planned, entries: summaryOf(planned, saved), notices: all.filter((one) => isDue(one, changes)) };
   } catch (error) {
-    printNotices(ctx, notices);
+    printNotices(ctx, notices.filter(mayExplainRefusal));
     throw error;
   }
 }

@@ -18,6 +18,8 @@ export interface Entry {
   readonly Changes: readonly (FieldChange & { readonly ByHand: boolean })[];
   readonly Note?: string;
   readonly Mounts?: readonly PlannedMount[];
+  /** From this deploy on, its tasks wait for the node that has their volume. */
+  readonly GetsOwnVolume?: boolean;
   readonly Tasks?: Forecast;
   readonly Warnings: readonly string[];
   readonly Problems?: readonly Problem[];
@@ -46,6 +48,7 @@ export function summaryOf(
       })),
       ...defined({
         Note: note ?? rolls,
+        GetsOwnVolume: result?.kinds?.includes('tied') || undefined,
         Tasks: result?.forecast,
         Mounts: kind === 'service' ? mounts?.get(name) : undefined,
       }),
@@ -93,10 +96,13 @@ function textOf(lines: readonly string[]): string {
   return lines.map((line) => `${printable(line)}\n`).join('');
 }
 
-function detailLines({ Changes, Tasks, Mounts = [], Problems = [] }: Entry): string[] {
+function detailLines({ Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = [] }: Entry): string[] {
   return [
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
+    ...(GetsOwnVolume
+      ? ["    has its own volume: its task waits while the volume's node is down, paused or full"]
+      : []),
     ...(Tasks === undefined ? [] : taskLines(Tasks)),
     ...Problems.map(({ text }) => `    problem now: ${text}`),
   ];

@@ -120,7 +120,11 @@ export interface ApiContainer {
   readonly State: string;
   readonly Status: string;
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, unknown>> };
-  readonly Mounts: readonly { readonly Name?: string | undefined; readonly Source?: string | undefined }[];
+  readonly Mounts: readonly {
+    readonly Name?: string | undefined;
+    readonly Source?: string | undefined;
+    readonly Destination?: string;
+  }[];
 }
 
 export interface ApiContainerPort {

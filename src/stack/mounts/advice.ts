@@ -4,12 +4,13 @@ import { listed } from '../../lib/listed.ts';
 import { isRecord } from '../../lib/record.ts';
 import { databaseAt } from '../../model/data-folders.ts';
 import type { ServiceEntry } from '../document.ts';
+import { cleanTarget } from '../names.ts';
 import type { Notice } from '../notices.ts';
 import { refusals } from '../refusals.ts';
 import type { Choice, ClusterFacts, Content } from './choose.ts';
 import { holdersOf, holdsDatabase, linesToChoose, mountLine, nodesThatAre } from './choose.ts';
 import type { MountSource } from './sources.ts';
-import { cleanTarget, contains, isWritten } from './sources.ts';
+import { contains, isWritten } from './sources.ts';
 
 export type Advice = Pick<Notice, 'kind' | 'text'>;
 
@@ -38,8 +39,8 @@ export function bindAdvice(source: MountSource, choice: Choice, cluster: Cluster
   // A new volume would hide the data of a node that returns.
   const text =
     silent.length > 0
-      ? `is on no node that answers, so no task can start. Start ${listed(silent)}, which may have it, or write one of:${choices}`
-      : `is on no node, so no task can start. Write one of these, or create the path on a node:${choices}`;
+      ? `is on no node that answers, so no task can start. Start ${listed(silent)}, which may have ${path}, or write one of:${choices}`
+      : `is on no node, so no task can start. Write one of these, or create ${path} on a node:${choices}`;
   return [{ kind: 'missing-path', text }];
 }
 
@@ -58,7 +59,10 @@ function placeAdvice({ path, uses }: MountSource, cluster: ClusterFacts, isCreat
   if (isCreated || lacking.length === 0 || uses.every(({ entry }) => entry.deploy?.placement?.constraints?.length))
     return [];
   return [
-    { kind: 'partly-missing', text: `is missing on ${listed(lacking)}, where no task can start: ${constraint()}` },
+    {
+      kind: 'partly-missing',
+      text: `is missing on ${listed(lacking)}, where no task can start: create ${path} there, or ${constraint()}`,
+    },
   ];
 }
 
@@ -68,16 +72,15 @@ function isTied({ deploy }: ServiceEntry): boolean {
   return deploy?.mode === 'global' || deploy?.placement?.constraints?.some(names) === true;
 }
 
+/** Programs seldom write to a single file, and the plan says that it is read-only. */
 export function filesAdvice(source: MountSource, content: Content): Advice[] {
-  if (source.uses.some(({ use }) => use['x-mount'])) return [];
-  const isFile = content === 'text' || content === 'other file';
-  const advice = isFile ? undefined : developmentAdvice(source);
-  if (advice === undefined && !isWritten(source)) return [];
-  const otherwise = isFile
-    ? 'put it into the image, or keep it in a volume'
-    : `write ${mountLine(source.uses[0], 'volume')} for a volume without these files`;
-  const text = `is uploaded read-only, so writes to it fail. ${advice === undefined ? '' : `${advice}. `}Add :ro if the service only reads it, or else ${otherwise}`;
-  return [{ kind: advice === undefined ? 'read-only' : 'source-code', text }];
+  if (source.uses.some(({ use }) => use['x-mount']) || content === 'text' || content === 'other file') return [];
+  const advice = developmentAdvice(source);
+  if (!isWritten(source)) return advice === undefined ? [] : [{ kind: 'covers-image', text: `is uploaded. ${advice}` }];
+  const start = 'is uploaded read-only, so writes to it fail. Add :ro if the service only reads it';
+  if (advice !== undefined) return [{ kind: 'source-code', text: `${start}. ${advice}` }];
+  const text = `${start}, or else write ${mountLine(source.uses[0], 'volume')} for a volume without these files`;
+  return [{ kind: 'read-only', text }];
 }
 
 /** For a path that became a volume in an earlier deploy. What may be data stays a volume first. */
@@ -106,10 +109,16 @@ export interface LeftBehind {
 /** `others`: the sources that have mounts of their own. */
 export function leftBehindAdvice(source: MountSource, left: LeftBehind, others: readonly MountSource[]): Advice[] {
   const [{ origin, use }] = source.uses;
-  const ignored = left.ignored.filter((name) => !others.some(({ path }) => path === `${source.path}/${name}`));
+  const isCovered = (name: string) =>
+    source.uses.every((one) =>
+      one.entry.volumes?.some(({ target }) => cleanTarget(target) === cleanTarget(`${one.use.target}/${name}`)),
+    );
+  const ignored = left.ignored.filter(
+    (name) => !isCovered(name) && !others.some(({ path }) => path === `${source.path}/${name}`),
+  );
   const line = `${origin.source.replace(/\/$/, '')}/${ignored[0]}:${cleanTarget(`${use.target}/${ignored[0]}`)}:ro`;
   return [
-    ...(ignored.length === 0 || use['x-mount']
+    ...(ignored.length === 0
       ? []
       : [
           {
@@ -138,9 +147,7 @@ export function developmentAdvice({ path, uses }: MountSource): string | undefin
       (contains(path, context) || (contains(context, path) && !use.read_only))
     );
   });
-  return isSourceCode
-    ? `This mounts source code over a built image, as in development. The image has that code already, if its Dockerfile copies it to ${uses[0].use.target}. Only then remove this line, or move it to compose.override.yaml`
-    : undefined;
+  return isSourceCode ? `If the Dockerfile copies this code to ${uses[0].use.target}, remove this line` : undefined;
 }
 
 export function ownerAdvice({ uses }: MountSource, content: Content): Advice[] {

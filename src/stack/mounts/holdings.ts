@@ -9,9 +9,8 @@ import { hasSameImage } from '../../model/twin.ts';
 import { oneNodeLabel } from '../../model/volume.ts';
 import type { ServicePlan } from '../convert.ts';
 import type { StackFile } from '../document.ts';
-import { scopedName } from '../names.ts';
+import { cleanTarget, scopedName } from '../names.ts';
 import { type ClusterFacts, holdersOf, mountsOfSpec, yamlText } from './choose.ts';
-import { cleanTarget } from './sources.ts';
 
 /** An upload has the type `files`, and the name of its secret as the source. */
 export interface Holding extends Omit<Mount, 'Type'> {
@@ -27,11 +26,10 @@ export interface Succession {
 /** The targets that have files now, and get another source or a new upload. */
 export function successions(services: readonly ServicePlan[], cluster: ClusterFacts): readonly Succession[] {
   return services.flatMap(({ key, spec }) => {
-    const running = cluster.services.get(spec.Name);
-    // A new service may be one that was renamed.
-    const earlier = running === undefined ? cluster.strays.filter((stray) => hasSameImage(stray, spec)) : [running];
-    const held = earlier.flatMap(holdingsOf).filter((one) => mayHaveFiles(one, cluster));
-    return holdingsOf(spec).flatMap((next) => {
+    const held = findEarlier(spec, cluster)
+      .flatMap(listVisible)
+      .filter((one) => mayHaveFiles(one, cluster));
+    return listVisible(spec).flatMap((next) => {
       const there = held.filter(({ Target }) => Target === next.Target);
       const now = there.find(({ Source }) => Source === next.Source) ?? there[0] ?? uploadOf(next, cluster);
       return now === undefined || isKept(now, next) ? [] : { key, now, next };
@@ -39,10 +37,52 @@ export function successions(services: readonly ServicePlan[], cluster: ClusterFa
   });
 }
 
+export interface Uncovering extends Succession {
+  readonly service: string;
+  /** All that `service` mounts at this place beside `next`, with the targets as it has them. */
+  readonly others: readonly Holding[];
+}
+
+/**
+ * Finds the mounts that another one has covered so far. Earlier releases merged `/data/` and `/data`
+ * into two mounts, so the data may be in the one that the user has overridden.
+ */
+export function findUncovered(services: readonly ServicePlan[], cluster: ClusterFacts): readonly Uncovering[] {
+  return services.flatMap(({ key, spec }) =>
+    findEarlier(spec, cluster).flatMap((earlier) =>
+      listVisible(spec).flatMap((next) => {
+        const there = holdingsOf(earlier).filter(({ Target }) => cleanTarget(Target) === next.Target);
+        const others = there.filter((one) => !hasSameFiles(one, next));
+        const top = there.at(-1);
+        if (top === undefined || !others.includes(top) || others.length === there.length) return [];
+        return { key, service: earlier.Name, now: { ...top, Target: next.Target }, next, others };
+      }),
+    ),
+  );
+}
+
+function hasSameFiles(one: Holding, other: Holding): boolean {
+  const idOf = ({ Type, Source = '', VolumeOptions }: Holding) => [Type, Source, VolumeOptions?.Subpath].join('\0');
+  return idOf(one) === idOf(other);
+}
+
+/** A new service may be one that was renamed. */
+function findEarlier(spec: ServiceSpec, { services, strays }: ClusterFacts): readonly ServiceSpec[] {
+  const running = services.get(spec.Name);
+  return running === undefined ? strays.filter((stray) => hasSameImage(stray, spec)) : [running];
+}
+
+/** Lists what a task sees: the last mount at each place. */
+function listVisible(spec: ServiceSpec): readonly Holding[] {
+  const all = holdingsOf(spec).map((one) => ({ ...one, Target: cleanTarget(one.Target) }));
+  return [...new Map(all.map((one) => [one.Target, one])).values()];
+}
+
+/** In the order in which a node mounts them. */
 function holdingsOf(spec: ServiceSpec): readonly Holding[] {
   const uploads = (spec.TaskTemplate.ContainerSpec.Secrets ?? []).filter(({ File }) => isPacked(File));
   return [
-    ...mountsOfSpec(spec).map((mount) => ({ ...mount, Target: cleanTarget(mount.Target) })),
+    ...mountsOfSpec(spec),
     ...uploads.map(({ File, SecretName }) => ({ Type: 'files', Source: SecretName, Target: File?.Name ?? '' })),
   ];
 }

@@ -5,10 +5,9 @@ import { packedLabel, packedMode } from '../../model/packed-files.ts';
 import type { Mount } from '../../model/spec.ts';
 import { oneNodeLabel } from '../../model/volume.ts';
 import type { PlannedMount, ServicePlan, StackPlan } from '../convert.ts';
-import { stackLabels } from '../names.ts';
+import { cleanTarget, stackLabels } from '../names.ts';
 import type { Choice, Content } from './choose.ts';
 import type { MountSource } from './sources.ts';
-import { cleanTarget } from './sources.ts';
 
 export interface Settled extends Choice {
   readonly source: MountSource;
@@ -47,7 +46,9 @@ function replaced(stack: string, service: ServicePlan, find: (mount: Mount) => S
   const mounts: PlannedMount[] = [];
   for (const mount of written) {
     const found = find(mount);
-    if (found === undefined || (found.kind === 'bind' && !found.source.isRelative)) {
+    // The plan shows what `~` stands for, because that is the home folder on this machine.
+    const isExpanded = found?.source.isRelative || found?.source.uses[0].origin.source.startsWith('~');
+    if (found === undefined || (found.kind === 'bind' && !isExpanded)) {
       Mounts.push(mount);
       continue;
     }

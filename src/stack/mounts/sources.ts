@@ -77,7 +77,3 @@ export function contains(folder: string, path: string): boolean {
 export function isWritten({ uses }: MountSource): boolean {
   return uses.some(({ use }) => use.read_only !== true);
 }
-
-export function cleanTarget(target: string): string {
-  return posix.resolve('/', target);
-}
