@@ -352,8 +352,9 @@ describe('changes', () => {
         .stdout,
     ).toBe('h2\n');
     expect(daemon.posts().map((post) => post.body)).toEqual([
+      // Each time the preview, which this daemon does not know, and the update.
       { Labels: { a: 'b' }, Role: 'worker', Availability: 'active' },
-      // The preview, which this daemon does not know, and the update.
+      { Labels: { a: 'b' }, Role: 'worker', Availability: 'active' },
       { Labels: { x: 'y' }, Role: 'manager', Availability: 'drain' },
       { Labels: { x: 'y' }, Role: 'manager', Availability: 'drain' },
     ]);

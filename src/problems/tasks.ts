@@ -7,7 +7,7 @@ import { isOneOff } from '../model/one-off.ts';
 import { partsMax } from '../model/problem.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { stateName, TaskState } from '../model/task-state.ts';
-import { constraintsMatch } from '../model/values/constraint.ts';
+import { constraintsMatch, listUnmetConstraints, nameConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isReady } from '../scheduler/index.ts';
 import { holdOf } from '../tasks/migration.ts';
@@ -86,7 +86,7 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   if (wait === 'addresses' && facts.service.endpointError !== undefined) return undefined;
   // Nothing changes until the user or another task makes room.
   if (wait === 'node' || wait === 'addresses')
-    return { code: 'no-node', text: `is pending: ${task.status.err}`, verb: 'explain' };
+    return { code: 'no-node', text: `is pending: ${task.status.err}${describeUnmet(task, view)}`, verb: 'explain' };
   // It is not restarted before its migration has succeeded, whose problems tell why that waits.
   if (task.nodeId === '' && holdOf(view, facts.service, now, task.spec) !== undefined) return undefined;
   const ended = tasks.findLast(endedByItself);
@@ -98,6 +98,15 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   if (task === ended || (task.failures ?? 0) > 0)
     return { code: 'restarting', text: `has failed and is restarted${causeOf(ended, view)}`, verb };
   return ofUnstarted(task, facts) ?? ofRepeated(task, ended);
+}
+
+/** Names the constraints that leave the task no node. Its own error keeps Swarm's words. */
+function describeUnmet({ spec: { Placement: placement } }: Task, view: ClusterView): string {
+  const all = placement?.Constraints ?? [];
+  const ready = all.length === 0 ? [] : [...view.list('node')].filter(isReady);
+  if (ready.length === 0 || ready.some((node) => constraintsMatch(all, node))) return '';
+  const unmet = listUnmetConstraints(placement, ready);
+  return `; no available node meets its ${nameConstraints(unmet.length > 0 ? unmet : all)}`;
 }
 
 /** Only advice: with a restart delay, this is how Swarm's users repeat a command. */

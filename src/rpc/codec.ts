@@ -257,7 +257,12 @@ const reply = record({
 });
 
 const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
-  hello: record({ description, addr: short, tunnel: optional(record({ step: short, turn: whole })) }),
+  hello: record({
+    description,
+    addr: short,
+    tunnel: optional(record({ step: short, turn: whole })),
+    firstSession: optional(short),
+  }),
   describe: record({ description }),
   beat: anyRecord,
   lease: record({ askedAt: number, held: list(short, 10_000), wanted: list(short, 10_000) }),

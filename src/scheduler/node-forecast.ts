@@ -7,7 +7,7 @@ import { effectiveRestartPolicy } from '../model/defaults.ts';
 import type { NodeForecast } from '../model/messages/explain.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { NodeSpec } from '../model/spec.ts';
-import { constraintsMatch } from '../model/values/constraint.ts';
+import { listUnmetConstraints, nameConstraints } from '../model/values/constraint.ts';
 import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
 import { successorOf } from '../tasks/imagined.ts';
@@ -19,7 +19,7 @@ import { findBackupRecord, needsBackup, offerRestore } from '../volumes/backups.
 import type { VolumeCopy } from '../volumes/claims.ts';
 import { hasFiles, listClaimedCopies, listConsumers, matchesClaim } from '../volumes/claims.ts';
 import type { VolumeConsumer } from '../volumes/consumers.ts';
-import { listOwningSlots, offerEmptyStart, warnOfSharedHosts } from '../volumes/data-notes.ts';
+import { listOwningSlots, warnOfSharedHosts } from '../volumes/data-notes.ts';
 import { findHome, findHomes, listDependants } from '../volumes/home.ts';
 import { findReported } from '../volumes/moves.ts';
 import { ClusterIndex } from './cluster-index.ts';
@@ -40,17 +40,19 @@ const availabilityText = {
 };
 
 export function forecastNodeUpdate(view: ClusterView, node: Node, spec: NodeSpec, now: number): NodeForecast {
-  const changed = { ...node, spec };
+  // Constraints read `role`, which soon follows the spec.
+  const changed = { ...node, spec, role: spec.Role };
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
   index.putNode(changed);
   const present = [...view.tasksOfNode(node.id)].filter(isLive);
   const parts = [...new Set(present.map(({ serviceId }) => serviceId))].flatMap((id) => {
     const service = view.get('service', id);
     if (service === undefined) return [];
-    if (spec.Availability === 'pause') return [pauseOf(view, service, node)];
-    const fits = constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, changed);
+    const misfits = misfitsOf(service, changed);
+    if (spec.Availability === 'pause') return [...misfits, pauseOf(view, service, node)];
+    if (spec.Availability === 'active' && misfits.length === 0) return [];
     const tasks = present.filter(({ serviceId }) => serviceId === id);
-    return spec.Availability === 'active' && fits ? [] : [moveOf(tasks, { view, index, now, spec: service.spec })];
+    return [...misfits, moveOf(tasks, { view, index, now, spec: service.spec })];
   });
   if (spec.Availability === 'drain') parts.push(...idleDataOf(changed, { view, index, now }));
   const isStill = spec.Availability === 'drain' && spec.Role === 'manager';
@@ -63,6 +65,15 @@ export function forecastNodeUpdate(view: ClusterView, node: Node, spec: NodeSpec
     ],
     Warnings: bounded(parts.flatMap(({ Warnings }) => Warnings)),
   };
+}
+
+/** Warns of constraints that the node does not meet. A pause keeps all but global tasks. */
+function misfitsOf({ spec }: Service, node: Node): readonly NodeForecast[] {
+  const unmet = listUnmetConstraints(spec.TaskTemplate.Placement, [node]);
+  if (unmet.length === 0) return [];
+  const when = node.spec.Availability === 'pause' && !isGlobal({ spec }) ? ', once that node is active' : '';
+  const text = `${spec.Name} will stop on node ${hostnameOf(node)}, which does not meet its ${nameConstraints(unmet)}${when}.`;
+  return [{ Effects: [], Warnings: [text] }];
 }
 
 function pauseOf(view: ClusterView, service: Service, { id }: Node): NodeForecast {
@@ -102,7 +113,9 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
     const text = `${spec.Name} will lose ${plural(tasks.length, 'task')}, because its restart condition is "none".`;
     return { Effects: [], Warnings: [text] };
   }
-  const successors = tasks.map((task) => successorOf(task, now));
+  // A task outlasts a change of constraints that its node meets, so its own may be out of date.
+  const { Placement = {} } = spec.TaskTemplate;
+  const successors = tasks.map((task) => successorOf({ ...task, spec: { ...task.spec, Placement } }, now));
   const { waiting, free, placed } = placeByVolumes(successors, context);
   const { unplaced, refusals } = scheduleGroup(index.infos(), free, now);
   const moved = tasks.length - waiting.length - unplaced.length;
@@ -139,12 +152,11 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
   };
 }
 
-function waitWarning({ task, waitsFor, err, until, obstacle }: WaitingTask, now: number): string {
+function waitWarning({ task, waitsFor, err, until, advice = '', obstacle }: WaitingTask, now: number): string {
   if (waitsFor.code !== 'volume') return `${nameOf(task)} will be ${err}.`;
   const { volume } = waitsFor;
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
-  if (until === Number.POSITIVE_INFINITY)
-    return `${stops}; ${offerEmptyStart(nameOf(task))}${describeObstacle(obstacle)}`;
+  if (until === Number.POSITIVE_INFINITY) return `${stops}${advice}${describeObstacle(obstacle)}`;
   return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;
 }
 

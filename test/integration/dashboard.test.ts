@@ -246,7 +246,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Drain'), 'Its replacement is pending: waiting for node n4');
     await screenshot(page, 'node');
     await visit(page, 'shop_db');
-    await sees(region(page, 'Pending'), 'tscluster task move --without-data shop_db.1');
+    await sees(region(page, 'Pending'), '(it is drained); the volume cannot move');
     await screenshot(page, 'pending');
   });
 

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { NodeRole } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
-import { changeNode } from './change.ts';
+import { changeNode, warnOfChange } from './change.ts';
 import { resolveNode } from './self.ts';
 
 /** `promote` and `demote`. */
@@ -15,11 +15,16 @@ export function defineRoleChange(command: Command, ctx: Context, role: NodeRole)
       const done = role === 'manager' ? 'promoted to a manager in the cluster' : 'demoted in the cluster';
       await forEach(ctx, nodes, async (name) => {
         const id = await resolveNode(client, name);
+        const { Spec } = await client.nodes.inspect(id);
+        // An older leader has no preview, and the update reports its own errors.
+        const forecast =
+          Spec.Role === role ? {} : await client.nodes.dryRun(id, { ...Spec, Role: role }).catch(() => ({}));
         const changed = await changeNode(client, id, (spec) =>
           spec.Role === role ? undefined : { ...spec, Role: role },
         );
         if (changed) ctx.stdout.write(role === 'manager' ? `Node ${name} ${done}.\n` : `Manager ${name} ${done}.\n`);
         else ctx.stderr.write(`Node ${name} is already a ${role}.\n`);
+        warnOfChange(ctx, name, forecast);
       });
     });
 }

@@ -7,7 +7,7 @@ import type { Context } from '../context.ts';
 import { collect, collectLabel, labelMap } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { followDrain } from '../volume/follow.ts';
-import { changeNode } from './change.ts';
+import { changeNode, warnOfChange } from './change.ts';
 import { resolveNode } from './self.ts';
 
 interface Options {
@@ -38,10 +38,8 @@ export function define(command: Command, ctx: Context): void {
       const earlier = moving.length > 0 ? await client.volumes.moves() : [];
       await changeNode(client, id, (spec) => changed(spec, options));
       ctx.stdout.write(`${name}\n`);
-      printWarnings(ctx, forecast);
+      warnOfChange(ctx, name, forecast);
       if (moving.length === 0) return;
-      const text = `the volumes of ${moving.join(', ')} move to other nodes: keep ${name} running until they have`;
-      printWarnings(ctx, { Warnings: [text] });
       // Scripts expect the command to return at once, as Docker's does.
       if (ctx.stderr.isTTY === true) await followDrain(ctx, moving, earlier);
     });

@@ -4,6 +4,7 @@
  */
 
 import { invalid } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
 import type { Node } from '../objects.ts';
 import type { Placement } from '../spec.ts';
 import { contains, parseBlock } from './ip.ts';
@@ -72,6 +73,21 @@ export function matcherOf(expressions: readonly string[]): Matcher {
  */
 export function constraintsMatch(expressions: readonly string[] | undefined, node: NodeFacts): boolean {
   return expressions === undefined || expressions.length === 0 || matcherOf(expressions)(node);
+}
+
+/** Lists the constraints that none of the nodes meets. */
+export function listUnmetConstraints(placement: Placement | undefined, nodes: readonly NodeFacts[]): readonly string[] {
+  return (placement?.Constraints ?? []).filter((expression) => !nodes.some(matcherOf([expression])));
+}
+
+/** Makes it one word for a shell. `parseConstraint` admits no quote. */
+export function quoteConstraint(expression: string): string {
+  return `'${expression}'`;
+}
+
+/** `constraint 'A'`, or `constraints 'A' and 'B'`. */
+export function nameConstraints(expressions: readonly string[]): string {
+  return `constraint${expressions.length > 1 ? 's' : ''} ${listed(expressions.map(quoteConstraint))}`;
 }
 
 /** Like `parseConstraints`, but an unparsable expression matches no node instead of throwing. */

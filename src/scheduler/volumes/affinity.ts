@@ -11,6 +11,7 @@ import type { Node, Task } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { listUnmetConstraints, nameConstraints, quoteConstraint } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHeldNodeIds } from '../../model/volume-hold.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
@@ -137,7 +138,7 @@ function placeOnPreferredNode(request: PlacementRequest): VolumePlacement {
   const refusal = refusalAt(info, task);
   // The node takes it.
   if (refusal === undefined) return { info };
-  const text = describeWait(copy, describeRefusal(info.node, refusal));
+  const text = describeWait(copy, describeRefusal(task, info.node, refusal));
   const waitsFor = { code: 'node' } as const;
   // Only its predecessor is in the way.
   if (needsStopFirst(task, info)) return { info, wait: { err: `${text}: ${stopFirstText}`, until: forever, waitsFor } };
@@ -183,18 +184,40 @@ function placeOnVolumeNode(
   if (plan !== undefined && !('refusal' in plan))
     return { wait: { ...buildMoveWait(view, home, plan), neededMove: plan } };
 
-  const text = describeWait(home, describeRefusal(node, refusal));
+  const text = describeWait(home, describeRefusal(task, node, refusal));
   // Only its predecessor is in the way, which no failover delay may overrule.
   if (needsStopFirst(task, info)) return { wait: waitForCopy(home, `${text}: ${stopFirstText}`) };
   // A failed move must not end in an empty start.
   const until = hasFailed ? forever : computeWaitEnd(task, node, refusal, failoverDelayMs);
   // The failover delay is over.
   if (until <= now) return undefined;
-  const advice = adviseOnWait(view, consumer, home, now);
+  const advice = adviseOnRefusal(request, home, node);
   const obstacle = plan?.refusal;
   return {
-    wait: { ...waitForCopy(home, `${text}${advice}${describeObstacle(obstacle)}`), until, ...defined({ obstacle }) },
+    wait: {
+      ...waitForCopy(home, `${text}${advice}${describeObstacle(obstacle)}`),
+      until,
+      advice,
+      ...defined({ obstacle }),
+    },
   };
+}
+
+/**
+ * Says how a task can start that the node of its volume refuses. What keeps the data comes first.
+ * In a forecast, only `node` has the change.
+ */
+function adviseOnRefusal(request: PlacementRequest, home: VolumeCopy, node: Node): string {
+  const { view, index, now, task, consumer } = request;
+  const { Placement: placement } = task.spec;
+  const withoutHome = adviseOnWait(view, consumer, home, now);
+  if (node.status.state === 'down' || (placement?.Constraints ?? []).length === 0) return withoutHome;
+  const flags = listUnmetConstraints(placement, [node]).map((one) => `--constraint-rm ${quoteConstraint(one)}`);
+  const update = `tscluster service update ${flags.join(' ')} ${consumer.spec.Name}`;
+  const withData = flags.length === 0 ? '' : `; to run it with its data, make the node fit, or use: ${update}`;
+  const couldStartEmpty = (info: NodeInfo) =>
+    refusalAt(info, task) === undefined && findReported(info.node, home.volume) === undefined;
+  return `${withData}${index.infos().some(couldStartEmpty) ? withoutHome : ''}`;
 }
 
 /** Has the task wait if it would begin a volume where a move has left a copy. */
@@ -389,7 +412,10 @@ function findDepartingWriter({ view, task, consumer, isFinal }: PlacementRequest
   });
 }
 
-export function describeRefusal({ spec, status }: Node, refusal: FilterName): string {
+export function describeRefusal(task: Task, node: Node, refusal: FilterName): string {
+  const { spec, status } = node;
+  if (refusal === 'constraint')
+    return `it does not meet the ${nameConstraints(listUnmetConstraints(task.spec.Placement, [node]))}`;
   if (refusal !== 'ready') return reason(refusal, 'it');
   if (status.state !== 'ready') return `it is ${status.state}`;
   return spec.Availability === 'drain' ? 'it is drained' : 'it is paused';

@@ -50,6 +50,8 @@ export interface VolumeWait {
   readonly waitsFor: WaitReason;
   /** The move that would end the wait. It has not begun. */
   readonly neededMove?: MoveSpec;
+  /** How the task could start, as the end of a sentence. `err` includes it. */
+  readonly advice?: string;
   /** Why the volume cannot follow the task. */
   readonly obstacle?: string;
 }

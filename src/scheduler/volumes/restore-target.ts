@@ -67,7 +67,7 @@ export function findRestartRefusal(
       info.node.spec.Availability === 'active'
         ? `stop the service first, or choose another node with --node`
         : `use "tscluster node update --availability active ${host}" first`;
-    return `${displayName(task, info.node)} could not start again on node ${host} (${describeRefusal(info.node, filter)}): ${remedy}`;
+    return `${displayName(task, info.node)} could not start again on node ${host} (${describeRefusal(task, info.node, filter)}): ${remedy}`;
   }
   return undefined;
 }
