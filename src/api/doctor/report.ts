@@ -13,7 +13,7 @@ import { isProbed, pairsOf } from '../../problems/packets.ts';
 
 export function reportOf(facts: ClusterFacts): DoctorReport {
   const problems = problemsOf(facts);
-  const findings = problems.filter(isFault).map(
+  const all = problems.filter(isFault).map(
     ({ check, subject, text, remedy }): Finding => ({
       check,
       ...(subject.kind === 'node' && { node: subject.name }),
@@ -21,6 +21,8 @@ export function reportOf(facts: ClusterFacts): DoctorReport {
       remedy: remedy.map(({ on = facts.manager, run }) => ({ on, run })),
     }),
   );
+  // A fault of a network is a problem of each service on it.
+  const findings = [...new Map(all.map((one) => [JSON.stringify(one), one])).values()];
   if (!hasLeader(facts)) {
     const unchecked = ['everything on the nodes: only a leader can ask them'];
     return { findings, problems, checked: ['quorum', 'certificates'], unchecked };
