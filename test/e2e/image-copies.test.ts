@@ -26,7 +26,7 @@ beforeAll(async () => {
   hosts.mirrors = [await hosts.startRegistry()];
   await pushImage(hosts.mirrors[0], 'team/pulled:1', pulled);
   mkdirSync(hosts.host(2).dir, { recursive: true });
-  await must('mount', ['-t', 'tmpfs', '-o', 'size=600m,mode=755', 'disk', hosts.host(2).dir]);
+  await must('mount', ['-t', 'tmpfs', '-o', 'size=630m,mode=755', 'disk', hosts.host(2).dir]);
   const flags = ['--insecure-registry', `${hosts.outside}:5000`, '--containerd'];
   await Promise.all(hosts.hosts.map(async (host) => host.start([...flags, await hosts.startContainerd(host.dir)])));
   await formCluster(hosts, 1);
