@@ -35,7 +35,7 @@ const more = {
     'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
     'src/manager/**/*properties.test.ts',
     'src/legacy/asking.test.ts',
-    'test/integration/{outcomes,hostile-text,scale}.test.ts',
+    'test/integration/{outcomes,hostile-text,merge,scale}.test.ts',
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
