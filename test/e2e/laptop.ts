@@ -4,6 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { execute, Host, type Hosts, type Result, tscluster } from './hosts.ts';
 
 /** `Hosts.down` ends it. */
@@ -45,6 +46,7 @@ export class Laptop {
       hosts: [`unix://${this.#host.socket}`],
       bridge: 'none',
       iptables: false,
+      'init-path': findProgram('tini-static'),
       'data-root': join(this.dir, 'docker'),
       'cgroup-parent': `/${this.#hosts.host(1).containerdNamespace}`,
       'registry-mirrors': this.#hosts.mirrors,
