@@ -1,4 +1,5 @@
 /** What several tests ask of guests. */
+import { basename } from 'node:path';
 import { expect } from 'vitest';
 import { running } from '../e2e/cluster.ts';
 import { must } from '../e2e/hosts.ts';
@@ -14,15 +15,19 @@ export const bePatient = ['update', '--node-grace', '10m'];
 
 /**
  * Runs `install` on the laptop. A starved guest can miss the time limits of a join or of `doctor`.
- * Only then the command is repeated, and has to complete its work.
+ * Only then the command is repeated, and has to complete its work. Gives its output.
  */
-export async function install(guests: readonly Guest[]): Promise<void> {
+export async function install(guests: readonly Guest[]): Promise<string> {
   const args = `install --package release ${guests.map(({ name }) => `ssh://debian@${name}`).join(' ')}`;
   const first = await onLaptop(args);
-  if (isInstalled(first)) return;
+  if (isInstalled(first)) return first.stdout;
   expect(first.stdout).toMatch(/^Checked:|: trying again: |: creating a cluster\nThe journal/m);
   console.error(`test:hosts: repeating install after:\n${first.stdout}`);
-  await eventually(async () => expect(await onLaptop(args)).toSatisfy(isInstalled));
+  return eventually(async () => {
+    const again = await onLaptop(args);
+    expect(again).toSatisfy(isInstalled);
+    return again.stdout;
+  });
 }
 
 /** The upgraded cluster has two managers, which `doctor` rightly calls a problem. */
@@ -54,6 +59,13 @@ export async function nodesOf(guest: Guest, service: string): Promise<readonly s
 export async function pids(guest: Guest): Promise<readonly string[]> {
   const table = await guest.sh('ctr --namespace tscluster tasks ls');
   return [...table.matchAll(/^(\S+) +(\d+) +RUNNING/gm)].map(([, id, pid]) => `${id} ${pid}`).sort();
+}
+
+/** The OCI runtime that has started the service's first task, which must be on this guest. */
+export async function runtimeOf(guest: Guest, service: string): Promise<string> {
+  const [{ id }] = await running(guest, service);
+  const program = await guest.sh(`cat /run/containerd/io.containerd.runtime.v2.task/tscluster/*${id}*/runtime`);
+  return basename(program) || 'runc';
 }
 
 /** Asks from outside, with new connections: enough of them to reach each of three tasks. */

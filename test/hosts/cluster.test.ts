@@ -1,15 +1,17 @@
 /**
  * The README and the guide on two guests with ufw and a third with firewalld, and what befalls a
  * cluster afterwards. Each test builds the cluster as far as it needs it, so that it also runs alone.
+ * The first guest is a Debian 12 without swap, and the others are Debian 13.
  */
 
 import { createServer } from 'node:http';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
 import { capture } from '../e2e/capture.ts';
-import { nodeTable, running } from '../e2e/cluster.ts';
+import { beQuick, nodeTable, running, taskTable } from '../e2e/cluster.ts';
 import { must } from '../e2e/hosts.ts';
 import { askRoute, underLoad } from '../e2e/route-load.ts';
+import { expected, fillHostFolder, lookInside, projectOf } from '../fixtures/everyday-lines.ts';
 import {
   bePatient,
   converged,
@@ -21,13 +23,14 @@ import {
   install,
   nodesOf,
   pids,
+  runtimeOf,
 } from './checks.ts';
 import { eventually, Guest } from './guest.ts';
 import { openingOf, Reader, setUp, stepsOf } from './guide.ts';
 import { outside, wire } from './lab.ts';
 import { onLaptop } from './laptop.ts';
 
-const [host1, host2, host3] = [new Guest(1), new Guest(2), new Guest(3)];
+const [host1, host2, host3] = [new Guest(1, 12), new Guest(2), new Guest(3)];
 const two = [host1, host2];
 const three = [...two, host3];
 const reader = new Reader(three);
@@ -41,7 +44,7 @@ function once<T>(work: () => Promise<T>): () => Promise<T> {
 const installed = once(async () => {
   await Promise.all(three.map((guest) => setUp(guest, firewallOf(guest), 'bare')));
   for (const guest of three) await guest.sh('! command -v containerd haproxy tscluster');
-  await Promise.all(three.map((guest) => guest.confineWg()));
+  await Promise.all([host2, host3].map((guest) => guest.confineWg()));
   await Promise.all([install(three), eventually(() => host1.ok(bePatient))]);
 });
 
@@ -111,6 +114,74 @@ test('two commands on the laptop take three bare guests to an answer over HTTPS'
   await expectShop();
   await allReady(three);
   expect(await host1.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(3));
+});
+
+test("install leaves no idle HAProxy of Debian's", async () => {
+  await installed();
+  for (const guest of three) {
+    const unit = await guest.sh('systemctl show --property ActiveState,UnitFileState haproxy');
+    expect(unit).toBe('ActiveState=inactive\nUnitFileState=disabled\n');
+  }
+});
+
+test.for([
+  [12, 'runc', host1],
+  [13, 'crun', host3],
+] as const)('everyday Compose lines work on Debian %i, where the daemon picks %s', async ([debian, runtime, guest]) => {
+  await installed();
+  expect(await guest.sh('cut -d. -f1 /etc/debian_version')).toBe(`${debian}\n`);
+  await guest.sh(fillHostFolder('/srv/lines'));
+  const stack = `debian${debian}`;
+  const project = projectOf(
+    { folder: '/srv/lines', socket: '/run/tscluster/tscluster.sock' },
+    { deploy: { placement: { constraints: [`node.hostname==${guest.name}`] } } },
+  );
+  const { code, stdout } = await onLaptop(`-H ssh://debian@host1 stack deploy --detach=false ${stack}`, project);
+  expect(code, stdout).toBe(0);
+  const seen = await lookInside((service, script) => guest.ok(['exec', `${stack}_${service}.1`, 'sh', '-c', script]));
+  expect(seen).toEqual({ main: expected, exec: expected });
+  expect(await runtimeOf(guest, `${stack}_mounts`)).toBe(runtime);
+  expect(await runtimeOf(guest, `${stack}_hardened`)).toBe('runc');
+  expect(await inside(guest, `${stack}_mounts.1`, 'cat /proc/1/oom_score_adj')).toBe('0');
+  await guest.ok(['stack', 'rm', '--volumes', stack]);
+});
+
+test('on the small guest a leak is killed beside a task that spins, the site answers, and nothing fails over', async ({
+  annotate,
+}) => {
+  await installed();
+  expect(await host1.sh('swapon --show')).toBe('');
+  const here = ['--constraint', 'node.hostname==host1', '--restart-condition', 'none', '--stop-signal', 'SIGKILL'];
+  const onSignal = (work: string) => [...here, 'whoami', 'perl', '-e', `sleep 1 until -e '/go'; ${work}`];
+  await create(host1, 'small', [...here, '--route', 'small.test:80,tls=internal', 'whoami']);
+  await create(host1, 'spin', onSignal('1 while 1'));
+  await create(host1, 'leak', onSignal(`push @kept, 'x' x 1e6 while 1`));
+  const addresses = two.map(({ address }) => address);
+  for (const address of addresses)
+    await eventually(async () => expect(await askRoute(address, 'small.test')).toMatch(/^200 /));
+  const tasks = async () => (await host1.ok(['node', 'ps', '--quiet', 'host1', 'host2', 'host3'])).split('\n').sort();
+  const before = await tasks();
+  const since = (await host1.sh('date +%s')).trim();
+
+  onTestFinished(async () => {
+    await host1.ok(bePatient);
+    await host1.ok(['service', 'rm', 'small', 'spin', 'leak']);
+  });
+  await host1.ok(beQuick);
+  const leak = async () => {
+    for (const task of ['spin.1', 'leak.1']) await inside(host1, task, 'touch /go');
+    await eventually(async () => expect((await taskTable(host2, 'leak'))[0].state).toMatch(/^Failed/));
+  };
+  const load = await underLoad(addresses, 'small.test', leak, 20);
+
+  await annotate(`${load.sent} requests`);
+  expect(load.lost).toEqual([]);
+  expect((await taskTable(host2, 'leak'))[0].error).toContain('out of memory');
+  expect((await host1.sh('dmesg')).match(/(?<=Killed process \d+ )\S+/g)).toEqual(['(perl)']);
+  const until = (await host1.sh('date +%s')).trim();
+  expect(await host2.ok(['events', '--since', since, '--until', until, '--filter', 'type=node'])).not.toContain('down');
+  expect(before).toEqual(expect.arrayContaining(await tasks()));
+  expect(await nodesOf(host1, 'spin')).toEqual(['host1']);
 });
 
 test('root is locked, and the group lets a user in who has no sudo', async () => {

@@ -1,7 +1,7 @@
 /** Containers under systemd, cgroups v2, AppArmor and crun, on one guest. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { running } from '../e2e/cluster.ts';
-import { create, inside, mountSocket, pids, pingSocket } from './checks.ts';
+import { create, inside, mountSocket, pids, pingSocket, runtimeOf } from './checks.ts';
 import { eventually, Guest } from './guest.ts';
 import { foundAlone } from './guide.ts';
 
@@ -15,7 +15,7 @@ describe('a container with a memory limit', () => {
   beforeAll(() => create(guest, 'plain', ['--limit-memory', '32M', 'whoami', 'sleep', '86400']));
 
   test('is started by crun', async () => {
-    expect(await guest.sh('cat /run/containerd/io.containerd.runtime.v2.task/tscluster/*/runtime')).toContain('crun');
+    expect(await runtimeOf(guest, 'plain')).toBe('crun');
   });
 
   test('gets as much swap as memory', async () => {

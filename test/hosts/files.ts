@@ -7,8 +7,11 @@ import { projectDir } from '../e2e/hosts.ts';
 
 const cache = join(projectDir, '.cache/hosts');
 
+/** The guests' versions of Debian. */
+export const suites = { 12: 'bookworm', 13: 'trixie' };
+export type Debian = keyof typeof suites;
 /** What `root.sh` makes. */
-export const rootDir = join(cache, 'root');
+export const rootDirOf = (suite: string) => join(cache, suite);
 /** What `root-arm64.sh` makes. */
 export const arm64Dir = join(cache, 'arm64');
 /** The packages, and for each guest its console, its journal and the commands that it ran. */
@@ -18,6 +21,7 @@ export const oldDebs = {
   '3f7fa91': join(cache, '3f7fa91/tscluster.deb'),
   d540bd71: join(cache, 'd540bd71/tscluster.deb'),
   '10407aa5': join(cache, '10407aa5/tscluster.deb'),
+  '25b9f8c8': join(cache, '25b9f8c8/tscluster.deb'),
 };
 export type Release = keyof typeof oldDebs;
 export const debName = (arch: string) => `tscluster_${versionNumber}_${arch}.deb`;

@@ -1,4 +1,4 @@
-/** A Debian 13 machine under qemu. */
+/** A Debian machine with 1 GB of memory, under qemu. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { appearance, execute, type Host, must, type Result } from '../e2e/hosts.ts';
-import { cached, debName, type Release, rootDir, runDir } from './files.ts';
+import { cached, type Debian, debName, type Release, rootDirOf, runDir, suites } from './files.ts';
 import { lab, macOf, outside, registry } from './lab.ts';
 
 /** Only ends what hangs. An emulated CPU is at least ten times slower than a real one. */
@@ -52,12 +52,16 @@ export async function eventually<T>(probe: () => Promise<T>): Promise<T> {
 export class Guest {
   readonly name: string;
   readonly address: string;
+  readonly debian: Debian;
+  readonly #rootDir: string;
   readonly #host: Host;
   readonly #logs: string;
   #qemu: ChildProcess | undefined;
   #connection: ChildProcess | undefined;
 
-  constructor(index: number) {
+  constructor(index: number, debian: Debian = 13) {
+    this.debian = debian;
+    this.#rootDir = rootDirOf(suites[debian]);
     this.#host = lab.host(index);
     this.name = `host${index}`;
     this.address = this.#host.address;
@@ -73,8 +77,8 @@ export class Guest {
    * two, so it wakes from a snapshot of the first one.
    */
   async create(firewall: Firewall, opening: readonly string[], content: Content): Promise<void> {
-    const snapshot = join(rootDir, `${this.name}-${firewall}-${content}`);
-    const disk = join(rootDir, content === 'bare' ? 'bare' : 'disk');
+    const snapshot = join(this.#rootDir, `${this.name}-${firewall}-${content}`);
+    const disk = join(this.#rootDir, content === 'bare' ? 'bare' : 'disk');
     const release = ['bare', 'dependencies'].includes(content)
       ? []
       : [`curl -fsS -o old.deb http://${outside.name}/${content}`, 'apt-get install ./old.deb'];
@@ -212,7 +216,14 @@ export class Guest {
     ];
     return [
       ...['-accel', 'tcg', '-cpu', 'Nehalem', '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
-      ...['-kernel', join(rootDir, 'kernel'), '-initrd', join(rootDir, 'initrd'), '-append', kernelArgs.join(' ')],
+      ...[
+        '-kernel',
+        join(this.#rootDir, 'kernel'),
+        '-initrd',
+        join(this.#rootDir, 'initrd'),
+        '-append',
+        kernelArgs.join(' '),
+      ],
       ...drives.flatMap((name) => ['-drive', `file=${this.#file(name)},if=virtio`]),
       ...['-netdev', `tap,id=lan,ifname=tap${index},script=no,downscript=no`],
       ...['-device', `virtio-net-pci,netdev=lan,mac=${macOf(index)},romfile=`],
@@ -224,7 +235,7 @@ export class Guest {
   #sshArgs(): readonly string[] {
     const options = ['BatchMode=yes', 'IdentitiesOnly=yes', 'StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null'];
     return [
-      ...['-F', '/dev/null', '-i', join(rootDir, 'key'), '-S', this.#file('ssh')],
+      ...['-F', '/dev/null', '-i', join(this.#rootDir, 'key'), '-S', this.#file('ssh')],
       ...[...options, 'LogLevel=ERROR'].flatMap((option) => ['-o', option]),
       `root@${this.address}`,
     ];

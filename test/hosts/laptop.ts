@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { execute, projectDir, type Result } from '../e2e/hosts.ts';
-import { rootDir, runDir } from './files.ts';
+import { rootDirOf, runDir, suites } from './files.ts';
 import { lab, registry } from './lab.ts';
 
 const hangMs = 3_000_000;
@@ -13,10 +13,11 @@ const hangMs = 3_000_000;
 export async function onLaptop(args: string, files: Readonly<Record<string, string>> = {}): Promise<Result> {
   const dir = mkdtempSync(join(lab.dir, 'laptop-'));
   const names = lab.hosts.map(({ index, address }) => `Host host${index}\nHostName ${address}\n`);
+  const keys = Object.values(suites).map((suite) => `IdentityFile ${rootDirOf(suite)}/laptop-key\n`);
   writeFiles(dir, {
     ...files,
     'bin/ssh': `#!/bin/sh\nexec ${findProgram('ssh')} -F ${dir}/ssh_config "$@"`,
-    ssh_config: `BatchMode yes\nIdentitiesOnly yes\nIdentityFile ${rootDir}/laptop-key\nServerAliveCountMax 40
+    ssh_config: `BatchMode yes\nIdentitiesOnly yes\n${keys.join('')}ServerAliveCountMax 40
       StrictHostKeyChecking accept-new\nUserKnownHostsFile ${dir}/known_hosts\n${names.join('')}`,
     'storage.conf': `[storage]\ndriver = "vfs"\ngraphroot = "${dir}/storage"\nrunroot = "${dir}/run"\n`,
     'registries.conf': `[[registry]]\nprefix = "docker.io"\nlocation = "${new URL(registry).host}"\ninsecure = true\n`,

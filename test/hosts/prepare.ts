@@ -1,4 +1,4 @@
-/** Builds what needs the network: the guests' root and the packages that they install. */
+/** Builds what needs the network: the guests' roots and the packages that they install. */
 import { spawnSync } from 'node:child_process';
 import { openSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,7 +10,7 @@ import { messageOf } from '../../src/lib/errors.ts';
 import { hostPrograms } from '../../src/worker/system/programs.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { buildPrevious, hasPreviousCommit } from '../e2e/previous-version.ts';
-import { arm64Dir, cached, empty, oldDebs, rootDir, runDir } from './files.ts';
+import { arm64Dir, cached, empty, oldDebs, rootDirOf, runDir, suites } from './files.ts';
 
 const log = join(runDir, 'prepare.log');
 const epochS = Math.floor(Date.now() / 1000);
@@ -36,18 +36,27 @@ async function packageRelease(commit: string, deb: string): Promise<void> {
   rmSync(work, { recursive: true });
 }
 
-async function prepare(arch: string, folder: string, scriptName: string): Promise<void> {
+async function buildRoot(scriptName: string, folder: string, ...args: readonly string[]): Promise<void> {
   const script = join(projectDir, 'test/hosts', scriptName);
   const packages = [...new Set(hostPrograms.map((program) => program.package))].sort();
-  await cached(folder, [readFileSync(script, 'utf8'), ...packages], () => run('bash', [script, folder, ...packages]));
+  await cached(folder, [readFileSync(script, 'utf8'), ...packages], () =>
+    run('bash', [script, folder, ...args, ...packages]),
+  );
+}
+
+async function packageCheckout(arch: string): Promise<void> {
   await writeDeb({ bundles: await bundles(), runtime: fetchRuntime(arch), epochS }, { folder: runDir, fast: true });
 }
 
 async function main(): Promise<void> {
   if (process.arch !== 'x64') throw new Error("it needs amd64, because the guests run this machine's programs");
   empty(runDir);
-  await prepare('amd64', rootDir, 'root.sh');
-  if (process.env['GUESTS'] === 'arm64') await prepare('arm64', arm64Dir, 'root-arm64.sh');
+  for (const suite of Object.values(suites)) await buildRoot('root.sh', rootDirOf(suite), suite);
+  await packageCheckout('amd64');
+  if (process.env['GUESTS'] === 'arm64') {
+    await buildRoot('root-arm64.sh', arm64Dir);
+    await packageCheckout('arm64');
+  }
   sealRelease(runDir);
   for (const [commit, deb] of Object.entries(oldDebs))
     if (hasPreviousCommit(commit)) await cached(dirname(deb), [commit], () => packageRelease(commit, deb));

@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
-# root.sh FOLDER PACKAGE...: builds a Debian 13 server without tscluster. FOLDER then has its kernel,
+# root.sh FOLDER SUITE PACKAGE...: builds a Debian server without tscluster. FOLDER then has its kernel,
 # its initrd, the keys to log in with, and two disks: `disk` has these packages, and `bare` only a
 # mirror of them, which apt has not read yet.
 set -euo pipefail
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
 cd "$1"
-shift
+suite=$2
+shift 2
 
-debootstrap --variant=minbase --include=eatmydata trixie root
+base=eatmydata
+[ "$suite" = bookworm ] || base+=,linux-sysctl-defaults
+debootstrap --variant=minbase --include="$base" "$suite" root
 
 printf '#!/bin/sh\nexit 101\n' >root/usr/sbin/policy-rc.d
 chmod +x root/usr/sbin/policy-rc.d
@@ -20,7 +23,7 @@ chroot root bash -euc '
   trap "umount /proc" EXIT
   export DEBIAN_FRONTEND=noninteractive LC_ALL=C
   get() { eatmydata apt-get -qy --no-install-recommends -o Dpkg::Options::=--force-confold "$@"; }
-  get install linux-image-amd64 linux-sysctl-defaults systemd systemd-sysv udev dbus zstd \
+  get install linux-image-amd64 systemd systemd-sysv udev dbus zstd \
     openssh-server ca-certificates curl procps iptables ufw firewalld sudo apparmor iperf3
   get clean
   get install --download-only "$@"
@@ -65,7 +68,9 @@ rm -f root/etc/hostname
 echo '127.0.0.1 localhost' >root/etc/hosts
 printf '[Match]\nName=en*\n[Network]\nDHCP=ipv4\n' >root/etc/systemd/network/10-wired.network
 ln -sf /run/systemd/resolve/stub-resolv.conf root/etc/resolv.conf
-printf '/dev/vda / ext4 defaults 0 0\n/dev/vdb none swap x-systemd.makefs 0 0\n' >root/etc/fstab
+echo '/dev/vda / ext4 defaults 0 0' >root/etc/fstab
+# Debian 12 stands for a small rented host, which has no swap.
+[ "$suite" = bookworm ] || echo '/dev/vdb none swap x-systemd.makefs 0 0' >>root/etc/fstab
 
 cp root/boot/vmlinuz-* kernel
 cp root/boot/initrd.img-* initrd
