@@ -169,6 +169,7 @@ const description = bounded(
     allows: optional(list(short, 100)),
     cdiDevices: optional(list(short, 1000)),
     runtimes: optional(list(short, 1000)),
+    outdatedTasks: optional(list(short, 1000)),
     dataPathAddr: optional(address),
     certificate: optional(
       record({ issuerName: base64, issuerKey: base64, trustRoot: text, validFrom: timestamp, expiresAt: timestamp }),
