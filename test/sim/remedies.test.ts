@@ -496,10 +496,10 @@ const ofServices: Record<string, Row> = {
   },
   'restart-needed': {
     async provoke(scene) {
-      const outdatedTasks = [...scene.view.tasksOfNode('a1')].map(({ id }) => id);
+      const outdatedTasks = [...scene.view.tasksOfService(scene.view.serviceByName('db').id)].map(({ id }) => id);
       await scene.edit('node', 'a1', ({ description }) => ({ description: { ...description, outdatedTasks } }));
     },
-    prints: 'tscluster service restart service-0',
+    prints: 'tscluster service restart db',
   },
   crowded: {
     provoke: (scene) => crowd(scene, ''),
