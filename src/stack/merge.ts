@@ -5,8 +5,9 @@
 
 import { compareStrings } from '../lib/compare.ts';
 import { asList, isRecord } from '../lib/record.ts';
+import { sameSpec } from '../model/equal.ts';
 import type { Data, ServiceEntry, StackFile } from './document.ts';
-import type { PathTree } from './location.ts';
+import type { Path, PathTree } from './location.ts';
 import { cleanTarget } from './names.ts';
 import { addressOfEntry } from './routes.ts';
 
@@ -17,7 +18,7 @@ export interface MergePart {
 }
 
 export function mergeFiles(parts: readonly MergePart[]): StackFile {
-  const section = <T>(key: keyof StackFile, merge: (base: T, other: T) => T): Record<string, T> => {
+  const section = <T>(key: keyof StackFile, merge: (base: T, other: T) => T, clear = without<T>): Record<string, T> => {
     const entries = new Map<string, T>();
     for (const { file, cleared } of parts) {
       const dropped = cleared.get(key);
@@ -25,7 +26,7 @@ export function mergeFiles(parts: readonly MergePart[]): StackFile {
       for (const [name, paths] of dropped ?? []) {
         const entry = entries.get(name);
         if (entry === undefined || paths.size === 0) entries.delete(name);
-        else entries.set(name, without(entry, paths));
+        else entries.set(name, clear(entry, paths));
       }
       for (const [name, entry] of Object.entries(file[key] as Readonly<Record<string, T>>)) {
         const base = entries.get(name);
@@ -34,8 +35,10 @@ export function mergeFiles(parts: readonly MergePart[]): StackFile {
     }
     return Object.fromEntries(entries);
   };
+  const services = Object.entries(section('services', mergeService, clearService));
+  const copied: PathTree = new Map(Object.keys(copiesInDeploy).map((key) => [key, new Map()]));
   return {
-    services: section('services', mergeService),
+    services: Object.fromEntries(services.map(([name, entry]) => [name, without(entry, copied)])),
     networks: section('networks', overlay),
     volumes: section('volumes', overlay),
     secrets: section('secrets', overlay),
@@ -43,8 +46,25 @@ export function mergeFiles(parts: readonly MergePart[]): StackFile {
   };
 }
 
+/** Where `normalize.ts` has copied the keys of single-host files. Only the copies leave a merge. */
+const copiesInDeploy: Readonly<Record<string, Path>> = {
+  cpus: ['deploy', 'resources', 'limits', 'cpus'],
+  mem_limit: ['deploy', 'resources', 'limits', 'memory'],
+  mem_reservation: ['deploy', 'resources', 'reservations', 'memory'],
+  pids_limit: ['deploy', 'resources', 'limits', 'pids'],
+  scale: ['deploy', 'replicas'],
+};
+
+/** Drops the values at `paths`, with their copies. */
+export function clearService(entry: ServiceEntry, paths: PathTree | undefined): ServiceEntry {
+  return Object.entries(copiesInDeploy)
+    .filter(([key]) => key in entry && paths?.has(key))
+    .map(([, path]) => path.reduceRight<PathTree>((below, key) => new Map([[key, below]]), new Map()))
+    .reduce((rest, copy) => without(rest, copy), without(entry, paths));
+}
+
 /** `value` without the values at `paths`. */
-export function without<T>(value: T, paths: PathTree | undefined): T {
+function without<T>(value: T, paths: PathTree | undefined): T {
   if (paths === undefined || !isRecord(value)) return value;
   const kept = Object.entries(value).filter(([key]) => paths.get(key)?.size !== 0);
   return Object.fromEntries(kept.map(([key, inner]) => [key, without(inner, paths.get(key))])) as T;
@@ -94,10 +114,24 @@ const byName: Merge = (base, other) => {
   return { ...base, ...Object.fromEntries(given) };
 };
 
+/** Appends, but takes a mapping that both files have only once. */
+const appendNew: Merge = (base, other) =>
+  Array.isArray(base) && Array.isArray(other)
+    ? [...base, ...other.filter((item) => !base.some((known) => sameSpec(known, item)))]
+    : other;
+
+/** For the keys further down. `test` is one command, not a list to append to. */
+const innerRules = new Map([
+  ['test', replace],
+  ['devices', appendNew],
+  ['secrets', appendNew],
+]);
+
 const rules: Readonly<Record<string, Merge>> = {
   command: replace,
   entrypoint: replace,
   depends_on: mergeDependencies,
+  gpus: appendNew,
   ulimits: byName,
   tmpfs: (base, other) =>
     mergeValue(
@@ -140,8 +174,7 @@ export function mergeValue(base: unknown, other: unknown): unknown {
   if (!isRecord(base) || !isRecord(other)) return other;
   const result: Record<string, unknown> = { ...base };
   for (const [key, value] of Object.entries(other)) {
-    // `test` is one command, not a list to append to.
-    result[key] = base[key] === undefined || key === 'test' ? value : mergeValue(base[key], value);
+    result[key] = base[key] === undefined ? value : (innerRules.get(key) ?? mergeValue)(base[key], value);
   }
   return result;
 }

@@ -129,13 +129,13 @@ function normalizeService(value: Data, { path, paths, budget, refuse }: Reading)
   return withDeploy(Object.fromEntries(entries) as Data);
 }
 
-/** Moves the limits of single-host files into `deploy`, unless that sets them. */
+/** Copies the limits of single-host files into `deploy`, unless that sets them. */
 function withDeploy(value: Data): ServiceEntry {
   const { mem_limit: memory, mem_reservation: reserved, cpus, pids_limit: pids, scale: replicas, ...rest } = value;
   if ([memory, reserved, cpus, pids, replicas].every((part) => part === undefined)) return rest;
   const limits = { memory, cpus, ...(pids !== undefined && Number(pids) > 0 ? { pids } : {}) };
   const said = { replicas, resources: { limits, reservations: { memory: reserved } } };
-  return { ...rest, deploy: mergeValue(withoutNothing(said), rest['deploy'] ?? {}) as Deploy };
+  return { ...value, deploy: mergeValue(withoutNothing(said), rest['deploy'] ?? {}) as Deploy };
 }
 
 function withoutNothing(value: Data): Data {
@@ -149,9 +149,10 @@ function withoutNothing(value: Data): Data {
 function build(value: unknown, paths: PathResolver): unknown {
   const entry = typeof value === 'string' ? { context: value } : value;
   if (!isRecord(entry)) return value;
-  const { context, args, labels, additional_contexts: named } = entry;
+  const { context, args, labels, extra_hosts: hosts, additional_contexts: named } = entry;
   const isPath = (text: string) => !/^(\w+:\/\/|git@|service:)/.test(text);
   const isList = (list: unknown) => Array.isArray(list) && !list.some(isRecord);
+  const isMapOfTexts = (map: unknown) => isRecord(map) && Object.values(map).every((one) => typeof one === 'string');
   const ssh = isList(entry['ssh']) ? environment(entry['ssh']) : entry['ssh'];
   const contexts = isList(named) ? environment(named) : named;
   const withPath = ([id, key]: [string, unknown]) => [id, typeof key === 'string' && isPath(key) ? paths(key) : key];
@@ -159,6 +160,7 @@ function build(value: unknown, paths: PathResolver): unknown {
     ...entry,
     ...(typeof context === 'string' && isPath(context) && { context: paths(context) }),
     ...(isList(args) && { args: environment(args) }),
+    ...((isList(hosts) || isMapOfTexts(hosts)) && { extra_hosts: extraHosts(hosts) }),
     ...(isList(labels) && { labels: pairs(labels) }),
     ...(isRecord(contexts) && { additional_contexts: Object.fromEntries(Object.entries(contexts).map(withPath)) }),
     ...(isRecord(ssh) && { ssh: Object.fromEntries(Object.entries(ssh).map(withPath)) }),

@@ -15,7 +15,7 @@ import { ignoredFindings, isOnlyNamed } from './ignored.ts';
 import type { LookUp, Variables } from './interpolate.ts';
 import type { Finding, Refuse } from './location.ts';
 import { atOnce, locatedError, type Path, PathError } from './location.ts';
-import { mergeFiles, mergeService, without } from './merge.ts';
+import { clearService, mergeFiles, mergeService } from './merge.ts';
 import { dnsName, scopedName } from './names.ts';
 import type { Notice } from './notices.ts';
 import type { Origin } from './parse.ts';
@@ -331,7 +331,7 @@ class Reader {
     const from = parent.file === undefined ? part : await this.#base(parent.file, extension);
     const base = await this.#service(from, parent.service, { ...extension, trail: [...trail, id] });
     this.#budget.spend(JSON.stringify(base).length);
-    return mergeService(without(base, part.cleared.get('services')?.get(name)), own);
+    return mergeService(clearService(base, part.cleared.get('services')?.get(name)), own);
   }
 
   async #base(file: string, { project, bases }: Extension): Promise<ParsedSource> {
