@@ -138,7 +138,7 @@ patiently apt-get -qy -o Dpkg::Options::=--force-confold \\
 }
 
 /**
- * Runs `installation`, and turns off the HAProxy service that it brings, since the daemon starts its
+ * Runs `installation`, and turns off the HAProxy service that it brings: the daemon starts its
  * own. After a run that broke off, the user may have asked for that package or configured it.
  */
 export function avoidIdleHaproxy(installation: string, note: string): string {

@@ -32,7 +32,7 @@ export class VxlanPorts {
     if (obstacle !== undefined) throw new ClusterError('failed_precondition', obstacle);
   }
 
-  /** Lets every later `init` and `join` on this port pass, since repairs need them. Never throws. */
+  /** Lets a later `init` or `join` on this port pass, as repairs need. Never throws. */
   async noteUsed(port: number | undefined): Promise<void> {
     if (port === undefined) return;
     await writeFile(join(this.#dataDir, usedPortFile), `${port}\n`, { mode: 0o600 }).catch((error: unknown) =>
