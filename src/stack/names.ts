@@ -1,5 +1,4 @@
 /** The input of conversion, and the names and labels of a stack's objects. */
-import { posix } from 'node:path';
 import { stackLabel } from '../model/service-labels.ts';
 import type { NetworkEntry, Pairs, StackFile } from './document.ts';
 
@@ -35,5 +34,10 @@ export function stackLabels(stack: string, labels: Pairs | undefined): Pairs {
 
 /** `/data/` and `/data` are one place in a container. */
 export function cleanTarget(target: string): string {
-  return posix.resolve('/', target);
+  const names: string[] = [];
+  for (const name of target.split('/')) {
+    if (name === '..') names.pop();
+    else if (name !== '' && name !== '.') names.push(name);
+  }
+  return `/${names.join('/')}`;
 }

@@ -128,3 +128,27 @@ test('a folder that the hosts have is bound', async () => {
   const plan = await laptop.ok('cd shop && tscluster stack deploy --dry-run other');
   expect(plan).toContain(`bind of ${laptop.dir}/shop/data, since the path is on`);
 });
+
+test("a task sees the later of two mounts at one place, and its check reaches it by the service's name", async () => {
+  const write = (volumes: string) =>
+    laptop.write({
+      'twice.yaml': `services:
+  api:
+    image: shop/base
+    command: httpd -f -h /etc
+    stop_signal: SIGKILL
+    environment: { URL: "http://api/hostname" }
+    healthcheck: { test: wget -qO- $$URL, interval: 1s }
+    deploy: { update_config: { monitor: 100ms } }
+    volumes: ${volumes}
+volumes: { dev: {}, prod: {} }`,
+    });
+  write('["prod:/data", "dev:/data/", "dev:/same"]');
+  await laptop.ok('tscluster stack deploy --wait -f twice.yaml shop');
+  expect(await exec('api', 'echo written >/data/a && cat /same/a')).toBe('written\n');
+  write('["prod:/data"]');
+  expect(await laptop.run('tscluster stack deploy -f twice.yaml shop')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('Its tasks see volume "shop_dev"'),
+  });
+});

@@ -32,7 +32,7 @@ const sections = {
 const later = (key: string) => forms[key].filter((value) => canOverride(key, value));
 const reset = 'RESET';
 
-/** Returns the files to name. With `extends`, each file's services extend those of the one before. */
+/** Returns the files to name. With `extends`, each file extends the one before. */
 function writeFiles(cases: readonly Case[], how: string): string[] {
   const files = cases[0][1].map((_, layer) => {
     const services = cases.map(([key, values], at) => {

@@ -44,8 +44,8 @@ export interface Uncovering extends Succession {
 }
 
 /**
- * Finds the mounts that another one has covered so far. Earlier releases merged `/data/` and `/data`
- * into two mounts, so the data may be in the one that the user has overridden.
+ * Finds the mounts that another one has covered so far. Earlier releases merged `/data/` and
+ * `/data` into two mounts, so the data may be in the one that the user has overridden.
  */
 export function findUncovered(services: readonly ServicePlan[], cluster: ClusterFacts): readonly Uncovering[] {
   return services.flatMap(({ key, spec }) =>
