@@ -140,6 +140,25 @@ describe('the tasks of a restored volume', () => {
     expect(running(run)).toEqual([]);
   });
 
+  test.each([
+    ['one replica for each node', (spec) => withTemplate(spec, { Placement: { MaxReplicas: 1 } })],
+    [
+      'a port of the host',
+      (spec) => ({ ...spec, EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] } }),
+    ],
+    [
+      'all memory of a node',
+      (spec, { MemoryBytes }) => withTemplate(spec, { Resources: { Reservations: { MemoryBytes } } }),
+    ],
+  ])('are not in their own way with %s', async (_, shape) => {
+    const run = await empty();
+    await run.put(shape(specOf('db'), run.view.get('node', 'a1').description.resources));
+    await run.save();
+    const [before] = running(run);
+    expect(await run.work(forced)).toMatchObject({ Failures: [], Services: ['db'] });
+    await run.until('it runs again', () => running(run).some(({ id }) => id !== before.id));
+  });
+
   test('do not stop on a paused node, where they could not start again', async () => {
     const run = await withBackup();
     const before = idsOf(running(run));

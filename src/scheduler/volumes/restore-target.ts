@@ -60,7 +60,8 @@ export function findRestartRefusal(
     const isOwner = getConsumer(view, task)?.own.includes(volume) === true;
     // Any other replica may start anywhere.
     const info = task.pinned ? index.get(task.nodeId) : isOwner ? index.get(targetId) : undefined;
-    const filter = info && refusalAt(info, successorOf(task));
+    // The task will have stopped, which frees its ports, its reservation and its place.
+    const filter = info && refusalAt(info, { ...successorOf(task), replaces: task.id });
     if (info === undefined || filter === undefined) continue;
     const host = hostnameOf(info.node);
     const remedy =
