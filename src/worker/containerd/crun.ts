@@ -21,7 +21,7 @@ export interface Trial {
 const id = 'crun-trial';
 const limitMs = 10_000;
 
-/** Runs the host's `true` in a container, and returns crun's version. Rejects with why it cannot. */
+/** Runs the host's `true` in a container. Returns crun's version, or rejects with the reason. */
 export async function tryCrun(binary: string, trial: Trial): Promise<string> {
   const about = await run(binary, ['--version']);
   const version = /^crun version (\S+)/.exec(about)?.[1] ?? '';
