@@ -116,7 +116,6 @@ test('a host with a copy of a data directory is named, and leaves without harm t
   await one.ok(['init', '--data-path', 'encrypted']);
   await join(original, one);
   const tasks = await deploy(one, [one, original]);
-  const before = await containers(hosts, original);
   await original.stop();
   await must('mkdir', ['-p', copy.dir]);
   await must('rm', ['-rf', `${copy.dir}/data`]);
@@ -124,10 +123,16 @@ test('a host with a copy of a data directory is named, and leaves without harm t
   await Promise.all([original.start(), copy.start(['--boot-id', 'copy', '--hostname', original.name])]);
   const warnings = async () => (await one.cli(['node', 'ls'])).stderr;
   await expect.poll(warnings, { interval: 1_000 }).toContain(`call from ${original.address} and ${copy.address}`);
-  await expect.poll(async () => [...(await containers(hosts, copy)).keys()]).toEqual([...before.keys()]);
+  // The copy has reported the task as lost with its boot, so both run a new one.
+  const id = await until('both run the task', async () => {
+    const [task] = await running(one, 'on-n2');
+    const both = await Promise.all([original, copy].map((host) => containers(hosts, host)));
+    return both.every((ids) => ids.has(task.id)) ? task.id : undefined;
+  });
+  const before = await containers(hosts, original);
   expect(await copy.ok(['leave'])).toContain('do not remove their node');
   await expect.poll(warnings, { interval: 1_000 }).not.toContain('several hosts');
-  await expectConnected(one, tasks);
+  await expectConnected(one, new Map([...tasks, [original, id]]));
   expect(await containers(hosts, original)).toEqual(before);
 });
 

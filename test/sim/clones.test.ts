@@ -11,17 +11,13 @@ test.each([
   ['leaves', (agent, world) => world.run(agent.leave())],
 ])('a clone is named until it %s, and the original keeps its container', async (_, end) => {
   const scene = await Scene.make();
-  const id = scene
-    .host('a1')
-    .executor.running()
-    .find((one) => scene.view.get('task', one).serviceName === 'db');
   const { agent, executor } = bootClone(scene.world, 'a1');
   await scene.waitFor('it is found', () => scene.found(code));
   for (let second = 0; second < 30; second++) {
     await scene.world.pass(1_000);
     expect(scene.found(code)).toMatchObject({ level: 'critical', text: expect.stringContaining('from a1 and copy') });
   }
-  expect(executor.running()).toContain(id);
+  const id = executor.running().find((one) => scene.view.get('task', one).serviceName === 'db');
   end(agent, scene.world);
   await scene.waitFor('it ends', () => !scene.found(code));
   expect(scene.host('a1').executor.running()).toContain(id);
