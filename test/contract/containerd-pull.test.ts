@@ -214,8 +214,8 @@ describe('pulling', () => {
     }));
 
   test('a pull limit reads as one, and advises a login', () =>
-    withRegistry({}, async (registry) => {
-      registry.interfere = (_request, response) => !!response.writeHead(429).end('slow down');
+    withRegistry({ isAtPullLimit: true }, async (registry) => {
+      registry.add('app', '1', freshImage());
       await expect(executor.pullImage(`${registry.address}/app:1`, undefined, never())).rejects.toMatchObject({
         retryable: true,
         message: expect.stringMatching(/^the registry's pull limit .*docker login.*--with-registry-auth.*slow down$/),

@@ -14,6 +14,8 @@ export interface FakeRegistryOptions {
   /** Each blob transfer ends after this many bytes. */
   readonly breakAfterBytes?: number;
   readonly ranges?: boolean;
+  /** As at Docker Hub, only the GET of a manifest counts as a pull. */
+  readonly isAtPullLimit?: boolean;
 }
 
 export class FakeRegistry {
@@ -75,6 +77,7 @@ export class FakeRegistry {
     }
     if (kind === 'blobs')
       return this.#blob(request, response, this.corrupt.has(reference) ? Buffer.alloc(found.length) : found);
+    if (this.#options.isAtPullLimit && request.method === 'GET') return void response.writeHead(429).end('slow down');
     const digest = `sha256:${createHash('sha256').update(found).digest('hex')}`;
     response.writeHead(200, {
       'content-type': this.#manifests.get(`${name}:${reference}`)?.mediaType ?? '',

@@ -14,7 +14,7 @@ import { Access, type Ask } from './access.ts';
 import { credentialsKey, type RegistryAuth } from './auth.ts';
 import { type Endpoint, Endpoints } from './endpoints.ts';
 import { acceptHeader, type Descriptor, sha256 } from './manifest.ts';
-import { loginError, pullError, type Refusal, refusalOf } from './refusal.ts';
+import { loginError, PullLimitError, pullError, type Refusal, refusalOf } from './refusal.ts';
 
 export interface RegistryOptions {
   readonly clock: Clock;
@@ -166,7 +166,8 @@ export class Registry {
       });
     } catch (error) {
       if (!(error instanceof ClusterError) || failures.length === 0) throw error;
-      throw new ClusterError(error.kind, error.message + failures.join(''), { retryable: error.retryable });
+      const Failure = error instanceof PullLimitError ? PullLimitError : ClusterError;
+      throw new Failure(error.kind, error.message + failures.join(''), { retryable: error.retryable });
     }
   }
 
