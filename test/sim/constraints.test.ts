@@ -2,13 +2,18 @@
 import { expect, test } from 'vitest';
 import { Scene } from './scene.ts';
 
-test('a lost label is forecast, the waiting tasks name it, and the advice keeps the data', async () => {
+// A task that is older than its constraint serves on while its successor waits.
+test.each([
+  ['newer', '--force', undefined],
+  ['older', '', 'a1'],
+])('a lost label is forecast and named, and the advice keeps the data of a task that is %s', async (_, force, at) => {
   const scene = await Scene.make();
   const constraint = "'node.labels.disk == ssd'";
   await scene.sh('node update --label-add disk=ssd a1');
-  await scene.update('db', `--constraint-add ${constraint} --constraint-add node.role==worker`);
+  await scene.update('db', `${force} --constraint-add ${constraint} --constraint-add node.role==worker`);
   await scene.create('web', `--constraint ${constraint} good`);
   await scene.runs('web');
+  await scene.world.pass(15_000);
   expect(await scene.sh('node update --label-add other=1 a1')).toBe('a1\n');
   for (const flag of ['--dry-run', '']) {
     const said = await scene.sh(`node update ${flag} --label-rm disk a1`);
@@ -16,12 +21,16 @@ test('a lost label is forecast, the waiting tasks name it, and the advice keeps 
     expect(said).toMatch(/db.1 will stop and wait[^]*web.1 will stay pending/);
     expect(said).not.toContain('--without-data');
   }
-  await scene.waitFor('both wait', () => scene.found('no-node') && scene.found('volume-unavailable') && !scene.at());
+  await scene.waitFor(
+    'both wait',
+    () => scene.found('no-node') && scene.found('volume-unavailable') && scene.at() === at,
+  );
   expect(scene.found('no-node').text).toContain(`no available node meets its constraint ${constraint}`);
   const { text } = scene.found('volume-unavailable');
   expect(text).toContain(`(it does not meet the constraint ${constraint})`);
   expect(text).not.toContain('--without-data');
   await scene.sh(/tscluster [^;]*/.exec(text)[0]);
+  await scene.waitFor('the wait ends', () => !scene.found('volume-unavailable'));
   await scene.expectData();
 });
 

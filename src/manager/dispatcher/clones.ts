@@ -1,7 +1,7 @@
 /**
  * Notices live hosts that share a node's identity, as after the boot of a disk's snapshot. Each
- * takes the session from the other, so their daemons register in turns. Addresses prove nothing: one
- * host may have several, and several hosts one.
+ * takes the session from the other, so their daemons register in turns. Addresses prove nothing:
+ * one host may have several, and several hosts one.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { sameSpec } from '../../model/equal.ts';
