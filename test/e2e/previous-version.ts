@@ -86,10 +86,8 @@ export async function buildPrevious(folder: string, commit: string): Promise<str
   mkdirSync(join(root, 'node_modules'), { recursive: true });
   const input = execFileSync('git', [...git, 'archive', commit], { maxBuffer: 2 ** 30 });
   execFileSync('tar', ['-xC', root], { input });
-  writeFileSync(
-    join(root, 'package.json'),
-    JSON.stringify({ name: 'tscluster', type: 'module', version: previousVersion }),
-  );
+  const manifest = join(root, 'package.json');
+  writeFileSync(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, 'utf8')), version: previousVersion }));
   symlinkSync(join(projectDir, 'node_modules'), join(folder, 'node_modules'));
   symlinkSync('../packages/raft-ts', join(root, 'node_modules/raft-ts'));
   await Promise.all([root, raft].map(stripTypes));
