@@ -1,6 +1,6 @@
 /**
  * Merges several files. Later files win for single values, mappings merge, lists append (a few
- * merge by a key). docs/reference/client.md lists where this differs from Compose.
+ * merge by a key). docs/reference/swarm.md lists where this differs from Compose.
  */
 
 import { compareStrings } from '../lib/compare.ts';
