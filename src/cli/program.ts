@@ -406,11 +406,7 @@ export const nouns: readonly Noun[] = [
         load: () => import('./image/load.ts'),
       },
       { name: 'ls', aliases: list, summary: 'List the images of all nodes', load: () => import('./image/ls.ts') },
-      {
-        name: 'prune',
-        summary: 'Remove unneeded images, except pushed ones with a tag',
-        load: () => import('./image/prune.ts'),
-      },
+      { name: 'prune', summary: 'Remove unneeded images; pushed tags stay', load: () => import('./image/prune.ts') },
       { name: 'rm', aliases: remove, summary: 'Remove pushed images', load: () => import('./image/rm.ts') },
     ],
   },
