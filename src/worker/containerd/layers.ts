@@ -1,5 +1,5 @@
 /** Image layers as containerd's snapshots: unpacked once, then shared by images and containers. */
-import { ClusterError, isKind } from '../../lib/errors.ts';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import type { Descriptor } from '../registry/manifest.ts';
@@ -30,6 +30,17 @@ interface Unpacking {
 
 const applyTimeoutMs = 30 * 60_000;
 
+/**
+ * Rethrows the error of a new snapshot on an image's layers. If another pull has just moved the
+ * image's tag, containerd may have collected them. The next try pulls again.
+ */
+export function throwSnapshotError(cause: unknown): never {
+  if (!isKind(cause, 'not_found')) throw cause;
+  throw new ClusterError('unavailable', `the image was replaced or removed after its pull: ${messageOf(cause)}`, {
+    cause,
+  });
+}
+
 export class Layers {
   readonly #options: LayersOptions;
   /** Serialised by chain id, so that concurrent pulls unpack a shared layer once. */
@@ -56,7 +67,7 @@ export class Layers {
     return withLease(this.#options, async (lease) => {
       const key = `view-${newId(random)}`;
       const view = { snapshotter, key, parent: chainId, labels: {} };
-      const { mounts } = await containerd.call(SnapshotsService.view, view, { lease });
+      const { mounts } = await containerd.call(SnapshotsService.view, view, { lease }).catch(throwSnapshotError);
       try {
         return await work(mounts);
       } finally {

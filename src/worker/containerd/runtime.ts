@@ -10,6 +10,7 @@ import { SnapshotsService } from './gen/containerd/snapshots.ts';
 import { type Process, Status } from './gen/containerd/task.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import type { Mount } from './gen/containerd/types.ts';
+import { throwSnapshotError } from './layers.ts';
 import { type OciRuntime, runtimeField } from './runtimes.ts';
 import { encodeSpec } from './spec.ts';
 
@@ -56,7 +57,7 @@ export class Runtime {
       await this.removeRecord(wanted.id, wanted.snapshotter);
       await this.#createRecord(wanted);
     });
-    const mounts = await this.#prepare(wanted);
+    const mounts = await this.#prepare(wanted).catch(throwSnapshotError);
     const { id, stdin, stdout, terminal } = wanted;
     const io = { stdin, stdout, stderr: terminal ? '' : wanted.stderr, terminal };
     try {

@@ -5,7 +5,7 @@
  */
 import { writeAtomically } from '../../lib/atomic-file.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
-import { SerialQueue } from '../../lib/serial-queue.ts';
+import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
 import type { VolumePlugin } from '../../model/values/volume-options.ts';
 import { readJson } from '../system/files.ts';
 import type { Plugins } from './plugins.ts';
@@ -22,6 +22,11 @@ export class PluginVolumes {
   readonly #plugins: Plugins;
   readonly #path: string;
   readonly #writes = new SerialQueue();
+  /**
+   * Mounts and unmounts, by volume. Some plugins only count them, so a repeated unmount would take
+   * the volume from the next task.
+   */
+  readonly #calls = new SerialQueues<string>();
   /** By id. The file is read once, so a task without plugins costs no file call. */
   #mounts: Map<string, PluginMount> | undefined;
 
@@ -48,7 +53,9 @@ export class PluginVolumes {
     const id = `${taskId}-${at}`;
     await this.#unmount((known, knownId) => knownId === id || (known.isStale === true && known.name === name));
     await this.#save(id, mount);
-    const { Mountpoint: path } = await this.#plugins.call(driver, 'VolumeDriver.Mount', { Name: name, ID: id });
+    const { Mountpoint: path } = await this.#calls.run(name, () =>
+      this.#plugins.call(driver, 'VolumeDriver.Mount', { Name: name, ID: id }),
+    );
     if (typeof path === 'string' && path.startsWith('/')) return path;
     throw new ClusterError('failed_precondition', `volume plugin "${driver}" gave no mount point for "${name}"`);
   }
@@ -80,14 +87,21 @@ export class PluginVolumes {
   }
 
   async #unmount(matches: (mount: PluginMount, id: string) => boolean): Promise<void> {
-    for (const [id, mount] of await this.#load()) {
+    const mounts = await this.#load();
+    for (const [id, mount] of mounts) {
       if (!matches(mount, id)) continue;
-      const isDone = await this.#plugins.call(mount.driver, 'VolumeDriver.Unmount', { Name: mount.name, ID: id }).then(
-        () => true,
-        (error) => isKind(error, 'failed_precondition'), // "volume is not mounted"
-      );
-      await this.#save(id, isDone ? undefined : { ...mount, isStale: true });
+      await this.#calls.run(mount.name, async () => {
+        if (mounts.get(id) === mount) await this.#unmountOne(id, mount);
+      });
     }
+  }
+
+  async #unmountOne(id: string, mount: PluginMount): Promise<void> {
+    const isDone = await this.#plugins.call(mount.driver, 'VolumeDriver.Unmount', { Name: mount.name, ID: id }).then(
+      () => true,
+      (error) => isKind(error, 'failed_precondition'), // "volume is not mounted"
+    );
+    await this.#save(id, isDone ? undefined : { ...mount, isStale: true });
   }
 
   async #load(): Promise<Map<string, PluginMount>> {

@@ -8,6 +8,7 @@
 import { chmod, chown, mkdir, readdir, rmdir, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import { isPacked } from '../../model/packed-files.ts';
 import type { FileTarget } from '../../model/spec.ts';
 import { isMissing, removeTree } from '../system/files.ts';
@@ -32,6 +33,8 @@ const defaultMode = 0o444;
 
 export class TaskFiles {
   readonly #stateDir: string;
+  /** The root goes with its last task, which must not happen while the next makes its folder. */
+  readonly #rootChanges = new SerialQueue();
   #root: Promise<string> | undefined;
 
   constructor(stateDir: string) {
@@ -45,8 +48,12 @@ export class TaskFiles {
     owner: Owner = { uid: 0, gid: 0 },
   ): Promise<readonly FileMount[]> {
     if (files.length === 0) return [];
-    const directory = join(await privateDirectory(await this.#rootDirectory()), taskId);
-    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const root = await this.#rootDirectory();
+    const directory = join(root, taskId);
+    await this.#rootChanges.run(async () => {
+      await privateDirectory(root);
+      await mkdir(directory, { recursive: true, mode: 0o700 });
+    });
     const mounts: FileMount[] = [];
     for (const [at, entry] of files.entries()) {
       const source = join(directory, `${at}`);
@@ -67,7 +74,7 @@ export class TaskFiles {
     await this.erase(taskId);
     const root = await this.#rootDirectory();
     // Succeeds only after the last task's files are gone.
-    await rmdir(root).catch(() => {});
+    await this.#rootChanges.run(() => rmdir(root)).catch(() => {});
   }
 
   async list(): Promise<readonly string[]> {

@@ -41,6 +41,8 @@ export class VolumeMounts {
    * Serialises the records of which task uses which mount. They are on tmpfs, so they never block.
    */
   readonly #notes = new SerialQueue();
+  /** By task: both its end and its removal release it. */
+  readonly #releases = new SerialQueues<string>();
 
   constructor(options: VolumeMountsOptions) {
     this.#options = options;
@@ -78,9 +80,14 @@ export class VolumeMounts {
   }
 
   /** Unmounts what no other task uses. */
-  async release(taskId: string): Promise<void> {
+  release(taskId: string): Promise<void> {
+    return this.#releases.run(taskId, () => this.#release(taskId));
+  }
+
+  async #release(taskId: string): Promise<void> {
     const own = this.#usesOf(taskId);
-    const keys = await namesIn(own);
+    // Even a look into the tmpfs keeps it busy, and would fail its unmount.
+    const keys = await this.#notes.run(() => namesIn(own));
     if (keys.length === 0) return;
     // Unmount subpaths before the volumes that contain them.
     for (const key of keys.toSorted((a, b) => Number(b.startsWith(taskId)) - Number(a.startsWith(taskId)))) {
