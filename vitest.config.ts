@@ -47,7 +47,7 @@ const more = {
     'test/sim/{obstacles,unfit,clones,releases,constraints}.test.ts',
   ],
   contract: [
-    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,restic,restic-storage,volume-archives,volume-move,volume-passes,volume-saves,volume-snapshots,volume-plugins}.test.ts',
+    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,last-user,mount-debian13,nfs,proxy*,restic,restic-storage,volume-archives,volume-move,volume-passes,volume-saves,volume-snapshots,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
