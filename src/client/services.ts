@@ -14,6 +14,8 @@ export interface ServiceUpdateOptions {
   readonly rollback?: boolean;
   readonly registryAuth?: string;
   readonly step?: DeployStep;
+  /** With `step`: the git commit that the image was built from. */
+  readonly commit?: string;
 }
 
 export class ServicesClient {
@@ -42,10 +44,11 @@ export class ServicesClient {
     spec: ServiceSpec,
     registryAuth?: string,
     step?: DeployStep,
+    commit?: string,
   ): Promise<{ ID: string; Warnings?: string[] | null }> {
     await this.checkLabels(spec);
     return this.#http.json('POST', '/services/create', {
-      query: { step: step && JSON.stringify(step) },
+      query: { step: step && JSON.stringify(step), commit },
       body: spec,
       ...authHeader(registryAuth),
     });
@@ -58,6 +61,7 @@ export class ServicesClient {
       registryAuthFrom: 'spec',
       rollback: options.rollback === true ? 'previous' : undefined,
       step: options.step && JSON.stringify(options.step),
+      commit: options.commit,
     };
     return this.#http.json('POST', `/services/${enc(id)}/update`, {
       query,

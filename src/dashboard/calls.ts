@@ -9,7 +9,7 @@ import { invalid, isKind } from '../lib/errors.ts';
 import type { Random } from '../lib/random.ts';
 import type { Status } from '../live/health.ts';
 import { withoutDigest } from '../live/rows.ts';
-import { outcomeText } from '../live/update-text.ts';
+import { outcomeText, shortenCommit } from '../live/update-text.ts';
 import { isUnderWay, moveText } from '../model/rebalancing.ts';
 import { describeSpec } from '../model/spec-diff.ts';
 import { type Action, networkNames, prepareAction } from './actions.ts';
@@ -128,6 +128,7 @@ async function serviceDetails(client: Client, id: string): Promise<ServiceDetail
         number: revision.Revision,
         since: Date.parse(revision.Since),
         by: revision.By ?? '',
+        commit: shortenCommit(revision),
         outcome: outcomeText(revision),
         changes: before === undefined ? [`image: ${image}`] : changesOf(before, revision.Spec, networks),
       };

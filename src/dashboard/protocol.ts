@@ -81,6 +81,7 @@ export interface ServiceDetails {
   readonly revisions: readonly {
     readonly number: number;
     readonly since: number;
+    readonly commit: string;
     readonly by: string;
     readonly outcome: string;
     readonly changes: readonly string[];

@@ -21,3 +21,8 @@ export function updatesText(services: readonly ApiService[]): string {
 export function outcomeText({ IsRollback, Outcome = '' }: ApiRevision): string {
   return `${IsRollback ? 'rollback, ' : ''}${Outcome}`;
 }
+
+/** Shortens the hash, and keeps `-dirty`. Empty: the commit is not known. */
+export function shortenCommit({ Commit = '' }: ApiRevision): string {
+  return Commit.replace(/^(\w{8})\w+/, '$1');
+}

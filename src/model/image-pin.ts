@@ -12,6 +12,10 @@ export function tagOf(image: string): string {
   }
 }
 
+export function digestIn(image: string): string | undefined {
+  return image.split('@')[1];
+}
+
 /**
  * `spec` with the digest and the platforms of `current`. Undefined unless `spec` names only the tag
  * that `current` has pinned.

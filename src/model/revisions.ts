@@ -1,7 +1,7 @@
 /** Earlier specs of services, for `service history` and `service rollback`. */
 import { sameSpec } from './equal.ts';
 import type { Revision, Service } from './objects.ts';
-import type { Deployed } from './service.ts';
+import type { BuildRecord, Deployed } from './service.ts';
 import type { ServiceMode, ServiceSpec } from './spec.ts';
 import { isPaused, isUpdating } from './update.ts';
 import type { ClusterView } from './view.ts';
@@ -33,6 +33,16 @@ export function currentRevision(service: Service): Omit<Revision, 'meta'> {
     ...(author?.revision === number && { by: author.name }),
     ...(service.rollbackRevision === number && { isRollback: true }),
   };
+}
+
+/** Finds the build that made a revision's image. */
+export function findBuild(
+  { builds = [] }: Pick<Service, 'builds'>,
+  { number, spec }: Pick<Revision, 'number' | 'spec'>,
+): BuildRecord | undefined {
+  return builds.findLast(
+    ({ revision, image }) => revision <= number && image === spec.TaskTemplate.ContainerSpec.Image,
+  );
 }
 
 /** A network that was removed appears by its name, which a new network may have taken. */

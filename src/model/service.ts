@@ -19,6 +19,10 @@ export interface Service extends StoreObject {
   readonly author?: { readonly revision: number; readonly name: string };
   /** The last `stack deploy` that changed it. */
   readonly deployed?: Deployed;
+  /** Where the images of its kept revisions came from, oldest first. */
+  readonly builds?: readonly BuildRecord[];
+  /** The last images that rollbacks took from it. They outlast the revisions that had them. */
+  readonly rolledBackFrom?: readonly UndoneImage[];
   /** The progress of the running update. */
   readonly updateProgress?: UpdateProgress;
   /**
@@ -44,6 +48,20 @@ export interface Service extends StoreObject {
   readonly stopped?: true;
   /** The `specVersion` that the last `service start` began. Earlier tasks have no successor. */
   readonly startVersion?: number;
+}
+
+export interface BuildRecord {
+  /** The revision that the build made. Later ones with its image share the record. */
+  readonly revision: number;
+  readonly image: string;
+  /** Git's full hash, followed by `-dirty` if the build's context differed from it. */
+  readonly commit: string;
+}
+
+export interface UndoneImage {
+  readonly Digest: string;
+  /** Ms since the epoch. */
+  readonly At: number;
 }
 
 export const removedNamesMax = 20;

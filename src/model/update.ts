@@ -7,6 +7,7 @@ import { keepingReplicas } from './autoscale.ts';
 import { safeUpdateConfig } from './data-folders.ts';
 import { type EffectiveUpdateConfig } from './defaults.ts';
 import { sameEndpoint, sameService, sameTaskSpec } from './equal.ts';
+import { digestIn } from './image-pin.ts';
 import { isJobSpec, jobStatusAfter } from './job.ts';
 import type { Service, UpdateStatus } from './objects.ts';
 import { registryAuthFor } from './registry-auth.ts';
@@ -155,12 +156,22 @@ export function rolledBack(service: Service, { spec, message, startedAt, by }: R
     spec: keepingReplicas(spec, service.spec),
     specVersion: service.specVersion + 1,
     rollbackRevision: (service.revision ?? 1) + 1,
+    ...noteUndoneImage(service, spec, now),
     // The update loop does not handle jobs, so nothing would complete the rollback of one.
     ...(isJobSpec(spec) ? {} : { updateStatus: { state: 'rollback_started', startedAt, message } }),
     ...nextRevision(service, now),
     ...jobStatusAfter(service, spec, now),
     ...(by === 'user' ? previousOf(service) : {}),
   };
+}
+
+const undoneImagesMax = 10;
+
+function noteUndoneImage(service: Service, next: ServiceSpec, now: number): Pick<Service, 'rolledBackFrom'> {
+  const Digest = digestIn(service.spec.TaskTemplate.ContainerSpec.Image);
+  if (Digest === undefined || Digest === digestIn(next.TaskTemplate.ContainerSpec.Image)) return {};
+  const others = (service.rolledBackFrom ?? []).filter((one) => one.Digest !== Digest);
+  return { rolledBackFrom: [...others, { Digest, At: now }].slice(-undoneImagesMax) };
 }
 
 export const manualRollbackMessage = 'manually requested rollback';

@@ -1,7 +1,7 @@
-/** Finds a database whose files would go with its task. Pure. */
+/** Finds a database whose files would go with its task, or that anyone can reach. Pure. */
 
 import { databaseAt, findImageFolder } from '../model/data-folders.ts';
-import type { ServiceEntry } from './document.ts';
+import type { PortEntry, ServiceEntry } from './document.ts';
 
 export function databaseWarnings(key: string, entry: ServiceEntry): string[] {
   const { volumes = [], environment = {}, command = [], tmpfs = [] } = entry;
@@ -19,6 +19,20 @@ export function databaseWarnings(key: string, entry: ServiceEntry): string[] {
   return [
     `this database has no named volume, so it is empty after each restart or update: write volumes: ["${key}-data:${folder}"], and "${key}-data:" under the top-level volumes`,
   ];
+}
+
+/** Of SQL Server, MySQL, PostgreSQL, Redis and MongoDB. They give away an image of any name. */
+const databasePorts = [1433, 3306, 5432, 6379, 27_017];
+
+/** A port with an address of its own is the user's choice. */
+export function warnOfOpenPorts(entry: ServiceEntry, ports: readonly PortEntry[]): string[] {
+  return ports
+    .filter(({ host_ip: address = '' }) => ['', '0.0.0.0', '::', '[::]'].includes(address))
+    .filter(({ target }) => databasePorts.includes(target) || serverFolder(entry) !== undefined)
+    .map(
+      ({ target, published }) =>
+        `this database's port ${target} is published to all who can reach a node, past the host's firewall. Other services do not need that: remove the port, or write "127.0.0.1:${published || target}:${target}" in its place`,
+    );
 }
 
 /** Backups and migrations run the same images with another program. */

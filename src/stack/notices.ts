@@ -14,7 +14,7 @@ export interface Notice {
 
 /**
  * The kinds that always appear, each with its own line to write. `data`: a service may miss its
- * files. `stop`: a service will not work. All other kinds are notes.
+ * files. `stop`: a service will not work.
  */
 export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
   'no-volume': 'data',
@@ -35,6 +35,9 @@ export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
   'no-address': 'stop',
 };
 
+/** Warnings that always appear too, but about what may be meant. All other kinds are notes. */
+const cautionKinds = ['rolled-back', 'foreign-build', 'secret-in-build', 'open-database'];
+
 /** What a plan does. */
 export interface Changes {
   /** The keys of the services that it creates or changes. */
@@ -47,7 +50,7 @@ export interface Changes {
 
 export function isDue({ kind, services }: Notice, changes: Changes): boolean {
   // A build that was expected is missed most when nothing changes.
-  if (kind in warningKinds || kind === 'not-built') return true;
+  if (kind in warningKinds || cautionKinds.includes(kind) || kind === 'not-built') return true;
   // These compare with the way in which other clients read a stack.
   if (kind === 'dotenv') return changes.isTakeover;
   if (kind === 'env-syntax') return changes.isUpdate;
@@ -73,7 +76,8 @@ export function linesOf(all: readonly Notice[]): NoticeLines {
   const notices = [...new Map(all.map((one) => [one.text, one])).values()].filter(
     ({ kind, services }) => !(needKinds.includes(kind) && services?.every((key) => unplaced.has(key))),
   );
-  const weighing = (weight: string | undefined) => notices.filter(({ kind }) => warningKinds[kind] === weight);
+  const weighing = (weight: string | undefined) =>
+    notices.filter(({ kind }) => (cautionKinds.includes(kind) ? 'data' : warningKinds[kind]) === weight);
   const notes = [...groupBy(weighing(undefined), ({ kind }) => kind).values()].flatMap(folded);
   return {
     first: [...notes, ...weighing('data').map(({ text }) => `WARNING: ${text}`)],

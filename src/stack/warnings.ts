@@ -6,7 +6,7 @@ import { securityOption } from '../model/rules/host-values.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { warnOfAnonymousVolumes } from './anonymous-volumes.ts';
 import { hostNetwork, otherNames, publishedPorts, sharesNamespace } from './attachments.ts';
-import { databaseWarnings } from './databases.ts';
+import { databaseWarnings, warnOfOpenPorts } from './databases.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import type { Finding } from './location.ts';
 import { ownNameWarnings } from './own-name.ts';
@@ -38,6 +38,7 @@ export function isBridgeNetwork({ driver, external }: NetworkEntry): boolean {
 /** The other kinds are named after the key that they are about. */
 const keysOfKinds: Readonly<Record<string, string>> = {
   'no-volume': 'volumes',
+  'open-database': 'ports',
   'anonymous-volume': 'volumes',
   'docker-socket': 'volumes',
   'own-name': 'healthcheck',
@@ -68,6 +69,7 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
     restart: hasConditions(file) ? [] : restartWarnings(entry),
     command: commandWarnings(entry),
     'no-volume': databaseWarnings(name, entry),
+    'open-database': warnOfOpenPorts(entry, publishedPorts(entry, file)),
     'anonymous-volume': warnOfAnonymousVolumes(name, entry),
     'docker-socket': socketWarnings(
       entry.volumes?.map(({ type, source = '', target }) => ({ Type: type, Source: source, Target: target })),

@@ -1,4 +1,5 @@
 /** Own images on `tscluster dev`. A script stands in for the builder. */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
@@ -7,7 +8,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { createClient } from '../../src/client/index.ts';
 import { configOf, hexOf, savedFiles, tarOf } from '../../src/client/testing/archives.ts';
-import { realClock } from '../../src/lib/real.ts';
+import { createCalls } from '../../src/dashboard/calls.ts';
+import { realClock, realRandom } from '../../src/lib/real.ts';
 import { manifestTypes } from '../../src/model/manifest.ts';
 import { beCalm } from '../e2e/cluster.ts';
 import { DevHosts } from '../e2e/dev.ts';
@@ -136,6 +138,114 @@ describe('stack deploy', () => {
     prepare(['far'.repeat(1_000_000)]);
     const line = `-H ssh://host.invalid${dev.hosts[1].socket} stack deploy --build far`;
     expect(await ok(line)).toContain('Pushed 1 of 1 layers (3MB)');
+  });
+});
+
+describe('what runs is what was meant', () => {
+  async function build(stack: string, layer: string): Promise<string> {
+    prepare([dir, layer]);
+    await ok(`stack deploy -d --build ${stack}`);
+    return imageOf(`${stack}_web`);
+  }
+
+  test('a rolled-back build returns only by the printed command, or when it is pushed again', async () => {
+    compose({ web: { ...web, image: 'notes' }, worker: { image: 'notes' } });
+    const [good, bad] = [await build('notes', 'good'), await build('notes', 'bad')];
+    await ok('stack rollback -d notes');
+    for (let at = 0; at < 11; at++) await ok(`service update -d --label-add at=${at} notes_web`);
+    const said = await ok('stack deploy notes');
+    expect([await imageOf('notes_web'), await imageOf('notes_worker')]).toEqual([good, good]);
+    await ok(`${/run: tscluster (.* notes_web)/.exec(said)[1].replaceAll("'", '')} -d`);
+    await ok('stack deploy notes');
+    expect([await imageOf('notes_web'), await imageOf('notes_worker')]).toEqual([bad, good]);
+    await ok(`image load -i ${own}.tar --name notes`);
+    expect(await ok('stack deploy notes')).not.toContain('WARNING');
+    expect(await imageOf('notes_worker')).toBe(bad);
+  });
+
+  test("another stack's build is taken with a warning, and after a rollback only under a new name", async () => {
+    compose({ web: { ...web, image: 'both' } });
+    const [first, second] = [await build('live', 'first'), await build('staging', 'second')];
+    expect(await ok('stack deploy live')).toMatch(/^WARNING: live_web takes .* the stack staging\./m);
+    expect(await imageOf('live_web')).toBe(second);
+    await ok('stack rollback -d live');
+    await build('staging', 'second');
+    await ok('stack deploy live');
+    expect(await imageOf('live_web')).toBe(first);
+    await ok(`image load -i ${own}.tar --name both:2`);
+    compose({ web: { ...web, image: 'both:2' } });
+    await ok('stack deploy live');
+    expect(await imageOf('live_web')).toBe(second.replace('latest', '2'));
+  });
+
+  test('the history shows the commit of each image, and a commit alone changes nothing', async () => {
+    const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, encoding: 'utf8' };
+    const git = (line: string) =>
+      execFileSync('git', `-c user.name=test -c user.email=test@example.org ${line}`.split(' '), options);
+    const commit = () => ['add .', 'commit --allow-empty -m x', 'rev-parse HEAD'].map(git)[2].slice(0, 8);
+    write('.gitignore', 'calls\nbuilt\n*.tar');
+    git('init -qb main');
+    await build('git', 'before any commit');
+    expect(await ok('service history git_web')).not.toContain('COMMIT');
+    const first = commit();
+    await build('git', 'one');
+    const second = commit();
+    expect(await ok('stack deploy -d --build git')).toContain('0 changed');
+    write('new', '');
+    await build('git', 'two');
+    await ok('stack rollback -d git');
+    expect(await ok('service history --format {{.Revision}}={{.Commit}} git_web')).toBe(
+      `4=${first}\n3=${second}-dirty\n2=${first}\n1=`,
+    );
+    expect(await ok('service history git_web')).toContain(`${second}-dirty`);
+    expect(await ok('service history --format json git_web')).not.toContain('Commit');
+    const connect = vi.fn(createClient);
+    await ok('service ls', { createClient: async (endpoint) => connect(endpoint) });
+    const { revisions } = await createCalls(createClient(...connect.mock.lastCall), realClock, realRandom).service({
+      id: 'git_web',
+    });
+    expect(revisions.map((one) => one.commit)).toEqual([first, `${second}-dirty`, first, '']);
+  });
+
+  test("a secret's file in the context gets a warning, until the file that the builder reads has its line", async () => {
+    const secrets = { key: { file: 'key.txt' }, outside: { file: '../outside.txt' } };
+    for (const { file } of Object.values(secrets)) write(file, 'x');
+    write('compose.yaml', JSON.stringify({ services: { web: { ...web, secrets: ['key'] } }, secrets }));
+    const warnings = async () => (await ok('stack deploy --build --dry-run keys')).match(/^WARNING.*/gm);
+    expect(await warnings()).toEqual([expect.stringContaining(`"key.txt" to ${dir}/.dockerignore`)]);
+    write('.dockerignore', 'key.txt');
+    expect(await warnings()).toBeNull();
+    write('Dockerfile.dockerignore', '');
+    expect(await warnings()).toEqual([expect.stringContaining('/Dockerfile.dockerignore')]);
+  });
+
+  test("a plan that interrupts a site prints the README's line, if two tasks may run at once", async () => {
+    const [line] = /deploy: \{ update_config.*\}/.exec(
+      readFileSync(new URL('../../README.md', import.meta.url), 'utf8'),
+    );
+    const site = { ...web, 'x-routes': [{ host: 'site.internal', port: 80, tls: 'internal' }] };
+    const hints = async (keys: object) => {
+      compose({ web: { ...site, environment: { A: '1' }, ...keys } });
+      const { code, stderr } = await cli('stack diff site');
+      expect(code, stderr).toBeLessThan(2);
+      return stderr.includes(line);
+    };
+    compose({ web: site });
+    expect(await ok('stack deploy --build site')).not.toContain(line);
+    expect([await hints({}), await hints({ volumes: ['/etc:/d:ro'] })]).toEqual([true, true]);
+    for (const keys of [
+      { environment: undefined },
+      { 'x-routes': undefined },
+      { volumes: ['/d'] },
+      { volumes: ['/etc:/d'] },
+      { ports: [{ target: 81, mode: 'host' }] },
+      { 'x-exclusive': true },
+      { deploy: { update_config: { order: 'start-first' } } },
+    ])
+      expect(await hints(keys), JSON.stringify(keys)).toBe(false);
+    await ok('service scale site_web=2');
+    expect(await hints({ deploy: { replicas: 2 } })).toBe(false);
+    expect(await hints({ deploy: { replicas: 2, update_config: { parallelism: 0 } } })).toBe(true);
   });
 });
 

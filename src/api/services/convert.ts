@@ -35,7 +35,13 @@ export function convertService(service: Service, ingressPool: string) {
       JobStatus: jobStatus && convertJobStatus(jobStatus),
       ...scheduleFields(service),
     }),
-    ...nonEmpty({ TsCluster: defined({ EndpointError: service.endpointError, Deployed: service.deployed }) }),
+    ...nonEmpty({
+      TsCluster: defined({
+        EndpointError: service.endpointError,
+        Deployed: service.deployed,
+        RolledBackFrom: service.rolledBackFrom,
+      }),
+    }),
   };
 }
 

@@ -15,13 +15,16 @@ const stepRules = object<DeployStep>(
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
 
-/** Extension: the parameter `step`, with which `stack deploy` creates and updates services. */
-export function deployStep(request: FastifyRequest): { readonly step?: DeployStep } {
+/** Extension: the parameters with which `stack deploy` creates and updates services. */
+export function deployStep(request: FastifyRequest): { readonly step?: DeployStep; readonly commit?: string } {
   const text = param(request, 'step');
   if (text === '') return {};
   const step = decodeBody(Buffer.from(text), stepRules);
   if (step.Removed.length > removedNamesMax) throw invalid(`step: at most ${removedNamesMax} removed services`);
   for (const name of [step.Next, ...step.Removed].filter(Boolean)) checkName(name);
   if ((step.RouteSecrets?.length ?? 0) > secretChangesMax) throw invalid(`step: at most ${secretChangesMax} secrets`);
-  return { step };
+  const commit = param(request, 'commit');
+  if (commit === '') return { step };
+  if (!/^[0-9a-f]{40,64}(-dirty)?$/.test(commit)) throw invalid('commit: give a full hash, with or without "-dirty"');
+  return { step, commit };
 }

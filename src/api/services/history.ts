@@ -6,7 +6,7 @@ import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ApiRevision } from '../../model/messages/api-types.ts';
 import type { Service } from '../../model/objects.ts';
-import { currentRevision, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
+import { currentRevision, findBuild, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { holdOf } from '../../tasks/migration.ts';
 import { controlOf } from '../access/rights.ts';
@@ -45,6 +45,7 @@ function history(view: ClusterView, service: Service): readonly ApiRevision[] {
     Since: time(revision.since),
     Spec: convertServiceSpec(maskServiceSpec(withPresentNetworks(view, service.id, revision.spec))),
     ...defined({ By: revision.by, Outcome: revision.outcome, IsRollback: revision.isRollback }),
+    ...defined({ Commit: findBuild(service, revision)?.commit }),
   }));
 }
 

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiRevision } from '../../client/index.ts';
-import { outcomeText } from '../../live/update-text.ts';
+import { outcomeText, shortenCommit } from '../../live/update-text.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { changeText, diffSpecs } from '../../model/spec-diff.ts';
@@ -38,7 +38,10 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
     const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
     return { ...revision, isCurrent: at === 0, changes: changes.map(changeText) };
   });
-  printList(ctx, columns(ctx.clock.now()), rows, { format });
+  // Programs read the formats, so one that does not name the commit gives what it always gave.
+  const hasCommit = format === undefined ? rows.some(({ Commit }) => Commit !== undefined) : format.includes('Commit');
+  const shown = columns(ctx.clock.now()).filter(({ field }) => hasCommit || field !== 'Commit');
+  printList(ctx, shown, rows, { format });
 }
 
 function columns(now: number): readonly Column<Row>[] {
@@ -50,6 +53,7 @@ function columns(now: number): readonly Column<Row>[] {
     column('Current', 'CURRENT', (row) => (row.isCurrent ? '*' : '')),
     column('By', 'BY', (row) => row.By ?? ''),
     column('Outcome', 'OUTCOME', outcomeText),
+    column('Commit', 'COMMIT', shortenCommit),
     column('Changes', 'CHANGES', (row) => row.changes.join('; ')),
   ];
 }

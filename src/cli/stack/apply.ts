@@ -28,7 +28,7 @@ export async function applyOperations(
   deploy: Deploy,
   entries: readonly Entry[],
 ): Promise<readonly Target[]> {
-  const { operations, logins, checked } = deploy;
+  const { operations, logins, checked, commits } = deploy;
   const entryOf = (one: Operation) => entries.find(({ Kind, Name }) => Kind === one.kind && Name === one.name);
   const foreseen = new Set(checked.services?.flatMap(({ warnings }) => warnings));
   const client = await ctx.client();
@@ -46,7 +46,7 @@ export async function applyOperations(
   const targets = new Map<string, Target>();
   for (const one of services) {
     const { name, existing: before } = one;
-    const [auth, step] = [logins?.get(name), steps.get(one)];
+    const [auth, step, commit] = [logins?.get(name), steps.get(one), commits?.get(name)];
     const spec = withIds(one.spec, known);
     // The same spec stores a new login, and ends the report of a rollback. A job would run again.
     const isRefreshed =
@@ -59,8 +59,8 @@ export async function applyOperations(
         one,
         () =>
           expected === undefined
-            ? client.services.create(spec, auth, step)
-            : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step }),
+            ? client.services.create(spec, auth, step, commit)
+            : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step, commit }),
         entryOf(one),
       );
       for (const warning of Warnings ?? []) if (!foreseen.has(warning)) ctx.stderr.write(`${warning}\n`);
@@ -127,6 +127,7 @@ interface Update {
   readonly listed: ApiService | undefined;
   readonly auth: string | undefined;
   readonly step: DeployStep | undefined;
+  readonly commit: string | undefined;
 }
 
 const attemptsMax = 5;
@@ -134,7 +135,7 @@ const attemptsMax = 5;
 /** It overwrites no change that the plan did not show, except for scaling. */
 async function update(
   client: Client,
-  { spec, expected, listed, auth, step }: Update,
+  { spec, expected, listed, auth, step, commit }: Update,
 ): Promise<{ Warnings?: string[] | null }> {
   for (let attempt = 1; ; attempt++) {
     const { ID, Spec, Version } = attempt === 1 && listed ? listed : await client.services.inspect(spec.Name);
@@ -146,7 +147,7 @@ async function update(
     try {
       return await client.services.update(ID, wanted, {
         version: Version.Index,
-        ...defined({ registryAuth: auth, step }),
+        ...defined({ registryAuth: auth, step, commit }),
       });
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;

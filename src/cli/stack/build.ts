@@ -1,5 +1,6 @@
 /** `stack deploy --build`: builds all images, and only then sends the first. */
 import type { FileHandle } from 'node:fs/promises';
+import { isAbsolute } from 'node:path';
 import { scratchFile } from '../../client/archive-files.ts';
 import { placementPlatform } from '../../client/image.ts';
 import { joinPlatforms, type LocalImage, readImages } from '../../client/image-archive.ts';
@@ -10,10 +11,13 @@ import { constraintsMatch, type NodeFacts } from '../../model/values/constraint.
 import { parseImageReference } from '../../model/values/image-reference.ts';
 import { canonicalArchitecture } from '../../model/values/platform.ts';
 import { type Build, planBuilds } from '../../stack/index.ts';
+import type { Notice } from '../../stack/notices.ts';
 import type { Context, Output } from '../context.ts';
 import { manifestName, sendImage } from '../image/send.ts';
+import { findExposedSecrets } from './build-context.ts';
 import { orderBuilds } from './build-order.ts';
 import { type Builder, buildImage, findBuilder, flagOf } from './builder.ts';
+import { readCommit } from './git.ts';
 import { type PlanOptions, planDeploy, type StackSource } from './plan.ts';
 
 export interface BuildOptions extends PlanOptions {
@@ -26,8 +30,13 @@ type Pin = Pick<LocalImage, 'digest' | 'platforms'>;
 
 const unbuilt: Pin = { digest: `sha256:${'0'.repeat(64)}`, platforms: [] };
 
-/** Returns the stack with the digests of its images. A dry run sends nothing. */
-export async function buildStack(ctx: Context, source: StackSource, options: BuildOptions): Promise<StackSource> {
+/** Returns the stack with its images pinned, and adds to `notices`. A dry run sends nothing. */
+export async function buildStack(
+  ctx: Context,
+  source: StackSource,
+  options: BuildOptions,
+  notices: Notice[],
+): Promise<StackSource> {
   const builds = planBuilds(source.stack, source.loaded);
   if (builds.length === 0) return source;
   const client = await ctx.client();
@@ -36,6 +45,8 @@ export async function buildStack(ctx: Context, source: StackSource, options: Bui
   await planDeploy(ctx, draft, { ...options, resolveImage: 'never', withRegistryAuth: false });
   await client.images.checkPush();
   const [builder, nodes] = await Promise.all([findBuilder(ctx.env, options.builder), client.nodes.list()]);
+  for (const build of builds) notices.push(...(await findExposedSecrets(source.loaded.file, build, builder)));
+  const commits = await readCommits(ctx, source, builds);
   const progress = options.quiet === true ? undefined : ctx.stderr;
   const archives: FileHandle[] = [];
   try {
@@ -57,10 +68,24 @@ export async function buildStack(ctx: Context, source: StackSource, options: Bui
       const name = { ...manifestName(build.image), ...(hasHost && { reference: image.digest }) };
       await sendImage(ctx, image, name, progress === undefined);
     }
-    return pinned(source, images);
+    return { ...pinned(source, images), commits };
   } finally {
     await Promise.all(archives.map((archive) => archive.close()));
   }
+}
+
+async function readCommits(
+  ctx: Context,
+  { plan }: StackSource,
+  builds: readonly Build[],
+): Promise<ReadonlyMap<string, string>> {
+  const commits = new Map<string, string>();
+  for (const { context, services } of builds) {
+    const commit = isAbsolute(context) ? await readCommit(context, ctx.env) : undefined;
+    if (commit === undefined) continue;
+    for (const { key, spec } of plan.services) if (services.includes(key)) commits.set(spec.Name, commit);
+  }
+  return commits;
 }
 
 function pinned(source: StackSource, images: ReadonlyMap<Build, Pin>): StackSource {

@@ -27,19 +27,36 @@ export async function gitFiles(
   env: World['env'],
 ): Promise<readonly string[]> {
   if (checkoutOf(folder) === undefined) return [];
-  // In a hook these are set, and relative to another folder.
-  const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...rest } = env;
-  const options = { cwd: folder, env: rest, timeout: 60_000, maxBuffer: 2 ** 26 };
-  const { stdout } = await promisify(execFile)('git', ['ls-files', '-z', ...selections[which]], options).catch(
-    (error: unknown) => {
-      const why = codeOf(error) === 'ENOENT' ? 'install git' : messageOf(error).trim();
-      throw invalid(`is in a checkout, and git must say which of its files are ignored: ${why}`);
-    },
-  );
+  const stdout = await runGit(folder, ['ls-files', '-z', ...selections[which]], env).catch((error: unknown) => {
+    const why = codeOf(error) === 'ENOENT' ? 'install git' : messageOf(error).trim();
+    throw invalid(`is in a checkout, and git must say which of its files are ignored: ${why}`);
+  });
   // A line of `--stage` begins with the mode, which is 160000 for a submodule.
   const nameIn = (line: string) => (which === 'submodules' ? /^160000 [^\t]*\t(.*)/s.exec(line)?.[1] : line);
   return stdout
     .split('\0')
     .map(nameIn)
     .flatMap((name) => (name ? resolve(folder, name) : []));
+}
+
+/**
+ * Reads the commit that is checked out, with `-dirty` if `folder` has changed or new files.
+ * Undefined if git cannot tell: a build needs no git.
+ */
+export async function readCommit(folder: string, env: World['env']): Promise<string | undefined> {
+  try {
+    if (checkoutOf(folder) === undefined) return undefined;
+    const hash = await runGit(folder, ['rev-parse', '--verify', 'HEAD'], env);
+    const changes = await runGit(folder, ['--no-optional-locks', 'status', '--porcelain', '-unormal', '.'], env);
+    return `${hash.trim()}${changes === '' ? '' : '-dirty'}`;
+  } catch {
+    return undefined;
+  }
+}
+
+async function runGit(folder: string, args: readonly string[], env: World['env']): Promise<string> {
+  // In a hook these are set, and relative to another folder.
+  const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...rest } = env;
+  const options = { cwd: folder, env: rest, timeout: 60_000, maxBuffer: 2 ** 26 };
+  return (await promisify(execFile)('git', args, options)).stdout;
 }

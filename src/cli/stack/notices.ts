@@ -3,8 +3,10 @@
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
-import { replicasOf } from '../../model/defaults.ts';
+import { effectiveUpdateConfig, replicasOf } from '../../model/defaults.ts';
+import { isExclusive } from '../../model/lease.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
+import { listRoutedPorts } from '../../model/routing.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { StackPlan } from '../../stack/index.ts';
 import type { Changes, Notice } from '../../stack/notices.ts';
@@ -23,7 +25,7 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy): Chan
   };
 }
 
-export function leaderNotices({ services }: StackPlan, { checked }: Deploy): readonly Notice[] {
+export function leaderNotices({ services }: StackPlan, { checked, operations }: Deploy): readonly Notice[] {
   return services.flatMap(({ key, spec }) => {
     const results = (checked.services ?? []).filter(({ name }) => name === spec.Name);
     // The file's own warning has the line, and the plan shows a service's own volume.
@@ -37,8 +39,25 @@ export function leaderNotices({ services }: StackPlan, { checked }: Deploy): rea
       }),
     );
     const unplaced = results.slice(-1).flatMap(({ forecast }) => unplacedNotices(spec, forecast));
-    return [...warnings, ...unplaced].map((one) => ({ ...one, services: [key], subject: spec.Name }));
+    const before = operations.filter((one) => one.kind === 'service').find(({ name }) => name === spec.Name)?.existing;
+    const isSite = before !== undefined && [before.Spec, spec].every((one) => listRoutedPorts(one).length > 0);
+    const gaps = isSite ? results.slice(-1).flatMap(({ forecast }) => warnOfInterruption(spec, forecast)) : [];
+    return [...warnings, ...gaps, ...unplaced].map((one) => ({ ...one, services: [key], subject: spec.Name }));
   });
+}
+
+/** Speaks if all tasks of a site stop at once, although old and new ones could run side by side. */
+function warnOfInterruption(spec: ServiceSpec, { Replaced, Kept }: Forecast): readonly Notice[] {
+  const { order, parallelism } = effectiveUpdateConfig(spec.UpdateConfig);
+  const stopsAll =
+    order === 'stop-first' && Replaced > 0 && Kept === 0 && (parallelism === 0 || parallelism >= Replaced);
+  const mustRunAlone =
+    isExclusive(spec.Labels) ||
+    spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Type, ReadOnly }) => Type !== 'tmpfs' && ReadOnly !== true) ||
+    spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host');
+  if (!stopsAll || mustRunAlone) return [];
+  const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. To keep it up, write deploy: { update_config: { order: start-first, failure_action: rollback } }`;
+  return [{ kind: 'interruption', text }];
 }
 
 function unplacedNotices(spec: ServiceSpec, { Created, More }: Forecast): readonly Notice[] {

@@ -14,6 +14,7 @@ import type { PlannedMount } from '../../stack/convert.ts';
 import { imageLabel, type LoadedStack, locatedRefusal, type StackPlan } from '../../stack/index.ts';
 import { isRepeat, madeByHand } from '../../stack/last-deploy.ts';
 import { PathError } from '../../stack/location.ts';
+import type { Notice } from '../../stack/notices.ts';
 import {
   networkNames,
   type Operation,
@@ -29,6 +30,7 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { progressOf } from '../service/converge.ts';
 import { registryAuth } from '../service/registry-auth.ts';
+import { type Choice, chooseBuilds } from './earlier-builds.ts';
 import { addFileOption, type FileOptions } from './load.ts';
 
 export interface PlanOptions extends FileOptions {
@@ -51,6 +53,8 @@ export interface StackSource {
   readonly stack: string;
   readonly loaded: LoadedStack;
   readonly plan: StackPlan;
+  /** What this deploy has built from, by the name of a service. */
+  readonly commits?: ReadonlyMap<string, string>;
 }
 
 /** The maps are by the name of a service. */
@@ -62,11 +66,14 @@ export interface Deploy {
   readonly repeated?: ReadonlySet<string>;
   readonly mounts?: ReadonlyMap<string, readonly PlannedMount[] | undefined>;
   readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
+  readonly commits?: ReadonlyMap<string, string> | undefined;
+  /** About the images that it has chosen. */
+  readonly notices?: readonly Notice[];
 }
 
 export async function planDeploy(
   ctx: Context,
-  { stack, loaded, plan }: StackSource,
+  { stack, loaded, plan, commits }: StackSource,
   options: PlanOptions,
 ): Promise<Deploy> {
   const client = await ctx.client();
@@ -98,6 +105,8 @@ export async function planDeploy(
     const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
     return { ...service, spec: await resolved(ctx, service.spec, how) };
   });
+  const chosen: readonly Choice[] =
+    options.build === true ? pinned : await chooseBuilds(client, loaded.file, pinned, services);
   const present = {
     ...known,
     networks: [...external, ...known.networks],
@@ -105,7 +114,7 @@ export async function planDeploy(
     outdated,
     ...(await ended(client, services, ofStack)),
   };
-  const operations = operationsOf({ ...plan, services: pinned }, present, options.prune === true);
+  const operations = operationsOf({ ...plan, services: chosen }, present, options.prune === true);
   const checked = await check(requestOf(operations));
   const byHand = new Map<string, readonly FieldChange[]>();
   const repeated = new Set<string>();
@@ -117,7 +126,8 @@ export async function planDeploy(
     byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
   });
   const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
-  return { operations, checked, mounts, logins, byHand, repeated };
+  const notices = chosen.flatMap(({ notice }) => notice ?? []);
+  return { operations, checked, mounts, logins, byHand, repeated, commits, notices };
 }
 
 export async function readReferenced(client: Client): Promise<Referenced> {

@@ -26,8 +26,9 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
   const notices: Notice[] = [];
   try {
     const read = await readStack(ctx, stack, options, notices);
-    const source = options.build === true ? await buildStack(ctx, read, options) : read;
+    const source = options.build === true ? await buildStack(ctx, read, options, notices) : read;
     const planned = await planDeploy(ctx, source, options);
+    notices.push(...(planned.notices ?? []));
     const [saved, foreign, anonymous] = await Promise.all([
       findSavedVolumes(ctx, planned),
       foreignNotices(ctx, source, planned),

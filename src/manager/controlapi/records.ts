@@ -1,6 +1,8 @@
 /** What a change of a service leaves for `service history` and `stack rollback`. */
 import { defined } from '../../lib/defined.ts';
+import { findBuild, revisionsOf } from '../../model/revisions.ts';
 import type { DeployStep, Service } from '../../model/service.ts';
+import type { ClusterView } from '../../model/view.ts';
 
 type Draft = Omit<Service, 'meta'>;
 
@@ -20,6 +22,15 @@ export function recorded(draft: Draft, before: Service | undefined, { by, step }
     ...(isRevised && by !== undefined && { author: { revision: After.Revision, name: by } }),
     ...(step && { deployed: { ...step, At: now, After, ...(Before && { Before }) } }),
   };
+}
+
+/** Notes the commit of a new revision, and forgets those that no kept revision needs. */
+export function recordCommit(view: ClusterView, draft: Draft, commit: string | undefined): Draft {
+  if (commit === undefined) return draft;
+  const { id, spec, revision = 1, builds = [] } = draft;
+  const needed = new Set(revisionsOf(view, id).map((one) => findBuild(draft, one)));
+  const added = { revision, image: spec.TaskTemplate.ContainerSpec.Image, commit };
+  return { ...draft, builds: [...builds.filter((one) => needed.has(one)), added] };
 }
 
 /** Whether the service's last change was an earlier step of this deploy, as in a swap. */

@@ -26,7 +26,7 @@ import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
 import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
-import { recorded } from './records.ts';
+import { recordCommit, recorded } from './records.ts';
 import { resolveReferences } from './references.ts';
 import { routeWarnings } from './routes.ts';
 import { shortages } from './shortages.ts';
@@ -42,7 +42,8 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     if (tx.serviceByName(name) !== undefined) throw nameTaken('service', name);
     const spec = resolveReferences(tx, keepingReplicas(given), undefined, request.step !== undefined);
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
-    tx.create('service', recorded({ id, spec, specVersion: 1, ...more }, undefined, request, tx.now));
+    const draft = recordCommit(tx, { id, spec, specVersion: 1, ...more }, request.commit);
+    tx.create('service', recorded(draft, undefined, request, tx.now));
     return { id, warnings: [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec)] };
   });
 };
@@ -58,8 +59,12 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     checkSpec(given);
     const spec = resolveReferences(tx, keepingReplicas(given, service.spec), service.id, request.step !== undefined);
     const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
-    if (draft.revision !== service.revision) keepRevision(tx, service);
-    tx.update('service', recorded(draft, service, request, tx.now));
+    const isRevised = draft.revision !== service.revision;
+    if (isRevised) keepRevision(tx, service);
+    tx.update(
+      'service',
+      recorded(isRevised ? recordCommit(tx, draft, request.commit) : draft, service, request, tx.now),
+    );
     return {
       warnings: [
         ...updateWarnings(tx, spec),

@@ -48,7 +48,7 @@ interface Creating {
 export interface ControlMethods {
   /** `registryAuth`: see `registry-auth.ts`. */
   'service.create': {
-    request: Creating & { spec: ServiceSpec; registryAuth?: string; step?: DeployStep };
+    request: Creating & { spec: ServiceSpec; registryAuth?: string; step?: DeployStep; commit?: string };
     response: { id: string; warnings: string[] };
   };
   'service.update': {
@@ -58,6 +58,7 @@ export interface ControlMethods {
       spec: ServiceSpec;
       rollback?: boolean;
       step?: DeployStep;
+      commit?: string;
     } & RegistryAuthUpdate;
     response: { warnings: string[] };
   };

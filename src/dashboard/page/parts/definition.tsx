@@ -81,6 +81,7 @@ export function Revisions({
         Revision: ({ number, isCurrent }) => `${number}${isCurrent ? ' (current)' : ''}`,
         Outcome: ({ outcome }) => ({ text: outcome, level: levelOf(outcome) }),
         Changes: ({ changes }) => ({ text: changes.join(), view: <code class="lines">{changes.join('\n')}</code> }),
+        ...(revisions.some(({ commit }) => commit !== '') && { Commit: ({ commit }: { commit: string }) => commit }),
         By: ({ by }) => by,
         Since: ({ since }) => ({ text: '', at: since }),
       }}
