@@ -7,10 +7,12 @@ import { replicasOf } from '../model/defaults.ts';
 import { isJobSpec } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
+import { routeAddress } from '../model/routes.ts';
 import { routesOf } from '../model/routing.ts';
 import { TaskState } from '../model/task-state.ts';
 import { hasRun, isMigration } from '../tasks/migration.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
+import { describeClosedPort } from '../tasks/proof.ts';
 import { crashLoopRestarts } from '../tasks/restarts.ts';
 import { currentTask } from '../tasks/slot.ts';
 import { endedByItself, isRunningOn, isWanted } from '../tasks/task.ts';
@@ -18,6 +20,8 @@ import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
 /** A pull, a start or a move may take this long. A message then still comes within five minutes. */
 const patienceMs = 3 * 60_000;
+/** A program that runs may take this long to listen. */
+const listenMs = 30_000;
 /** A task that ends sooner has served nobody, unlike a server that exits to renew itself. */
 const briefMs = 10_000;
 
@@ -35,17 +39,33 @@ function isSite({ spec }: Service): boolean {
   return (spec.EndpointSpec?.Ports ?? []).length > 0 || routesOf(spec).length > 0;
 }
 
-/** `verb`: the subcommand of `service` that shows more. */
-function whyDown({ view, now, service, slots }: ServiceFacts): { text: string; verb: string } | undefined {
+interface Cause {
+  readonly text: string;
+  /** The subcommand of `service` that shows more. */
+  readonly verb: string;
+}
+
+function whyDown({ view, now, service, slots }: ServiceFacts): Cause | undefined {
   const others = slots.filter(
     ({ tasks }) => slotOutcome(tasks, service.startVersion) !== 'succeeded' && !keepsEnding(tasks, now),
   );
   if (slots.length > 0 && others.length === 0)
     return { text: 'its command ends with 0, but a server has to keep running in the foreground', verb: 'logs' };
   const tasks = others.flatMap((slot) => slot.tasks);
-  if (tasks.some((task) => isRunningOn(task, view.get('node', task.nodeId)))) return undefined;
+  const running = tasks.filter((task) => isRunningOn(task, view.get('node', task.nodeId)));
+  if (running.length > 0) return findClosedRoute(service, running, now);
   if (now - downSince(service, tasks) <= patienceMs) return undefined;
   return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain' };
+}
+
+/** A task whose node cannot check the port may be serving it. */
+function findClosedRoute({ spec }: Service, running: readonly Task[], now: number): Cause | undefined {
+  if (running.every(({ meta }) => now - meta.updatedAt <= listenMs)) return undefined;
+  const route = routesOf(spec).find(({ port = 0 }) =>
+    running.every(({ status }) => status.routed?.closed.includes(port)),
+  );
+  if (route?.port === undefined) return undefined;
+  return { text: `no task accepts ${routeAddress(route)}, because ${describeClosedPort(route.port)}`, verb: 'logs' };
 }
 
 /** It may be running at this moment. */

@@ -14,6 +14,7 @@ import { HostVolumes } from './data.ts';
 import { createDialer } from './dialer.ts';
 import { HostWatchdog } from './leases.ts';
 import { ProcessClock } from './process-clock.ts';
+import { Programs } from './programs.ts';
 import type { Stops } from './stops.ts';
 import type { World } from './world.ts';
 
@@ -47,6 +48,9 @@ export class AgentHost {
   removed = false;
   /** Absent: this host stores no images. */
   blobs: HostBlobs | undefined;
+  /** False: like an earlier release, from its next start on. */
+  checksPorts = true;
+  readonly programs: Programs;
   #attempts = 0;
   /** A power cut aborts it, which also ends the runtime's preparations. */
   #power = new AbortController();
@@ -73,8 +77,12 @@ export class AgentHost {
         return world.slowContainers ? slowMs : ([5, 2_000] as const);
       },
       networksMs: [1, 200],
-      program: (task, { ended }) => world.files.started(task, this, ended),
+      program: (task, { ended }) => {
+        this.programs.started(task);
+        world.files.started(task, this, ended);
+      },
     });
+    this.programs = new Programs(clock, this.executor);
     this.#disk = new TaskDisk(clock, random);
     this.#watchdog = new HostWatchdog(clock, this.executor);
     this.volumes = new HostVolumes(world, this.executor);
@@ -124,7 +132,12 @@ export class AgentHost {
         meter: this.meter,
         probes: this.probes,
       },
-      network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
+      network: networks && {
+        ...guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
+        ...(this.checksPorts && {
+          checkPort: (address, port) => clock.outside(async () => this.programs.check(address, port)),
+        }),
+      },
       db: this.#disk.open(clock),
       clock,
       random,

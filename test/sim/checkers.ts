@@ -15,6 +15,7 @@ import { Failovers } from './failovers.ts';
 import { OneWriter } from './leases.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { ProcessClock } from './process-clock.ts';
+import { Releases } from './releases.ts';
 import type { World } from './world.ts';
 
 /**
@@ -51,6 +52,7 @@ export class Checkers {
   readonly #away = new Map<string, { readonly leader: ProcessClock; readonly since: number }>();
   readonly #addresses: Addresses;
   readonly #doubles: Doubles;
+  readonly #releases: Releases;
   readonly #oneWriter: OneWriter;
   readonly failovers: Failovers;
   #newest = 0;
@@ -62,6 +64,7 @@ export class Checkers {
     this.#group = group;
     this.#addresses = new Addresses(world);
     this.#doubles = new Doubles(world);
+    this.#releases = new Releases(world);
     this.#oneWriter = new OneWriter(world);
     this.failovers = new Failovers(world);
   }
@@ -77,7 +80,7 @@ export class Checkers {
   }
 
   /** A replica applied an entry or restored a snapshot. */
-  committed(host: string, commit: CommitEvent): void {
+  committed(host: string, commit: CommitEvent, view: ClusterView): void {
     for (const event of commit.events) {
       if (event.after !== undefined) this.#sameEverywhere(host, event.table, event.after);
       if (event.table === 'task' && event.before !== undefined && event.after !== undefined)
@@ -88,6 +91,7 @@ export class Checkers {
     if (!commit.events.every(clearsAway)) this.#newestWork = commit.version;
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
+    this.#releases.committed(commit.events, view);
     this.#oneWriter.committed(commit.events);
     this.#world.files.committed(commit.events);
     this.failovers.committed(commit.events);
@@ -238,6 +242,8 @@ export class Checkers {
     for (const [slot, count] of running)
       if (count > 1 && !this.#doubleSince.has(slot)) this.#doubleSince.set(slot, now);
     for (const slot of [...this.#doubleSince.keys()]) if ((running.get(slot) ?? 0) < 2) this.#doubleSince.delete(slot);
+    if (this.#doubleSince.size > 0)
+      for (const slot of this.#releases.listWaitingSlots()) this.#doubleSince.delete(slot);
     for (const [slot, since] of this.#doubleSince) {
       if (now - since > limitMs)
         this.#world.fail(`slot ${slot} runs more than once for ${limitMs} ms though all is well`);

@@ -119,7 +119,7 @@ export class ManagerHost {
     const checkers = this.#world.checkersOf(recoveredAt);
     const log = this.#world.logOf(this.name);
     const store = new MemoryStore({ now: () => clock.now(), defer: (run) => clock.defer(run) });
-    store.subscribe((commit) => checkers.committed(this.name, commit));
+    store.subscribe((commit) => checkers.committed(this.name, commit, store.view));
     const ports: RaftPorts = {
       ...this.disk.session(),
       transport: this.#world.busOf(recoveredAt).join(identity.raftId),

@@ -3,13 +3,17 @@
  * is broken in one place, and has to object. The same scenario passes with the real product.
  */
 import { afterEach, expect, test, vi } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
 import { Brake } from '../../src/manager/dispatcher/brake.ts';
 import { Networks } from '../../src/manager/dispatcher/network/index.ts';
+import * as fallback from '../../src/manager/orchestrator/reconcile/fallback.ts';
 import * as replacement from '../../src/manager/orchestrator/reconcile/replacement.ts';
 import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
 import * as dataPath from '../../src/model/data-path-order.ts';
 import { TaskState } from '../../src/model/task-state.ts';
+import * as update from '../../src/model/update.ts';
 import * as affinity from '../../src/scheduler/volumes/affinity.ts';
+import * as proof from '../../src/tasks/proof.ts';
 import * as home from '../../src/volumes/home.ts';
 import { ClaimGate } from '../../src/worker/agent/claim-gate.ts';
 import { Run, specOf } from './run.ts';
@@ -18,6 +22,7 @@ import { cutOff, overload } from './storms.ts';
 afterEach(() => void vi.restoreAllMocks());
 
 const { decideSlot } = slots;
+const { findFallback } = fallback;
 const { hasCarriedOut, lateNodes } = dataPath;
 const { placeByVolumes } = affinity;
 const Ports = [{ TargetPort: 80, PublishedPort: 7000, Protocol: 'tcp', PublishMode: 'ingress' }] as const;
@@ -54,6 +59,28 @@ async function restore(run: Run): Promise<void> {
   await run.world.pass(5_000);
 }
 
+const site = (image: string, Order: 'stop-first' | 'start-first') => ({
+  ...web(1, Order),
+  Labels: { 'tscluster.routes': 'a.test:80,tls=off', 'tscluster.update.progress-deadline': '20s' },
+  TaskTemplate: { ContainerSpec: { Image: `registry.example/${image}` } },
+});
+
+/** Deploys `db` with an image that its node is still trying to pull. */
+async function pullInVain(run: Run): Promise<void> {
+  run.host('a1').executor.failImage('registry.example/db:9', new ClusterError('not_found', 'No such image'));
+  run.world.slowContainers = true;
+  await run.put(published(9), 0);
+  run.world.slowContainers = false;
+}
+
+async function crashInPull(run: Run): Promise<void> {
+  await pullInVain(run);
+  const { executor } = run.host('a1');
+  for (const id of executor.running()) executor.exit(id, 1);
+  await run.until('it pauses', () => run.view.serviceByName('db').updateStatus.state === 'paused');
+  await run.world.pass(15_000);
+}
+
 interface Mutant {
   readonly name: string;
   /** What happens while the product is still whole. */
@@ -64,6 +91,47 @@ interface Mutant {
 }
 
 const mutants: readonly Mutant[] = [
+  ...(['stop-first', 'start-first'] as const).map((order) => ({
+    name: `a ${order} update that waits for no port`,
+    prepare: (run: Run) => run.put(site('web:1', order)),
+    mutate: () => vi.spyOn(proof, 'listPortsToAwait').mockReturnValue([]),
+    scenario: (run: Run) => run.put(site('deaf', order), 15_000),
+    complaint:
+      order === 'stop-first' ? /completes, but has never accepted/ : /stopped for a release that has never accepted/,
+  })),
+  {
+    name: 'a paused update that keeps a task with a closed port beside the old one',
+    prepare: (run) => run.put(site('web:1', 'start-first')),
+    mutate: () => vi.spyOn(update, 'isPaused').mockReturnValue(false),
+    scenario: (run) => run.put(site('deaf', 'start-first'), 40_000),
+    complaint: /runs more than once/,
+  },
+  {
+    name: 'an update that trusts a task on a lost node',
+    prepare: (run) => run.put(published(1)),
+    mutate: () => vi.spyOn(proof, 'workedSince').mockImplementation(({ meta }) => meta.createdAt),
+    async scenario(run) {
+      await pullInVain(run);
+      run.world.network.cut('a1');
+      await run.world.pass(10_000);
+    },
+    complaint: /completes, but has never run/,
+  },
+  {
+    name: 'a slot that never returns to its old release',
+    prepare: (run) => run.put(published(1)),
+    mutate: () => vi.spyOn(fallback, 'findFallback').mockReturnValue(undefined),
+    scenario: crashInPull,
+    complaint: /stays down on a release that has never started/,
+  },
+  {
+    name: 'a slot that returns to a release before its last one',
+    prepare: (run) => run.put(published(1)).then(() => run.put(published(2), 12_000)),
+    mutate: () =>
+      vi.spyOn(fallback, 'findFallback').mockImplementation((kept, context) => findFallback(kept, context) && kept[0]),
+    scenario: crashInPull,
+    complaint: /although newer code has run/,
+  },
   {
     name: 'a brake that catches no node',
     mutate: () => vi.spyOn(Brake.prototype, 'catches').mockReturnValue(false),

@@ -1,11 +1,12 @@
 import { isIPv4 } from 'node:net';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { hasIngressPorts } from '../../model/network.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHiddenVolumes } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
+import { listOwedPorts } from '../../tasks/proof.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
 import { head, time } from '../common.ts';
@@ -82,7 +83,7 @@ function convertStatus(task: Task, unknown: string) {
     State: stateName(status.state),
     Message: status.message,
     ...(err === '' ? {} : { Err: err }),
-    ...defined({ WaitsFor: waitOf(task)?.code }),
+    ...nonEmpty({ WaitsFor: waitOf(task)?.code, ClosedPorts: listOwedPorts(task) }),
     ...(container === undefined
       ? {}
       : { ContainerStatus: { ContainerID: shownContainerId, PID: container.pid, ExitCode: container.exitCode } }),

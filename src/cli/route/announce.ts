@@ -3,15 +3,19 @@ import { isKind } from '../../lib/errors.ts';
 import { routeWarnings } from '../../live/routes.ts';
 import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
 import { routesOf } from '../../model/routing.ts';
+import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
+import { exitCodes } from '../failure.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 
 const certificateWaitMs = 60_000;
 /** A proxy tries a task every two seconds, and one without a health check may still start. */
 const acceptWaitMs = 10_000;
+/** The same for a route that worked before, whose failure fails the command. */
+const returnWaitMs = 60_000;
 
 interface Options {
   /** Default: standard error, because scripts read a service's id from standard output. */
@@ -19,6 +23,22 @@ interface Options {
   readonly quiet?: boolean | undefined;
   /** Nanoseconds for the whole wait. */
   readonly timeout?: number | undefined;
+  /** From `listWorkingRoutes`, before the change. */
+  readonly worked?: readonly string[];
+  /** Called before a route that worked is reported as broken. */
+  readonly onFailure?: () => Promise<void>;
+}
+
+type Routed = Pick<ServiceSpec, 'Name' | 'Labels'>;
+
+/** Lists the addresses that a task accepts now, of any service: a deploy may hand one over. */
+export async function listWorkingRoutes(ctx: Context): Promise<readonly string[]> {
+  const { Routes } = await read(ctx, undefined, true);
+  return Routes.filter(({ AcceptingTasks = 0 }) => AcceptingTasks > 0).map(addressOf);
+}
+
+function addressOf({ URL }: ApiRoute): string {
+  return URL.replace(/^https?:/, '');
 }
 
 /**
@@ -27,7 +47,7 @@ interface Options {
  */
 export async function announceRoutes(
   ctx: Context,
-  specs: readonly Pick<ServiceSpec, 'Name' | 'Labels'>[],
+  specs: readonly Routed[],
   options: Options,
   waitForTasks?: () => Promise<boolean>,
 ): Promise<void> {
@@ -40,7 +60,17 @@ export async function announceRoutes(
   let closed: readonly ApiRoute[] = [];
   if (waitForTasks !== undefined) {
     if (!(await waitForTasks())) return;
-    closed = await closedRoutes(ctx, names, endsAt);
+    const hasWorked = (route: ApiRoute): boolean => options.worked?.includes(addressOf(route)) === true;
+    closed = await closedRoutes(ctx, names, endsAt, (route) =>
+      hasWorked(route) ? patienceFor(route, specs) : acceptWaitMs,
+    );
+    if (closed.some(hasWorked)) {
+      await options.onFailure?.();
+      for (const route of closed.filter(hasWorked))
+        ctx.stderr.write(`Error: ${route.URL} worked before this change, but now ${closedCause(route)}\n`);
+      ctx.fail(exitCodes.failure);
+      return;
+    }
     const limit = { timeout: 0, endsAt: Math.min(endsAt, ctx.clock.monotonic() + certificateWaitMs) };
     const look = async () => {
       seen = await read(ctx, names);
@@ -63,22 +93,36 @@ export async function announceRoutes(
     say(`The proxy nodes are ${Proxies.map(({ Name, Addr }) => `${Name} (${Addr})`).join(', ')}`);
 }
 
+function patienceFor({ Service }: ApiRoute, specs: readonly Routed[]): number {
+  return Math.min(returnWaitMs, ownLabels.progressDeadline.read(specs.find(({ Name }) => Name === Service)?.Labels));
+}
+
 /** Those whose tasks run, and accept no connection of a proxy. */
-async function closedRoutes(ctx: Context, names: readonly string[], endsAt: number): Promise<readonly ApiRoute[]> {
-  const limit = { timeout: 0, endsAt: Math.min(endsAt, ctx.clock.monotonic() + acceptWaitMs) };
+async function closedRoutes(
+  ctx: Context,
+  names: readonly string[],
+  endsAt: number,
+  patienceMs: (route: ApiRoute) => number,
+): Promise<readonly ApiRoute[]> {
+  const since = ctx.clock.monotonic();
+  const limit = { timeout: 0, endsAt: Math.min(endsAt, since + returnWaitMs) };
   let closed: readonly ApiRoute[] = [];
   await waitUntil(ctx, { see: 'tscluster route ls', limit, pollMs: 500 }, async () => {
     const { Routes } = await read(ctx, names, true);
     closed = Routes.filter(({ RunningTasks, AcceptingTasks }) => RunningTasks > 0 && AcceptingTasks === 0);
-    return closed.length === 0;
+    return closed.every((route) => ctx.clock.monotonic() - since >= patienceMs(route));
   }).catch((error: unknown) => {
     if (hasEndedBy(error, 'interrupt')) throw error;
   });
   return closed;
 }
 
-function closedText({ URL, Service, Port }: ApiRoute): string {
-  return `${URL} does not work yet, since no task accepts a proxy's connections: check that ${Service} listens on 0.0.0.0:${Port}, and see "tscluster route ls"`;
+function closedText(route: ApiRoute): string {
+  return `${route.URL} does not work yet, since ${closedCause(route)}`;
+}
+
+function closedCause({ Service, Port }: ApiRoute): string {
+  return `no task accepts a proxy's connections: check that ${Service} listens on 0.0.0.0:${Port}, and see "tscluster route ls"`;
 }
 
 function noteOn({ TLS, Certificate }: ApiRoute): string {
@@ -88,13 +132,15 @@ function noteOn({ TLS, Certificate }: ApiRoute): string {
 
 type Seen = Partial<ApiRoutes> & Pick<ApiRoutes, 'Routes' | 'Warnings'> & { readonly isUnknown?: true };
 
-/** Never fails, because the change is stored. */
-async function read(ctx: Context, names: readonly string[], answers = false): Promise<Seen> {
+/** Never fails, because the change is stored. Without `names` it reads all routes. */
+async function read(ctx: Context, names: readonly string[] | undefined, answers = false): Promise<Seen> {
   try {
     const all = await (await ctx.client()).routes.list({ answers });
     return {
       ...all,
-      Routes: all.Routes.filter(({ Service, ServiceID }) => names.includes(Service) || names.includes(ServiceID)),
+      Routes: all.Routes.filter(
+        ({ Service, ServiceID }) => names === undefined || names.includes(Service) || names.includes(ServiceID),
+      ),
     };
   } catch (error) {
     if (isKind(error, 'not_found'))

@@ -40,6 +40,7 @@ export interface Progress {
 /** The current task of a slot. */
 interface Current extends TaskFacts {
   readonly id: string;
+  readonly isClosed: boolean;
   readonly text: string;
 }
 
@@ -63,7 +64,9 @@ export function progressOf(
     (task) => job || isWanted(task) || (isOneShot(Spec) && task.status.state === TaskState.complete),
   );
   const completed = job || isOneShot(Spec) ? count(current, TaskState.complete) : 0;
-  const running = count(current, TaskState.running);
+  // Only an update waits for ports.
+  const awaited = UpdateStatus?.State?.startsWith('rollback') ? [] : current.filter(({ isClosed }) => isClosed);
+  const running = count(current, TaskState.running) - awaited.length;
   const { done, total } = serviceProgress(Spec, { running, completed, desired: current.length - completed });
   const isEmpty = isGlobal({ spec: Spec }) && total === 0;
   const action = UpdateStatus?.State === 'rollback_started' ? 'rolling back update: ' : '';
@@ -95,7 +98,12 @@ function currentTasks(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): rea
   const known = new Map(nodes.map((node) => [node.ID, readNode(node)]));
   const nodeOf = (id: string) => known.get(id);
   const present = tasks
-    .map((task) => ({ ...readTask(task), id: task.ID, text: slotText(task) }))
+    .map((task) => ({
+      ...readTask(task),
+      id: task.ID,
+      text: slotText(task),
+      isClosed: task.Status.ClosedPorts !== undefined,
+    }))
     .filter((task) => !isLost(task, nodeOf(task.nodeId)));
   return slotsOf(present, nodeOf).flatMap((slot) => currentTask(slot.tasks) ?? []);
 }

@@ -11,6 +11,7 @@ import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { isAwaited } from '../../stack/last-deploy.ts';
+import { describeClosedPort } from '../../tasks/proof.ts';
 import { isOfThisRun, type Progress, progressOf } from './converge.ts';
 
 export interface Target {
@@ -41,6 +42,8 @@ export interface Look {
 
 /** A task that stops may make room within this time. */
 const roomMs = 1_000;
+/** Most programs listen within this time. */
+const listenMs = 10_000;
 const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
 
 export class Outcome {
@@ -61,6 +64,8 @@ export class Outcome {
   #hasCrashed = false;
   /** Since when the update waits for a node. Infinity: that has been said. */
   #unplacedSince: number | undefined;
+  /** By task: since when it runs with a closed port. Infinity: that has been said. */
+  readonly #closedSince = new Map<string, number>();
 
   constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
     this.target = target;
@@ -101,7 +106,7 @@ export class Outcome {
     const failure = this.#failure(look, progress, isOther);
     if (failure !== undefined) this.fail(failure);
     else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
-    if (this.verdict === undefined) news.push(...this.#noteUnplaced(look, progress));
+    if (this.verdict === undefined) news.push(...this.#noteUnplaced(look, progress), ...this.#noteClosed(look));
     if (this.verdict === undefined) this.#checkDeadline(look, progress);
     return news;
   }
@@ -145,6 +150,19 @@ export class Outcome {
     if (now - this.#unplacedSince < roomMs) return [];
     this.#unplacedSince = Number.POSITIVE_INFINITY;
     return [printable(`the update waits for a task that fits no node: ${first.Status.Err}. ${wayOn(service)}`)];
+  }
+
+  #noteClosed({ tasks, now }: Look): string[] {
+    const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts } }) => {
+      if (ClosedPorts === undefined || DesiredState !== 'running') return [];
+      const since = this.#closedSince.get(ID) ?? now;
+      const isDue = now - since >= listenMs;
+      this.#closedSince.set(ID, isDue ? Number.POSITIVE_INFINITY : since);
+      return isDue
+        ? ClosedPorts.map((port) => `the update waits for a new task whose ${describeClosedPort(port)}`)
+        : [];
+    });
+    return [...new Set(news)];
   }
 
   #noteRollback({ UpdateStatus: status, PreviousSpec }: ApiService, isOther: boolean): string[] {

@@ -21,6 +21,8 @@ export interface WaitOptions {
   readonly timeout?: number | undefined;
   /** Each line names its service. Absent: if there are several. */
   readonly named?: boolean;
+  /** Called before the failures are printed. */
+  readonly onFailure?: () => Promise<void>;
 }
 
 export function addTimeoutOption(command: Command): void {
@@ -40,6 +42,7 @@ export async function waitForServices(
   }
   const named = options.named ?? all.length > 1;
   await watch(ctx, all, { ...options, named });
+  if (all.some(({ verdict }) => typeof verdict === 'object')) await options.onFailure?.();
   // The root cause belongs in the last lines. A service that waited for it only says what it runs.
   const blocked = all.filter(({ blocker }) => blocker !== undefined);
   for (const { verdict, name, service, blocker } of new Set([...blocked.toReversed(), ...all.toReversed()])) {

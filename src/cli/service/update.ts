@@ -16,7 +16,7 @@ import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
-import { announceRoutes } from '../route/announce.ts';
+import { announceRoutes, listWorkingRoutes } from '../route/announce.ts';
 import { addCommonFlags } from './flags.ts';
 import { printChanges, showForecast } from './forecast.ts';
 import { arrangeFlags } from './help.ts';
@@ -109,11 +109,13 @@ async function update(
           flags.image ?? (await client.services.inspect(name)).Spec.TaskTemplate.ContainerSpec.Image,
         )
       : undefined;
+  const worked = flags.detach === true || flags.routeAdd === undefined ? [] : await listWorkingRoutes(ctx);
   const { warnings, before, spec } = await write(ctx, client, { name, flags, auth });
   for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${name}\n`);
   const wait = () => waitForServices(ctx, [{ ref: name, before }], flags);
-  if (flags.detach !== true) await announceRoutes(ctx, flags.routeAdd === undefined ? [] : [spec], flags, wait);
+  if (flags.detach !== true)
+    await announceRoutes(ctx, flags.routeAdd === undefined ? [] : [spec], { ...flags, worked }, wait);
 }
 
 /**

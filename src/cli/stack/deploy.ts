@@ -1,8 +1,9 @@
 import { type Command, Option } from 'commander';
+import { routesOf } from '../../model/routing.ts';
 import { linesOf } from '../../stack/notices.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { announceRoutes } from '../route/announce.ts';
+import { announceRoutes, listWorkingRoutes } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { applyOperations } from './apply.ts';
 import type { BuildOptions } from './build.ts';
@@ -10,6 +11,7 @@ import { builderNames } from './builder.ts';
 import { addPlanOptions } from './plan.ts';
 import { prepareDeploy, printLines, printNotices } from './prepare.ts';
 import { countsText, summaryText } from './summary.ts';
+import { printWayBack } from './way-back.ts';
 
 interface Options extends BuildOptions, WaitOptions {
   readonly detach?: boolean;
@@ -50,16 +52,19 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   }
   const isQuiet = options.quiet === true;
   const { first, last } = linesOf(notices);
+  const specs = source.plan.services.map(({ spec }) => spec);
+  const judgesRoutes = options.detach === false && specs.some((spec) => routesOf(spec).length > 0);
+  const worked = judgesRoutes ? await listWorkingRoutes(ctx) : [];
   const targets = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
     printNotices(ctx, notices);
     throw error;
   });
   if (!isQuiet) ctx.stdout.write(countsText(entries));
-  const specs = source.plan.services.map(({ spec }) => spec);
   const shown = { ...options, output: ctx.stdout };
   if (options.detach === false) {
     printLines(ctx, [...first, ...last]);
-    return announceRoutes(ctx, specs, shown, () => waitForServices(ctx, targets, { ...options, named: true }));
+    const waiting = { ...shown, worked, named: true, onFailure: () => printWayBack(ctx, source.stack, targets) };
+    return announceRoutes(ctx, specs, waiting, () => waitForServices(ctx, targets, waiting));
   }
   await announceRoutes(ctx, specs, shown);
   printLines(ctx, first);

@@ -11,14 +11,16 @@ import { isExclusive, leaseWaitMs } from '../../model/lease.ts';
 import { quarantineMs } from '../../model/network.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
-import { isUpdating } from '../../model/update.ts';
+import { isPaused, isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { hasRun, migrationsOf } from '../../tasks/migration.ts';
-import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
+import { isJob, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { endedByItself, isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
+import { type Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
+import { findLastRelease, supersedes } from './reconcile/fallback.ts';
 import { crashesMax } from './update/assess.ts';
 
 const historyDefault = 5;
@@ -42,7 +44,9 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   const evidence = evidenceOf(history, service);
   // It shows that its code need not wait for a migration.
   const ran = migrationsOf(service.spec.Labels).length > 0 ? history.findLast(hasRun) : undefined;
-  const isNeeded = (task: Task) => task === ran || evidence.has(task);
+  // The slot may have to go on with its spec.
+  const fallback = isUpdating(service) || isPaused(service) ? findLastRelease(history, service) : undefined;
+  const isNeeded = (task: Task) => task === ran || task === fallback || evidence.has(task);
   const old = history.slice(0, -1).filter((task) => isHistory(task) && !isNeeded(task));
   return [...unwanted, ...old.slice(0, excess)];
 }
@@ -88,7 +92,7 @@ export class ReaperLoop extends CommitLoop {
       run: () =>
         this.work(this.#steps(), {
           write: (tx, key) => {
-            for (const task of reapable(tx, key)) if (quarantinedUntil(task) <= tx.now) tx.remove('task', task.id);
+            for (const task of reapable(tx, key)) if (quarantinedUntil(task) <= tx.now) reap(tx, task);
           },
           again: (key) => this.#slots.add(key),
         }),
@@ -140,6 +144,18 @@ export class ReaperLoop extends CommitLoop {
 /** Whether the service was deleted or its update ended. Both make more tasks deletable. */
 function isOver(before: Service, after: Service | undefined): boolean {
   return after === undefined || (isUpdating(before) && !isUpdating(after));
+}
+
+/** Deletes the task, but not the fact that its code may have run. */
+function reap(tx: Transaction, task: Task): void {
+  tx.remove('task', task.id);
+  const service = tx.get('service', task.serviceId);
+  if (service === undefined || isJob(service)) return;
+  const hasMounts = (task.spec.ContainerSpec.Mounts ?? []).length > 0;
+  for (const old of hasMounts ? [...tx.tasksOfService(service.id)] : tasksInSlot(tx, service.id, slotOf(task))) {
+    if (old.runningSince !== undefined && old.isSuperseded !== true && isKept(old) && supersedes(task, old))
+      tx.update('task', { ...old, isSuperseded: true });
+  }
 }
 
 function reapable(view: ClusterView, key: string): readonly Task[] {

@@ -40,6 +40,7 @@ export interface NewTask {
   readonly replaces?: string;
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
+  readonly awaitedPorts?: readonly number[];
   readonly moveBegunAt?: number;
   readonly rebalancesTo?: string;
   readonly hasPushedImage?: true;

@@ -93,6 +93,8 @@ export interface ApiTask extends ApiObject {
     readonly Err?: string;
     /** A tscluster extension: what keeps it from getting a node. */
     readonly WaitsFor?: WaitReason['code'];
+    /** A tscluster extension: it runs, but its update waits for these routed ports. */
+    readonly ClosedPorts?: readonly number[];
     readonly Output?: ApiTaskOutput;
     /** Beside `Output`: its health check ended it, and had never passed. */
     readonly NeverHealthy?: true;

@@ -148,13 +148,13 @@ describe('a task with its own volume', () => {
     expect(world.running('db')).toEqual([task]);
   });
 
-  test('starts elsewhere with the release of an update that has completed while its node was down', async () => {
+  test('starts elsewhere with the release of an update that has waited while its node was down', async () => {
     const world = await running({ Labels: { 'tscluster.failover-delay': '1h' } });
     world.agent = (one) => (one.spec.ContainerSpec.Image === 'db:2' ? undefined : obedient(one));
     await world.spec('db', { TaskTemplate: db('data', {}, 'db:2') });
     await world.node('n1', { state: 'down' });
     await world.advance(6_000);
-    expect(world.get('db').updateStatus.state).toBe('completed');
+    expect(world.get('db').updateStatus.state).toBe('updating');
     world.agent = obedient;
     await move(world, { withoutData: true });
     await world.advance(600_000);

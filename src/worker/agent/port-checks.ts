@@ -75,7 +75,9 @@ type Findings = ReadonlyMap<number, Finding>;
 
 function readFindings(routed: RoutedPorts | undefined): Findings {
   const states = ['open', 'closed'] as const;
-  return new Map(states.flatMap((state) => (routed?.[state] ?? []).map((port) => [port, { state, doubts: 0 }])));
+  return new Map(
+    states.flatMap((state) => (routed?.[state] ?? []).map((port) => [port, { state, doubts: 0 }] as const)),
+  );
 }
 
 function listPorts(findings: Findings, wanted: PortState): readonly number[] {

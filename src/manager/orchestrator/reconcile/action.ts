@@ -25,6 +25,7 @@ export interface Creation {
   readonly replaces?: string;
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
+  readonly awaitedPorts?: readonly number[];
   readonly moveBegunAt?: number;
   readonly rebalancesTo?: string;
 }

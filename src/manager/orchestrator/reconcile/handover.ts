@@ -13,6 +13,7 @@ import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
+import { isWorking, workedSince } from '../../../tasks/proof.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
@@ -75,13 +76,13 @@ function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined
 function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
   const { now, service } = context;
-  const isRunning = fresh.status.state === TaskState.running;
+  const works = isWorking(fresh);
   // The old task need not go, so the new one has to prove itself.
   if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideTrial(pair, context);
 
-  // A paused update stops its new tasks that are not running yet.
+  // A paused update stops its new tasks that do not work yet.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
-  if (isUpdate && !isRunning && isPaused(service)) return { actions: [stop(fresh, context)] };
+  if (isUpdate && !works && isPaused(service)) return { actions: [stop(fresh, context)] };
 
   // Only the placement has changed since a move began. No update replaces the new task, because the
   // old one still meets the spec, so the move begins again.
@@ -89,7 +90,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
 
   // A task that has to leave does not wait for its successor for ever.
-  const leavesAt = isRunning ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
+  const leavesAt = works ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
   if (leavesAt <= now) return { actions: [stop(old, context)] };
 
   const { actions, wakeAt = leavesAt } = proceed(pair, context);
@@ -141,8 +142,8 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
     return { actions: fresh.status.state >= TaskState.ready ? [stop(old, context)] : [] };
   // A further attempt was created without being started.
   if (fresh.desired < TaskState.running) return { actions: [desire(fresh, TaskState.running)] };
-  // It is not healthy yet.
-  if (fresh.status.state !== TaskState.running) return { actions: [] };
+  // It is not healthy yet, or a port is still closed.
+  if (!isWorking(fresh)) return { actions: [] };
   const at = provedAt(pair, context);
   return at > now ? { actions: [], wakeAt: at } : { actions: [stop(old, context)] };
 }
@@ -154,7 +155,7 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
 function provedAt({ old, fresh }: Pair, { service, now }: SlotContext): number {
   const isLeaving = leavingSince(old) !== undefined;
   if (isLeaving || fresh.updateBegunAt === undefined || fresh.specVersion === old.specVersion) return now;
-  return (fresh.runningSince ?? now) + updateConfigOf(service).monitorMs;
+  return (workedSince(fresh) ?? now) + updateConfigOf(service).monitorMs;
 }
 
 /** The new task terminated before it took over. The restart policy decides whether to retry. */
@@ -186,7 +187,7 @@ function retryElsewhere(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creation {
-  const { restarts, handover, updateBegunAt, moveBegunAt, notBefore = 0 } = fresh;
+  const { restarts, handover, updateBegunAt, awaitedPorts, moveBegunAt, notBefore = 0 } = fresh;
   return {
     kind: 'create',
     desired: TaskState.ready,
@@ -195,7 +196,7 @@ function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creatio
     replaces: old.id,
     // A move keeps the old spec in every attempt: the new one may be held, or have failed.
     ...(moveBegunAt !== undefined && !isSettled(fresh, service) && { like: fresh.id }),
-    ...defined({ handover, updateBegunAt, moveBegunAt }),
+    ...defined({ handover, updateBegunAt, awaitedPorts, moveBegunAt }),
   };
 }
 

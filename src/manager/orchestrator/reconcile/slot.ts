@@ -17,6 +17,7 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdated } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import { slotOutcome, startsAfresh } from '../../../tasks/outcome.ts';
+import { isWorking, workedSince } from '../../../tasks/proof.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isPending, isRunningOn, isWanted, mayRunOn } from '../../../tasks/task.ts';
@@ -25,6 +26,7 @@ import { ownsVolume } from '../../../tasks/volumes.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
+import { findFallback } from './fallback.ts';
 import { decideHandover } from './handover.ts';
 import { decideLeave, findInterrupted, leaveInTurn } from './leave.ts';
 import { failoverAt, templateTaskOf } from './replacement.ts';
@@ -113,14 +115,23 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   if (intent === 'pause' || openRun(context.service.jobStatus?.schedule)?.isRestored) return { actions: [] };
 
   // A task that still serves must hand over, even if a newer one is a standby on a dead node.
-  const last = wanted.findLast((task) => isRunningOn(task, context.nodeOf(task.nodeId))) ?? wanted.at(-1);
+  const serving = wanted.findLast((task) => isRunningOn(task, context.nodeOf(task.nodeId)));
+
+  // The new release could not start here, and the old task is gone.
+  const ran = serving === undefined ? findFallback(kept, context) : undefined;
+  if (ran !== undefined) {
+    const stops = wanted.filter((task) => !mayReturn(task, context)).map((task) => stop(task, context));
+    return { actions: [...stops, successorAfterStop(ran, context)] };
+  }
+
+  const last = serving ?? wanted.at(-1);
   if (last === undefined) return { actions: fillEmptySlot(kept, context) };
   const { actions, ...waits } = replace(last, context);
   return { actions: [...actions, ...stopOthers(wanted, last, context)], ...waits };
 }
 
 /**
- * Chooses among the tasks that can stay. It prefers an up-to-date task, then a running one, then
+ * Chooses among the tasks that can stay. It prefers an up-to-date task, then a working one, then
  * the newest.
  */
 function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefined {
@@ -128,8 +139,7 @@ function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefin
   // A failed update must not replace the task that returns with its node and its volume.
   const keepsOld = wanted.length > 1 && isPaused(service) && ownsVolume(view, service.spec);
   const rank = (task: Task) =>
-    (keepsOld || isOutdated(task, service, nodeOf(task.nodeId)) ? 0 : 2) +
-    (task.status.state === TaskState.running ? 1 : 0);
+    (keepsOld || isOutdated(task, service, nodeOf(task.nodeId)) ? 0 : 2) + (isWorking(task) ? 1 : 0);
   let best: Task | undefined;
   for (const task of wanted) {
     if (canStay(task, context) && (best === undefined || rank(task) >= rank(best))) best = task;
@@ -261,10 +271,11 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
   };
 }
 
-/** If the update's task reached `running`, its successor gets a fresh progress deadline. */
-function begunAfter({ updateBegunAt, runningSince }: Task, now: number): Pick<Creation, 'updateBegunAt'> {
+/** If the update's task has worked, its successor owes nothing, and gets a fresh deadline. */
+function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | 'awaitedPorts'> {
+  const { updateBegunAt, awaitedPorts } = last;
   if (updateBegunAt === undefined) return {};
-  return { updateBegunAt: runningSince === undefined ? updateBegunAt : now };
+  return workedSince(last) === undefined ? { updateBegunAt, ...defined({ awaitedPorts }) } : { updateBegunAt: now };
 }
 
 /** The desired state of a started task: `complete` for jobs, otherwise `running`. */

@@ -2,7 +2,9 @@
 import { defined } from '../../../lib/defined.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import { isRollback } from '../../../model/update.ts';
 import { describeTaskError } from '../../../tasks/name.ts';
+import { describeClosedPort, isWorking, listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
@@ -18,17 +20,17 @@ export interface Failure {
 
 export interface Assessment {
   /**
-   * `outdated`: the update has to begin here. `underway`: it began, and the new task does not run
-   * yet. `updated`: a task of the service's spec runs. `settled`: the slot needs no update.
+   * `outdated`: the update has to begin here. `underway`: it began, and the new task does not work
+   * yet. `updated`: a task of the service's spec works. `settled`: the slot needs no update.
    */
   readonly stage: 'outdated' | 'underway' | 'updated' | 'settled';
-  /** A task runs here. Slots where none runs are updated first. */
+  /** A task works here. Slots where none does are updated first. */
   readonly running: boolean;
   /** An old task is still live alongside the up-to-date one. */
   readonly isOverlapping: boolean;
   /** When the update began in this slot. */
   readonly begunAt?: number;
-  /** `updated`: since when the new task runs. Absent: no update created it. */
+  /** `updated`: since when the new task works. Absent: no update created it. */
   readonly since?: number;
   /** The new task that failed. */
   readonly failure?: Failure;
@@ -36,6 +38,8 @@ export interface Assessment {
   readonly taskId?: string;
   /** `underway`: what the new task waits for. */
   readonly err?: string;
+  /** `underway`: the new task runs, but owes a port. */
+  readonly isClosed?: true;
 }
 
 export interface AssessContext {
@@ -65,6 +69,8 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
     return { ...common, isOverlapping, ...progressOfMissing(current, context) };
   if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current, context) };
+  const untried = kept.findLast((task) => isUntried(task, context));
+  if (untried !== undefined) return { ...common, isOverlapping, ...progressOf(untried, context) };
   const last = currentTask(kept);
   if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
   // Set if the update already tried this slot, and the restart policy or a pause ended the attempt.
@@ -72,30 +78,47 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   return { ...common, isOverlapping, stage: 'outdated', ...defined({ begunAt }) };
 }
 
-type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err'>;
+/** A new task that has lost its node before it worked has proved nothing. */
+function isUntried(task: Task, { service }: AssessContext): boolean {
+  // A global slot has no other node to try, and a rollback must reach the other slots.
+  if (task.pinned === true || isRollback(service) || task.specVersion !== service.specVersion) return false;
+  return isWanted(task) && task.updateBegunAt !== undefined && workedSince(task) === undefined;
+}
+
+type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err' | 'isClosed'>;
 
 /**
  * In a rollback, of a slot in which nothing runs. One that fits no node is no fault of the earlier
  * spec, and must not keep the other slots on the bad one. Its time counts from its last step.
  */
 function progressOfMissing(current: Task, context: AssessContext): Progress {
-  if (waitOf(current)?.code === 'node') return { stage: 'settled' };
+  if (waitOf(current)?.code === 'node' || listOwedPorts(current).length > 0) return { stage: 'settled' };
   const progress = progressOf(current, context);
   const isStarting = progress.begunAt !== undefined && current.runningSince === undefined && current.status.err === '';
   return isStarting ? { ...progress, begunAt: current.meta.updatedAt } : progress;
 }
 
 function progressOf(current: Task, context: AssessContext): Progress {
-  const { updateBegunAt, runningSince } = current;
-  if (current.status.state === TaskState.running && current.desired === TaskState.running) {
-    if (updateBegunAt === undefined || runningSince === undefined) return { stage: 'updated' };
-    return { stage: 'updated', begunAt: updateBegunAt, since: runningSince };
+  const { updateBegunAt } = current;
+  const since = workedSince(current);
+  if (isWorking(current) && current.desired === TaskState.running) {
+    if (updateBegunAt === undefined || since === undefined) return { stage: 'updated' };
+    return { stage: 'updated', begunAt: updateBegunAt, since };
   }
   if (updateBegunAt === undefined) return { stage: 'settled' };
   // Copying a volume may take longer than any progress deadline.
   if (awaitsMove(current)) return { stage: 'underway', taskId: current.id, err: current.status.err };
+  const [port] = listOwedPorts(current);
+  if (port !== undefined)
+    return {
+      stage: 'underway',
+      begunAt: updateBegunAt,
+      taskId: current.id,
+      err: describeClosedPort(port),
+      isClosed: true,
+    };
   // It ran and ended, and has no successor yet.
-  const begunAt = runningSince === undefined ? updateBegunAt : endOf(current);
+  const begunAt = since === undefined ? updateBegunAt : endOf(current);
   return {
     stage: 'underway',
     begunAt,
@@ -124,11 +147,11 @@ function failureOf(made: readonly Task[], context: AssessContext): Failure | und
 }
 
 function ranMs(task: Task): number {
-  return task.runningSince === undefined ? 0 : endOf(task) - task.runningSince;
+  return endOf(task) - (workedSince(task) ?? endOf(task));
 }
 
 function isRunning(task: Task, context: AssessContext): boolean {
-  return task.status.state === TaskState.running && !isLost(task, context.nodeOf(task.nodeId));
+  return isWorking(task) && !isLost(task, context.nodeOf(task.nodeId));
 }
 
 function isOutdated(task: Task, context: AssessContext): boolean {

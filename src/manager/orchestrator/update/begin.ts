@@ -2,8 +2,11 @@
  * The first step of an update in one slot: it creates a task of the new spec, beside or after the
  * old one. Pure.
  */
+
+import { nonEmpty } from '../../../lib/defined.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
+import { isWorking, listPortsToAwait } from '../../../tasks/proof.ts';
 import { isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';
 import type { Action, Creation } from '../reconcile/action.ts';
@@ -25,9 +28,11 @@ export function decideBegin(kept: readonly Task[], context: BeginContext): reado
   const wanted = kept.filter(isWanted);
   if (wanted.some((task) => isCurrent(task, context))) return [];
   const mayRun = (task: Task) => mayRunOn(task, context.nodeOf(task.nodeId));
-  const running = wanted.findLast((task) => task.status.state === TaskState.running && mayRun(task));
+  const started = wanted.filter((task) => task.status.state === TaskState.running && mayRun(task));
+  const running = started.findLast(isWorking) ?? started.at(-1);
   const stops = wanted.filter((task) => task !== running).map((task) => stop(task, context));
-  const creation = { kind: 'create', restarts: [], updateBegunAt: now } as const;
+  const awaitedPorts = listPortsToAwait(kept, context.service);
+  const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
   if (running !== undefined) return [...stops, beside(running, order, creation)];
   // No wanted task is running, so the new one waits only for tasks that are still stopping.
   const last = kept.findLast(mayRun);

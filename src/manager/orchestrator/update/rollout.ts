@@ -3,11 +3,11 @@
  * at any time, so a new leader continues where the old one stopped.
  *
  * As in Swarm, an update has `parallelism` lanes. A lane takes an outdated slot, waits until its
- * new task runs, waits for the delay, and takes the next slot. New tasks that end early are
+ * new task works, waits for the delay, and takes the next slot. New tasks that end early are
  * failures. When the share of failed slots is above `MaxFailureRatio`, the update pauses or rolls
  * back. After the last slot it watches for one more monitor period.
  *
- * Unlike Swarm, a new task that does not run within the progress deadline has failed; failures are
+ * Unlike Swarm, a new task that does not work within the progress deadline has failed; failures are
  * counted per slot, so a crash loop counts as one; and all progress is persisted.
  */
 
@@ -77,9 +77,9 @@ export class Rollout {
     return this.#idle.size + this.#outdated.size;
   }
 
-  /** Slots whose new task does not run yet. */
+  /** Slots whose new task does not work yet, or has failed. */
   underway(): Iterable<Slot> {
-    return this.#underway.keys();
+    return [...this.#underway.keys(), ...this.#failed.keys()];
   }
 
   /** Reassesses one slot. It keeps its queue position unless its stage changed. */
@@ -210,8 +210,8 @@ export class Rollout {
   #newFailure(now: number): Failure | undefined {
     for (const [slot, assessment] of this.#underway) {
       if (this.#overdueAt(assessment) > now || this.#failed.has(slot)) continue;
-      const { taskId = '', err = '' } = assessment;
-      const waited = `it does not run after ${this.#deadlineMs / 1000} s`;
+      const { taskId = '', err = '', isClosed } = assessment;
+      const waited = `it ${isClosed ? 'accepts no connections' : 'does not run'} after ${this.#deadlineMs / 1000} s`;
       this.#failed.set(slot, { taskId, why: err === '' ? waited : `${waited}: ${err}` });
     }
     if (updateConfigOf(this.service).failureAction === 'continue' || this.#failed.size === 0) return undefined;

@@ -1,0 +1,71 @@
+/**
+ * A release that cannot start must not keep a slot down whose old task has ended meanwhile. But old
+ * code must not meet data that new code has changed, so every doubt leaves it to a rollback. Pure.
+ */
+import type { Service, Task } from '../../../model/objects.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { TaskState } from '../../../model/task-state.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { migrationsOf } from '../../../tasks/migration.ts';
+import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
+import { slotOf } from '../../../tasks/slot.ts';
+import { endedByItself } from '../../../tasks/task.ts';
+import { isSettled } from '../../../tasks/up-to-date.ts';
+import type { SlotContext } from './action.ts';
+
+/** Returns the task whose spec the slot goes on with. `kept`: the slot's tasks, oldest first. */
+export function findFallback(kept: readonly Task[], { service, view }: SlotContext): Task | undefined {
+  const last = kept.at(-1);
+  if (service.updateStatus?.state !== 'paused' || last?.specVersion !== service.specVersion) return undefined;
+  if (last.status.state !== TaskState.rejected || !endedByItself(last)) return undefined;
+  const ran = findLastRelease(kept, service);
+  if (ran === undefined || !(endedByItself(ran) ? shouldRestart(ran) : mayMove(ran))) return undefined;
+  return mayHaveNewData(ran, service, view) ? undefined : ran;
+}
+
+/** Returns the last task that ran in the slot, if its release is an earlier one that may return. */
+export function findLastRelease(kept: readonly Task[], service: Service): Task | undefined {
+  const ran = kept.findLast(({ runningSince }) => runningSince !== undefined);
+  return ran === undefined || ran.isSuperseded === true || isSettled(ran, service) ? undefined : ran;
+}
+
+function mayHaveNewData(ran: Task, service: Service, view: ClusterView): boolean {
+  // The new task got its node only after its migrations.
+  if (migrationsOf(service.spec.Labels).length > 0) return true;
+  if ([...view.tasksOfService(service.id)].some((task) => supersedes(task, ran))) return true;
+  // The same release may have reached the files through another service.
+  return [...view.list('service')].some(
+    ({ id, spec, meta, revisedAt = meta.createdAt }) =>
+      id !== service.id &&
+      revisedAt > (ran.runningSince ?? 0) &&
+      listSharedSources(spec.TaskTemplate, ran.spec).length > 0,
+  );
+}
+
+/** Whether `task` may have run later code of the same service in the slot or files of `old`. */
+export function supersedes(task: Task, old: Task): boolean {
+  if (task.specVersion <= old.specVersion || !mayHaveStarted(task)) return false;
+  return (
+    slotOf(task) === slotOf(old) || listSharedSources(task.spec, old.spec).some((source) => !source.includes('.Task.'))
+  );
+}
+
+/** Lists the volumes and host paths that `writer` can change, and `user` mounts. */
+function listSharedSources(writer: TaskSpec, user: TaskSpec): readonly string[] {
+  const used = (user.ContainerSpec.Mounts ?? []).flatMap(({ Source }) => Source || []);
+  return (writer.ContainerSpec.Mounts ?? [])
+    .flatMap(({ Source, ReadOnly }) => (ReadOnly !== true && Source) || [])
+    .filter((source) => used.some((other) => `${source}/`.startsWith(`${other}/`) || other.startsWith(`${source}/`)));
+}
+
+/** False only if the leader never let it start, or its node has said that it did not. */
+function mayHaveStarted({ nodeId, status, runningSince, notBefore, handover, leave }: Task): boolean {
+  const { state, container } = status;
+  if (runningSince !== undefined || status.mayHaveRun === true) return true;
+  if (nodeId === '' || state < TaskState.assigned) return false;
+  if (state === TaskState.rejected && leave?.reason !== 'eviction') return false;
+  if (state === TaskState.shutdown && container === undefined) return false;
+  if (state === TaskState.starting || state === TaskState.complete || state === TaskState.failed) return true;
+  // A start removes `notBefore`, except beside the old task.
+  return notBefore === undefined || handover === 'start-first';
+}

@@ -1,0 +1,46 @@
+/** What the programs of one host have really done. The image says whether and when one listens. */
+import type { Clock } from '../../src/lib/clock.ts';
+import type { AssignedTask } from '../../src/model/messages/assignment.ts';
+import type { MemoryExecutor } from '../../src/worker/executor/memory.ts';
+import type { PortState } from '../../src/worker/network/network-driver.ts';
+
+/** The only port on which any program listens. */
+export const listenPort = 80;
+const slowMs = 20_000;
+
+export class Programs {
+  readonly #clock: Clock;
+  readonly #executor: MemoryExecutor;
+  /** By task, also those that have ended. */
+  readonly starts = new Map<string, { readonly task: AssignedTask; readonly listensAt: number }>();
+  /** The tasks that have accepted a connection. */
+  readonly answered = new Set<string>();
+  /** The host's firewall drops its own connections to containers. */
+  isFiltered = false;
+
+  constructor(clock: Clock, executor: MemoryExecutor) {
+    this.#clock = clock;
+    this.#executor = executor;
+  }
+
+  started(task: AssignedTask): void {
+    const { Image } = task.spec.ContainerSpec;
+    const afterMs = Image.includes('deaf') ? Number.POSITIVE_INFINITY : Image.includes('slow') ? slowMs : 0;
+    this.starts.set(task.id, { task, listensAt: this.#clock.monotonic() + afterMs });
+  }
+
+  /** Lists the tasks that run, and do not listen. */
+  listSilent(): readonly AssignedTask[] {
+    const running = this.#executor.running().flatMap((id) => this.starts.get(id) ?? []);
+    return running.flatMap(({ task, listensAt }) => (listensAt > this.#clock.monotonic() ? task : []));
+  }
+
+  check(address: string, port: number): PortState {
+    if (this.isFiltered) return 'unknown';
+    const id = this.#executor.running().find((one) => this.#executor.networks?.gatewayOf(one) === address);
+    const start = this.starts.get(id ?? '');
+    if (start === undefined || port !== listenPort || start.listensAt > this.#clock.monotonic()) return 'closed';
+    this.answered.add(start.task.id);
+    return 'open';
+  }
+}
