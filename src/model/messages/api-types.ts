@@ -5,7 +5,7 @@
 
 import type { ClaimState } from '../claim.ts';
 import type { Problem } from '../problem.ts';
-import type { Deployed, ServiceOutcome } from '../service.ts';
+import type { Deployed, ServiceOutcome, UndoneImage } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -60,7 +60,11 @@ export interface ApiService extends ApiObject {
   readonly Schedule?: ApiSchedule;
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string };
   /** A tscluster extension. */
-  readonly TsCluster?: { readonly EndpointError?: string; readonly Deployed?: Deployed };
+  readonly TsCluster?: {
+    readonly EndpointError?: string;
+    readonly Deployed?: Deployed;
+    readonly RolledBackFrom?: readonly UndoneImage[];
+  };
 }
 
 /** `/tscluster/services/{id}/history`: the current spec first. */
@@ -71,6 +75,8 @@ export interface ApiRevision {
   readonly By?: string;
   readonly Outcome?: string;
   readonly IsRollback?: true;
+  /** The git commit that its image was built from, perhaps with `-dirty`. */
+  readonly Commit?: string;
 }
 
 export interface ApiUpdateStatus {

@@ -92,7 +92,7 @@ describe('a task with its own volume', () => {
     ['paused', { Availability: 'pause' }, { Availability: 'active' }],
     ['down', { state: 'down' }, {}],
     ['insufficient resources', { resources: { MemoryBytes: 1 } }, { resources: { MemoryBytes: 8e9 } }],
-    ['constraints', { Labels: { disk: 'no' } }, { Labels: {} }],
+    ["constraint 'node.labels.disk!=no'", { Labels: { disk: 'no' } }, { Labels: {} }],
   ] as const)('waits after a failure and an update while its node says: %s', async (why, fault, cure) => {
     const needs = {
       Resources: { Reservations: { MemoryBytes: 1e9 } },
@@ -717,7 +717,8 @@ describe('the preview of a node', () => {
     await keeps(world, 'n1');
     expect((await preview(world, { Labels: { a: 'c' } })).Warnings).toEqual([]);
     expect((await preview(world, { Labels: { a: 'b' } })).Warnings).toEqual([
-      expect.stringContaining('db.1 will stop'),
+      "db will stop on node n1, which does not meet its constraint 'node.labels.a!=b'.",
+      expect.stringMatching(/^db.1 will stop.* --constraint-rm 'node.labels.a!=b' db; to start it empty/),
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([
