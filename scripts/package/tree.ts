@@ -43,6 +43,7 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
     [`${lib}/stop-proxy.sh`]: fill('stop-proxy.sh'),
     'lib/systemd/system/tscluster.service': fill('tscluster.service'),
     'lib/systemd/system/tscluster-halt.service': fill('tscluster-halt.service'),
+    'lib/systemd/system/system.slice.d/10-tscluster.conf': fill('system-slice.conf'),
     'share/bash-completion/completions/tscluster': completionScripts.bash,
     [`share/zsh/${zshFolder}/_tscluster`]: completionScripts.zsh,
     'share/fish/vendor_completions.d/tscluster.fish': completionScripts.fish,
