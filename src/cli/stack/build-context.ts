@@ -3,11 +3,11 @@
 import { readFile, realpath } from 'node:fs/promises';
 import { isAbsolute, relative, resolve } from 'node:path';
 import { printable } from '../../lib/text.ts';
-import { isIgnored, writeRule } from '../../stack/dockerignore.ts';
 import type { StackFile } from '../../stack/document.ts';
 import type { Build } from '../../stack/index.ts';
 import type { Notice } from '../../stack/notices.ts';
 import type { Builder } from './builder.ts';
+import { isIgnored, writeRule } from './dockerignore.ts';
 
 export async function findExposedSecrets(
   { secrets }: StackFile,
