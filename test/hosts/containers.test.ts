@@ -1,7 +1,7 @@
 /** Containers under systemd, cgroups v2, AppArmor and crun, on one guest. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { running } from '../e2e/cluster.ts';
-import { create, inside, mountSocket, pids, pingSocket, runtimeOf } from './checks.ts';
+import { converged, create, inside, mountSocket, pids, pingSocket, runtimeOf } from './checks.ts';
 import { eventually, Guest } from './guest.ts';
 import { foundAlone } from './guide.ts';
 
@@ -109,4 +109,25 @@ describe("a container that mounts the API's socket", () => {
     expect(await guest.ok(['exec', 'proxy.1', ...pingSocket])).toContain('200 OK');
     expect(await pids(guest)).toEqual(before.containers);
   });
+});
+
+test('the steps in the journal get the only manager out of a full disk', async () => {
+  await create(guest, 'writer', ['--stop-signal', 'SIGKILL', ...idle]);
+  const [{ id }] = await running(guest, 'writer');
+  const others = (await pids(guest)).filter((line) => !line.includes(id));
+  const services = await guest.ok(['service', 'ls', '--quiet']);
+  await guest.sh('fallocate -l $(($(stat -fc "%f * %S" /) - 80 * 2 ** 20)) /filler');
+  await guest.cli(['exec', 'writer.1', 'sh', '-c', 'cat /dev/zero >/big; sync; cat /dev/zero >>/big']);
+  const error = await eventually(async () => {
+    await guest.run('head -c 400000 /dev/urandom | tscluster config create c$RANDOM -');
+    const text = /is full \(ENOSPC\).*?steps above/s.exec(await guest.sh('journalctl -u tscluster -o cat -n 100'));
+    expect(text).not.toBeNull();
+    return text[0].replaceAll('SERVICE', 'writer');
+  });
+  const [untilFreed, afterwards] = error.split(/^5\. /m).map((steps) => steps.match(/^ {2}.*/gm).join('\n'));
+  expect(await guest.sh(untilFreed)).toMatch(/^\d\dM \S+ writer$/m);
+  await guest.sh(`rm /filler; ${afterwards}`);
+  await converged(guest, 'writer');
+  expect(await guest.ok(['service', 'ls', '--quiet'])).toBe(services);
+  expect(await pids(guest)).toEqual(expect.arrayContaining(others));
 });
