@@ -111,7 +111,7 @@ describe('what the allocator will lack is said at once', () => {
   test('ports', async () => {
     const { deploy } = await cluster();
     const { stderr } = await deploy(
-      `services:\n${on('default', 'a', 'ports: [1-2768]')}${on('default', 'b', 'ports: [80]')}`,
+      `services:\n${on('default', 'a', 'ports: [10001-12768]')}${on('default', 'b', 'ports: [80]')}`,
     );
     expect(stderr).toMatch(/^WILL FAIL \(1 of 1\): service app_b .* no port among 30000-32767 is free.*\n$/);
   });
