@@ -35,7 +35,7 @@ test('the operator notices problems that offer an empty start, but not the backu
     return (service) => JSON.parse(hide(JSON.stringify(problemsOf(service))));
   });
   onTestFinished(() => spy.mockRestore());
-  expect((await play(20)).failure).toContain(invariants.loses);
+  expect((await play(25)).failure).toContain(invariants.loses);
 });
 
 test('the operator notices a restore that stops all tasks of its node', async () => {
