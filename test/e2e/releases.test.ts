@@ -1,7 +1,7 @@
 /** The README's file takes good and bad releases under steady requests. Its task is on a worker. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isAll } from '../support/tier.ts';
-import { beCalm, formCluster } from './cluster.ts';
+import { beCalm, formCluster, running } from './cluster.ts';
 import { type Host, Hosts, type Result } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { Laptop } from './laptop.ts';
@@ -90,4 +90,20 @@ if (isAll)
       .toContain('port 81 is closed');
     await laptop.ok(/"(tscluster stack rollback .*)"/.exec(stderr)[1]);
     await expect.poll(answer).toBe('200 last');
+  });
+
+if (isAll)
+  test('a rollback to another bad release says that the site is still down, and how to go further back', async () => {
+    const update = (flags: string) => laptop.run(`tscluster service update ${flags} shop_web`);
+    const pausing = '--update-order stop-first --update-failure-action pause --update-progress-deadline 15s';
+    const [good] = (await manager.ok(['service', 'history', '--format', '{{.Revision}}', 'shop_web'])).split(/\s/);
+    const first = await update(`${pausing} --args 'httpd -f -p 127.0.0.1:80'`);
+    const [{ id }] = await running(manager, 'shop_web');
+    expect([first.code, first.stderr]).toEqual([1, expect.stringContaining(`Task ${id.slice(0, 12)}`)]);
+    expect(await update('--env-add TRY=2')).toMatchObject({ code: 1 });
+    const said = await laptop.ok('tscluster service rollback shop_web');
+    expect(said).toContain(`https://${site} does not work yet`);
+    const further = /"(tscluster service rollback --to .*)"/.exec(said)[1].replace('REVISION', good);
+    expect(await laptop.ok(further)).not.toContain('does not work');
+    await expect.poll(answer).toMatch(/^200 /);
   });

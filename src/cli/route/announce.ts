@@ -16,6 +16,8 @@ const certificateWaitMs = 60_000;
 const acceptWaitMs = 10_000;
 /** The same for a route that worked before, whose failure fails the command. */
 const returnWaitMs = 60_000;
+/** After a rollback, just one try of the proxy. */
+const rollbackWaitMs = 3_000;
 
 interface Options {
   /** Default: standard error, because scripts read a service's id from standard output. */
@@ -91,6 +93,16 @@ export async function announceRoutes(
   printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(Routes), ...closed.map(closedText)] });
   if (Proxies.length > 0 && Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending))
     say(`The proxy nodes are ${Proxies.map(({ Name, Addr }) => `${Name} (${Addr})`).join(', ')}`);
+}
+
+/** Warns of routes that a finished rollback leaves closed: the release before may be bad too. */
+export async function warnAfterRollback(ctx: Context, specs: readonly Routed[]): Promise<void> {
+  const names = specs.filter((spec) => routesOf(spec).length > 0).map(({ Name }) => Name);
+  if (names.length === 0) return;
+  const closed = await closedRoutes(ctx, names, Number.POSITIVE_INFINITY, () => rollbackWaitMs);
+  const advise = (route: ApiRoute): string =>
+    `${closedText(route)}. To go further back, choose from "tscluster service history ${route.Service}", and run "tscluster service rollback --to REVISION ${route.Service}"`;
+  printWarnings(ctx, { Warnings: closed.map(advise) });
 }
 
 function patienceFor({ Service }: ApiRoute, specs: readonly Routed[]): number {

@@ -23,7 +23,7 @@ export async function failureReport(client: Client, service: ApiService, verdict
   const cause =
     own.findLast(({ Status }) => ['failed', 'rejected'].includes(Status.State)) ??
     own.findLast(({ Status }) => Status.State === 'complete' && !isJobSpec(service.Spec)) ??
-    own.findLast(({ Status }) => Status.State !== 'running');
+    own.findLast(({ Status }) => Status.State !== 'running' || Status.ClosedPorts !== undefined);
   if (service.TsCluster?.EndpointError) lines.push(service.TsCluster.EndpointError);
   const held = problemsIn(service).find(({ code }) => code === 'migration-failed');
   if (held !== undefined)

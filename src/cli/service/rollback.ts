@@ -4,6 +4,7 @@ import { isScaled } from '../../model/update.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { uint } from '../options.ts';
+import { warnAfterRollback } from '../route/announce.ts';
 import { printChanges } from './forecast.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
 
@@ -31,7 +32,8 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   if (options.quiet !== true) await sayWhereTo(ctx, before, options.to).catch(() => {});
   for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${name}\n`);
-  if (options.detach !== true) await waitForServices(ctx, [{ ref: name, before }], options);
+  if (options.detach === true) return;
+  if (await waitForServices(ctx, [{ ref: name, before }], options)) await warnAfterRollback(ctx, [before.Spec]);
 }
 
 async function sayWhereTo(ctx: Context, { ID, Spec }: ApiService, to: number | undefined): Promise<void> {

@@ -14,6 +14,7 @@ import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { ago } from '../output/time.ts';
+import { warnAfterRollback } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { during } from './apply.ts';
 import { type NamedChange, restorable } from './route-secrets.ts';
@@ -58,7 +59,9 @@ async function rollback(ctx: Context, stack: string, options: Options): Promise<
       isUnchanged: action === 'unchanged',
       ...(existing && { before: existing }),
     }));
-  if (options.detach !== true) await waitForServices(ctx, targets, { ...options, named: true });
+  if (options.detach === true) return;
+  const specs = operations.map(({ spec }) => spec);
+  if (await waitForServices(ctx, targets, { ...options, named: true })) await warnAfterRollback(ctx, specs);
 }
 
 interface Rollback {
