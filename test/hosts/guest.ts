@@ -23,6 +23,8 @@ const loadedAt = Date.now();
 const guestNow = () => loadedAt + (Date.now() - loadedAt) / slowdown;
 
 const qemu = 'qemu-system-x86_64';
+/** Without `cmpxchg16b`: under qemu 7.2, Debian 13's allocator has crashed there with damaged flags. */
+const cpu = 'Nehalem,-cx16';
 const debFile = `./${debName('amd64')}`;
 const election =
   /does not have a leader|not heard from a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
@@ -35,10 +37,14 @@ export type Content = 'bare' | 'dependencies' | Release;
 const useMirror = `printf '[Service]\\nEnvironment=TSCLUSTER_REGISTRY_MIRRORS=${registry}\\n' |
   install -D -m 644 /dev/stdin /etc/systemd/system/tscluster.service.d/mirror.conf`;
 
+/** Ends every wait, since none can succeed without that guest. */
+let panic: Error | undefined;
+
 /** Repeats `probe` until it does not throw. It leaves the guests most of the time for their work. */
 export async function eventually<T>(probe: () => Promise<T>): Promise<T> {
   const end = performance.now() + hangMs;
   for (;;) {
+    if (panic !== undefined) throw panic;
     const began = performance.now();
     try {
       return await probe();
@@ -118,6 +124,7 @@ export class Guest {
   async powerOn(qemuArgs: readonly string[] = []): Promise<void> {
     const rtc = ['-rtc', `base=${new Date(guestNow()).toISOString().slice(0, 19)}`];
     this.#qemu = this.#start('env', [...slowClock, qemu, ...this.#qemuArgs(), ...rtc, ...qemuArgs]);
+    this.#qemu.once('exit', () => this.#notePanic());
     await eventually(async () => {
       if (this.isOn) await must('ssh', ['-o', 'ConnectTimeout=60', ...this.#sshArgs(), 'true']);
     });
@@ -179,6 +186,13 @@ export class Guest {
     return this.#stdout(`tscluster ${args.join(' ')}`, await this.cli(args, input));
   }
 
+  #notePanic(): void {
+    const log = `${this.#logs}.console.log`;
+    if (!readFileSync(log, 'utf8').slice(-10_000).includes('Kernel panic')) return;
+    panic = new Error(`the kernel of ${this.name} has crashed: see ${log}`);
+    this.#connection?.kill('SIGKILL');
+  }
+
   async #off(): Promise<void> {
     await eventually(async () => expect(this.isOn, `${this.name} is on`).toBe(false));
     await this.cutPower();
@@ -210,12 +224,12 @@ export class Guest {
   #qemuArgs(): readonly string[] {
     const { index } = this.#host;
     const kernelArgs = [
-      `root=/dev/vda rw console=ttyS0 quiet systemd.firstboot=no systemd.hostname=${this.name}`,
+      `root=/dev/vda rw console=ttyS0 quiet panic=-1 systemd.firstboot=no systemd.hostname=${this.name}`,
       // For speed.
       'mitigations=off nokaslr norandmaps tsc=reliable cryptomgr.notests init_on_alloc=0 systemd.ssh_auto=no',
     ];
     return [
-      ...['-accel', 'tcg', '-cpu', 'Nehalem', '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
+      ...['-accel', 'tcg', '-cpu', cpu, '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
       ...[
         '-kernel',
         join(this.#rootDir, 'kernel'),
