@@ -11,7 +11,7 @@ import { decodeDetails, detailsHeader } from '../lib/error-details.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
 import { defaultSocket, socketGroup } from '../model/api-socket.ts';
-import { errorTrailer } from '../model/messages/api-types.ts';
+import { errorTrailer, warningsHeader } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
@@ -42,6 +42,8 @@ export interface Call {
   readonly isSlow?: boolean;
   /** Called when the daemon has accepted a stream. */
   readonly onOpen?: () => void;
+  /** Gets the warnings of an answer whose body has no place for them. */
+  readonly onWarnings?: ((warnings: readonly string[]) => void) | undefined;
 }
 
 export interface Answer {
@@ -78,6 +80,7 @@ export class Transport {
     const text = await readAll(response, this.address);
     const status = response.statusCode ?? 500;
     if (status >= 400) throw daemonError(response, text, path);
+    passWarnings(response, call);
     return { status, text, headers: response.headers };
   }
 
@@ -99,6 +102,7 @@ export class Transport {
     }
     const failure = response.trailers[errorTrailer];
     if (failure !== undefined) throw new DaemonError(500, decodeURIComponent(failure));
+    passWarnings(response, call);
   }
 
   /** An endpoint of the versioned API. Its answer is JSON, or empty. */
@@ -176,6 +180,11 @@ export class Transport {
       ...defined({ signal: call.signal }),
     };
   }
+}
+
+function passWarnings({ headers, trailers }: IncomingMessage, { onWarnings }: Call): void {
+  const text = headers[warningsHeader] ?? trailers[warningsHeader];
+  if (typeof text === 'string') onWarnings?.(decodeURIComponent(text).split('\n'));
 }
 
 async function forwarded(address: SshAddress, closed: AbortSignal) {

@@ -38,9 +38,13 @@ export class VolumesClient {
   }
 
   /** Deletes the volume and its data, on all nodes or on one. */
-  async remove(name: string, { node, force }: { readonly node?: string; readonly force?: boolean }): Promise<void> {
+  async remove(
+    name: string,
+    { node, force, onWarnings }: Pick<Call, 'onWarnings'> & { readonly node?: string; readonly force?: boolean },
+  ): Promise<void> {
     await this.#http.json('DELETE', `/volumes/${enc(name)}`, {
       query: { node, force: force === true ? 1 : undefined },
+      onWarnings,
     });
   }
 

@@ -39,5 +39,4 @@ export {
   chooseRestoreTarget,
   findRestartRefusal,
   findRestoreRefusal,
-  listRestoredOwners,
 } from './volumes/restore-target.ts';

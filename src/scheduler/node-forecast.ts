@@ -20,6 +20,7 @@ import type { VolumeCopy } from '../volumes/claims.ts';
 import { hasFiles, listClaimedCopies, listConsumers, matchesClaim } from '../volumes/claims.ts';
 import type { VolumeConsumer } from '../volumes/consumers.ts';
 import { listOwningSlots, warnOfSharedHosts } from '../volumes/data-notes.ts';
+import { warnOfCutOffTasks } from '../volumes/given-up.ts';
 import { findHome, findHomes, listDependants } from '../volumes/home.ts';
 import { findReported } from '../volumes/moves.ts';
 import { ClusterIndex } from './cluster-index.ts';
@@ -168,7 +169,12 @@ export function forecastNodeRemoval(view: ClusterView, node: Node, now: number):
   const names = [...new Set([...copies.map(({ volume }) => volume), ...(node.volumes ?? []).map(({ name }) => name)])];
   const files = `The files of these volumes stay on the disk of ${hostnameOf(node)}: ${bounded(names).join(', ')}.`;
   const Lost = names.filter((name) => findReported(node, name)?.mark === undefined);
-  return { ...nonEmpty({ Lost }), Effects: [], Warnings: [...bounded(losses), ...(names.length > 0 ? [files] : [])] };
+  const Warnings = [
+    ...bounded(losses),
+    ...bounded(warnOfCutOffTasks(view, copies)),
+    ...(names.length > 0 ? [files] : []),
+  ];
+  return { ...nonEmpty({ Lost }), Effects: [], Warnings };
 }
 
 function lossText(
@@ -181,7 +187,7 @@ function lossText(
   const loses = `${consumer.slot} loses its volume "${volume}" with node ${hostnameOf(node)}`;
   const backup = matchesClaim(claim, next?.reported) ? undefined : findBackupRecord(view, { volume, node });
   if (backup !== undefined && consumer.own.includes(volume) && needsBackup(view, consumer, backup))
-    return `${loses}, and waits; ${offerRestore(backup, now)}`;
+    return `${loses}, and waits; ${offerRestore(view, backup, now)}`;
   if (next === undefined) return `${loses}, and starts empty on another node.`;
   const host = hostnameOf(next.node);
   if (next.reported?.mark !== undefined) return `${loses}, and waits: only an old copy is left, on node ${host}.`;

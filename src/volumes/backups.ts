@@ -2,6 +2,7 @@
  * Which copies a run saves, and which backup a slot waits for (rule 8 of `model/claim.ts`). Pure.
  */
 
+import { listed } from '../lib/listed.ts';
 import type { BackupRecord, SavedClaim } from '../model/backup.ts';
 import { volumeBackupLabel } from '../model/backup-settings.ts';
 import type { Node } from '../model/objects.ts';
@@ -131,7 +132,39 @@ export function formatAge(at: number, now: number): string {
   return `${now - at < 60_000 ? 'less than a minute' : humanDuration(now - at).toLowerCase()} ago`;
 }
 
-export function offerRestore({ volume, last }: BackupRecord, now: number): string {
+/** Lists the slots that will own the restored files. */
+export function listRestoredOwners(view: ClusterView, saved: SavedClaim): readonly VolumeConsumer[] {
+  const present = findPresentCopy(view, saved);
+  const consumers = present?.claim === undefined ? listRecordedConsumers(view, saved) : listConsumers(view, present);
+  return consumers.filter(({ own }) => own.includes(saved.volume));
+}
+
+/**
+ * Names the further volumes of the tasks that get this backup, but for those that are restored
+ * `along` with it. A database with its log on a second volume does not survive files of two moments.
+ */
+export function describeOtherVolumes(
+  view: ClusterView,
+  saved: SavedClaim,
+  runId: string | undefined,
+  along: readonly string[] = [],
+): string | undefined {
+  const isOther = (name: string) => name !== saved.volume && !along.includes(name);
+  const owners = listRestoredOwners(view, saved).filter(({ own }) => own.some(isOther));
+  if (owners.length === 0) return undefined;
+  const others = [...new Set(owners.flatMap(({ own }) => own.filter(isOther)))];
+  const uses = `the tasks of ${saved.volume} also use ${listed(others)}`;
+  if (others.every((name) => listBackupRecords(view, name).length === 0)) return `${uses}, of which there is no backup`;
+  const services = [...new Set(owners.map(({ spec }) => spec.Name))];
+  const running = services.filter((name) => view.serviceByName(name)?.stopped !== true);
+  const stop = running.length === 0 ? '' : `stop ${listed(running)} first, and `;
+  const source = runId === undefined ? 'from the same backup' : `with --at ${runId}`;
+  return `${uses}: if those files belong together, ${stop}restore each volume ${source}`;
+}
+
+export function offerRestore(view: ClusterView, record: BackupRecord, now: number): string {
+  const { volume, last } = record;
   const age = last === undefined ? '' : ` from ${formatAge(last.at, now)}`;
-  return `to restore its backup${age}: tscluster volume restore ${volume}`;
+  const others = describeOtherVolumes(view, record, last?.id);
+  return `to restore its backup${age}${others === undefined ? '' : ` (${others})`}: tscluster volume restore ${volume}`;
 }

@@ -41,7 +41,7 @@ export function adviseOnOutdatedCopy(view: ClusterView, { volume, reported }: Vo
 /** Says, as the end of a sentence, how the slot can start without its home. */
 export function adviseOnWait(view: ClusterView, consumer: VolumeConsumer, home: VolumeCopy, now: number): string {
   const backup = isOutOfReach(view, home) ? findBackupRecord(view, home) : undefined;
-  return `${backup === undefined ? '' : `; ${offerRestore(backup, now)}`}${adviseOnEmptyStart(view, consumer, home)}`;
+  return `${backup === undefined ? '' : `; ${offerRestore(view, backup, now)}`}${adviseOnEmptyStart(view, consumer, home)}`;
 }
 
 /**

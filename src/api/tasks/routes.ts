@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify';
 import { exitReasonOf } from '../../legacy/reports.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
 import { type Rebalancing } from '../../model/rebalancing.ts';
@@ -67,8 +67,11 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.post('/tscluster/tasks/:id/move', async (request, reply) => {
     const to = { withoutData: flag(request, 'withoutData'), ...defined({ node: param(request, 'node') || undefined }) };
-    const { hostname } = await controlOf(context, request).call('task.move', { task: pathId(request), ...to });
-    return respond.json(reply, { Hostname: hostname });
+    const { hostname, warnings = [] } = await controlOf(context, request).call('task.move', {
+      task: pathId(request),
+      ...to,
+    });
+    return respond.json(reply, { Hostname: hostname, ...nonEmpty({ Warnings: warnings }) });
   });
 
   app.get('/tscluster/rebalance', (_, reply) => {

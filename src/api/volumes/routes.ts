@@ -17,6 +17,7 @@ import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
+import { toWarningsHeader } from '../warnings.ts';
 import { volumeArchiveRoutes } from './archive.ts';
 import { toVolumeDocument, toVolumeDocuments, type VolumeDocument } from './convert.ts';
 import { describeSparedCopies } from './spared.ts';
@@ -67,12 +68,12 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
   app.delete('/volumes/:id', async (request, reply) => {
     const node = param(request, 'node');
     const only = node === '' ? {} : { node };
-    await controlOf(context, request).call('volume.remove', {
+    const { warnings } = await controlOf(context, request).call('volume.remove', {
       name: pathId(request),
       force: flag(request, 'force'),
       ...only,
     });
-    return respond.empty(reply, 204);
+    return respond.empty(reply.headers(toWarningsHeader(warnings)), 204);
   });
 
   app.post('/volumes/prune', async (request, reply) => {

@@ -73,6 +73,11 @@ export class Progress {
     return this.#step?.Bytes ?? 0;
   }
 
+  /** Adds a warning, unless an earlier volume has given the same. */
+  warn(text: string): void {
+    if (!this.warnings.includes(text)) this.warnings.push(text);
+  }
+
   begin(text: string, totalBytes?: number): void {
     this.#step = { Text: text, Bytes: 0, ...defined({ Total: totalBytes }) };
   }

@@ -11,13 +11,19 @@ import type { Labels } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHeldNodeIds, type VolumeHold } from '../../model/volume-hold.ts';
-import { chooseRestoreTarget, findRestoreRefusal, listRestoredOwners } from '../../scheduler/index.ts';
+import { chooseRestoreTarget, findRestoreRefusal } from '../../scheduler/index.ts';
 import { imaginedTask } from '../../tasks/imagined.ts';
 import { isMigration } from '../../tasks/migration.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { findDefinition, isRemote, listMounts } from '../../tasks/volumes.ts';
-import { findBackupRecord, findPresentCopy, listAwaitedBackups, listBackupRecords } from '../../volumes/backups.ts';
+import {
+  findBackupRecord,
+  findPresentCopy,
+  listAwaitedBackups,
+  listBackupRecords,
+  listRestoredOwners,
+} from '../../volumes/backups.ts';
 import { isOutOfReach, listClaimedCopies, listOwners, type VolumeCopy } from '../../volumes/claims.ts';
 import { mayLiveOn } from '../../volumes/consumers.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';

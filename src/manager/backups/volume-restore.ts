@@ -32,6 +32,8 @@ import { findRestartRefusal } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isWanted } from '../../tasks/task.ts';
+import { findPresentCopy } from '../../volumes/backups.ts';
+import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { askToLeave } from '../store/leave.ts';
@@ -81,7 +83,7 @@ export class VolumeRestore {
       await store.transact((tx) => this.#begin(tx));
       await this.#sendWhenFree();
       await waitUntil(this.#context, listedLimitMs, () => this.#isListed(store.view));
-      await store.transact((tx) => this.#adopt(tx));
+      for (const warning of await store.transact((tx) => this.#adopt(tx))) progress.warn(warning);
     } catch (cause) {
       await this.#abandon();
       const { kind, message } = toClusterError(cause);
@@ -205,8 +207,8 @@ export class VolumeRestore {
     return findReported(view.get('node', this.#node.id), this.#saved.volume) !== undefined;
   }
 
-  /** Gives the restored files the claim, and ends the hold. */
-  #adopt(tx: Transaction): void {
+  /** Gives the restored files the claim, and ends the hold. Returns warnings. */
+  #adopt(tx: Transaction): readonly string[] {
     const { volume } = this.#saved;
     const target = tx.get('node', this.#node.id);
     if (target === undefined) throw refused('the node was removed meanwhile');
@@ -214,8 +216,10 @@ export class VolumeRestore {
     refuseDuring(listBlockingOperations(tx, volume, this.#hold.id));
     const left = `, or delete the restored copy with "tscluster volume rm --node ${hostnameOf(target)} ${volume}"`;
     if (findUsableCopy(tx, this.#saved)?.node.id !== target.id) this.#refuseReturned(tx, left);
+    const givenUp = findPresentCopy(tx, this.#saved);
     adoptRestored(tx, this.#saved, target);
     endHold(tx, this.#hold.id);
+    return givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp]);
   }
 
   /**

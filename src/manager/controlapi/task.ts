@@ -1,5 +1,6 @@
 /** Gives a slot another home: a node with another copy of its volume, or with none. */
 
+import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, invalid, refused } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
@@ -17,6 +18,7 @@ import { findDefect, getCopy, hasFiles, isOutOfReach } from '../../volumes/claim
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { mayLiveOn } from '../../volumes/consumers.ts';
 import { findDataWait, listOwningSlots } from '../../volumes/data-notes.ts';
+import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findHomes, listOtherWriters, mayGiveUp, mayPartFrom } from '../../volumes/home.ts';
 import { findMarkedVolume } from '../../volumes/moves.ts';
 import { listBlockingOperations, refuseDuring } from '../../volumes/operations.ts';
@@ -53,7 +55,7 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
     for (const copy of lost.map((volume) => getCopy(tx, target, volume)))
       recordSlot(tx, consumer, copy, hasCopy(tx, copy) ? 'bound' : 'chosen');
     pointHistoryAt(tx, consumer, target);
-    return { hostname: hostnameOf(target) };
+    return { hostname: hostnameOf(target), ...nonEmpty({ warnings: warnOfCutOffTasks(tx, homes) }) };
   });
 
 function isAt(view: ClusterView, home: VolumeCopy, node: Node): boolean {

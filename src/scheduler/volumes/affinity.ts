@@ -275,7 +275,7 @@ function waitForRestore({ view, consumer, now }: PlacementRequest): VolumeWait |
   const [backup] = listAwaitedBackups(view, consumer);
   if (backup === undefined) return undefined;
   const { volume } = backup;
-  const err = `waiting for its volume "${volume}", which no node has; ${offerRestore(backup, now)}; ${offerEmptyStart(consumer.slot)}`;
+  const err = `waiting for its volume "${volume}", which no node has; ${offerRestore(view, backup, now)}; ${offerEmptyStart(consumer.slot)}`;
   return { err, until: forever, waitsFor: { code: 'volume', volume } };
 }
 

@@ -9,21 +9,14 @@ import { isOneOff } from '../../model/one-off.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { successorOf } from '../../tasks/imagined.ts';
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
-import { findPresentCopy } from '../../volumes/backups.ts';
-import { getCopy, isOutOfReach, listConsumers, listRecordedConsumers } from '../../volumes/claims.ts';
-import { getConsumer, mayLiveOn, type VolumeConsumer } from '../../volumes/consumers.ts';
+import { findPresentCopy, listRestoredOwners } from '../../volumes/backups.ts';
+import { getCopy, isOutOfReach } from '../../volumes/claims.ts';
+import { getConsumer, mayLiveOn } from '../../volumes/consumers.ts';
 import { findHomes } from '../../volumes/home.ts';
 import { listOperations } from '../../volumes/operations.ts';
 import { ClusterIndex } from '../cluster-index.ts';
 import { refusalAt } from '../schedule.ts';
 import { describeRefusal } from './affinity.ts';
-
-/** Lists the slots that will own the restored files. */
-export function listRestoredOwners(view: ClusterView, saved: SavedClaim): readonly VolumeConsumer[] {
-  const present = findPresentCopy(view, saved);
-  const consumers = present?.claim === undefined ? listRecordedConsumers(view, saved) : listConsumers(view, present);
-  return consumers.filter(({ own }) => own.includes(saved.volume));
-}
 
 /** Says why the files may not be restored on this node. Undefined: they may. */
 export function findRestoreRefusal(view: ClusterView, saved: SavedClaim, node: Node): string | undefined {
