@@ -43,7 +43,7 @@ const more = {
   ],
   sim: [
     'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,remedies,shutdown,silence}.test.ts',
-    'test/sim/{seeds*,moves,mutants,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
+    'test/sim/{seeds*,moves,mutants*,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
     'test/sim/{obstacles,restore-commands,unfit,clones,releases,constraints}.test.ts',
   ],
   contract: [
