@@ -40,7 +40,7 @@ function cluster() {
     usage,
     logs,
     containers: { createExec },
-    address: { kind: 'unix' },
+    addresses: [{ kind: 'unix' }],
     close: () => {},
   });
   return { source, createClient: async () => client as unknown as Client };
