@@ -127,13 +127,16 @@ export class Bystanders {
     if (task.desired !== TaskState.running || task.status.state !== TaskState.running || task.leave) return false;
     const { spec, updateStatus, stopped, startVersion = 0 } = service;
     const state = updateStatus?.state ?? 'completed';
+    // A task outlasts the removal of its constraints.
+    const freed = { ...task.spec, Placement: { ...task.spec.Placement, Constraints: [] } };
+    const isCurrent = [task.spec, freed].some((one) => isDeepStrictEqual(one, spec.TaskTemplate));
     const wanted = [...view.tasksOfService(service.id)].filter(isWanted);
     return (
       !stopped &&
       task.specVersion >= startVersion &&
       new Set(wanted.map(({ slot }) => slot)).size === spec.Mode.Replicated?.Replicas &&
       wanted.every((other) => other === task || other.slot !== task.slot) &&
-      (state.endsWith('paused') || (state.endsWith('completed') && isDeepStrictEqual(task.spec, spec.TaskTemplate))) &&
+      (state.endsWith('paused') || (state.endsWith('completed') && isCurrent)) &&
       !this.#hasOwnCause(view, task)
     );
   }
