@@ -162,3 +162,15 @@ test.each(['copying', 'stopping', 'verifying', 'switched'] as const)(
     expect(run.world.wrongService()).toBeUndefined();
   },
 );
+
+test.each(['volume restore', 'task move'])(
+  '%s is not refused for a constraint that the service has dropped',
+  async (verb) => {
+    const run = await withBackup();
+    if (verb === 'task move') {
+      run.world.files.giveUp('data', { text: '' });
+      expect(await run.call('task.move', { task: 'db.1', node: 'a2', withoutData: true })).toBe('');
+    } else expect((await run.restore('data', { force: true, node: 'a2' })).Failures).toEqual([]);
+    await run.until('db runs on a2', () => run.at() === 'a2');
+  },
+);

@@ -8,7 +8,7 @@ import { find, lookup } from '../../model/lookup.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { ClusterIndex, explanation, isReady, scheduleGroup } from '../../scheduler/index.ts';
-import { successorOf } from '../../tasks/imagined.ts';
+import { imagineSuccessor } from '../../tasks/imagined.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import { writesTo } from '../../tasks/volumes.ts';
@@ -157,7 +157,7 @@ function checkTarget(view: ClusterView, { task, slot, own }: VolumeConsumer, nod
 /** Chooses a node with room for the task's successor, before any task stops. */
 function chooseNode(view: ClusterView, nodes: readonly Node[], task: Task, now: number): Node {
   const index = ClusterIndex.of(nodes, view.list('task'), now);
-  const { placed, refusals } = scheduleGroup(index.infos(), [successorOf(task, now)], now);
+  const { placed, refusals } = scheduleGroup(index.infos(), [imagineSuccessor(view, task, now)], now);
   const node = nodes.find(({ id }) => id === placed[0]?.nodeId);
   if (node !== undefined) return node;
   throw refused(`${displayName(task, undefined)} cannot move: ${explanation(refusals)}`);

@@ -7,7 +7,7 @@ import { isUnfit } from '../../model/node.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { successorOf } from '../../tasks/imagined.ts';
+import { imagineSuccessor } from '../../tasks/imagined.ts';
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { findPresentCopy, listRestoredOwners } from '../../volumes/backups.ts';
 import { getCopy, isOutOfReach } from '../../volumes/claims.ts';
@@ -54,7 +54,7 @@ export function findRestartRefusal(
     // Any other replica may start anywhere.
     const info = task.pinned ? index.get(task.nodeId) : isOwner ? index.get(targetId) : undefined;
     // The task will have stopped, which frees its ports, its reservation and its place.
-    const filter = info && refusalAt(info, { ...successorOf(task), replaces: task.id });
+    const filter = info && refusalAt(info, { ...imagineSuccessor(view, task), replaces: task.id });
     if (info === undefined || filter === undefined) continue;
     const host = hostnameOf(info.node);
     const remedy =
