@@ -199,7 +199,15 @@ const tunnelReport = record({
 });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
-const mark = optional(record({ state: short, moveId: short, replaces: optional(short), of: optional(short) }));
+const mark = optional(
+  record({
+    state: short,
+    moveId: short,
+    replaces: optional(short),
+    oldGeneration: optional(timestamp),
+    of: optional(short),
+  }),
+);
 const stamp = optional(record({ lineage: short, generation: timestamp, supersededBy: optional(timestamp) }));
 const knownVolume = {
   name: short,
