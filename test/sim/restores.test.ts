@@ -1,5 +1,6 @@
 /** The disks are further than a restored store. `Files` checks what each container finds. */
 import { expect, test } from 'vitest';
+import { withBackup } from './backup-run.ts';
 import { Run, specOf, withDb } from './run.ts';
 
 async function emptyCluster(): Promise<Run> {
