@@ -15,6 +15,7 @@ import { ClusterIndex } from '../scheduler/cluster-index.ts';
 import type { FitContext } from '../scheduler/node-fit.ts';
 import { nodeFitOf, nodeFits } from '../scheduler/node-fit.ts';
 import { groupKey } from '../scheduler/node-info.ts';
+import { explainError } from '../scheduler/volumes/advice.ts';
 import { decidePlacement } from '../scheduler/volumes/affinity.ts';
 import { whyThere } from '../scheduler/why-there.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
@@ -162,7 +163,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (state < TaskState.assigned) {
     const { until } =
       decidePlacement(task, { view, index, now, spec: view.get('service', task.serviceId)?.spec }).wait ?? {};
-    const text = `a node: ${err || 'it is being scheduled'}`;
+    const text = `a node: ${explainError({ view, index, now }, task) || 'it is being scheduled'}`;
     return until === undefined || until === Number.POSITIVE_INFINITY ? { text } : { text, until };
   }
   if (node === undefined) return { text: 'nothing: its node was removed' };

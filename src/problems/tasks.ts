@@ -117,11 +117,10 @@ function ofRepeated(task: Task, ended: Task | undefined): SlotProblem | undefine
   return { code: 'keeps-ending', level: 'advice', text, verb: 'logs' };
 }
 
-function ofLost(task: Task, { view, now }: ServiceFacts): SlotProblem | undefined {
+function ofLost(task: Task, { view }: ServiceFacts): SlotProblem | undefined {
   const consumer = getConsumer(view, task);
   // The node's own problem says it all for a global task, and that of the volume says more.
-  if (task.pinned === true || (consumer !== undefined && findDataWait(view, consumer, now) !== undefined))
-    return undefined;
+  if (task.pinned === true || (consumer !== undefined && findDataWait(view, consumer) !== undefined)) return undefined;
   const host = getHostname(view, task.nodeId);
   const stays = mayMove(task)
     ? ''

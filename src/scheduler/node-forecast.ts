@@ -26,6 +26,7 @@ import { findReported } from '../volumes/moves.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { explanation } from './refusal-text.ts';
 import { scheduleGroup } from './schedule.ts';
+import { adviseOnWait } from './volumes/advice.ts';
 import { describeObstacle, placeByVolumes } from './volumes/affinity.ts';
 import type { MoveContext } from './volumes/move-plan.ts';
 import { listIdleCopies, planLeaving } from './volumes/move-plan.ts';
@@ -143,8 +144,10 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
       ),
     ],
     Warnings: [
-      ...waiting.filter((one) => !following.includes(one)).map((one) => waitWarning(one, now)),
-      ...(service === undefined ? [] : warnOfSharedHosts(view, listOwningSlots(view, service), targets)),
+      ...waiting.filter((one) => !following.includes(one)).map((one) => waitWarning(one, context)),
+      ...(service === undefined ? [] : warnOfSharedHosts(view, listOwningSlots(view, service), targets)).map(
+        ({ text }) => `${text}.`,
+      ),
       ...(unplaced.length > 0 ? [`${stuck} Its tasks here stop all the same.`] : []),
       ...(left.length > 0
         ? [`${spec.Name} will start elsewhere without the files that it has here in ${listed(left)}.`]
@@ -153,12 +156,14 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
   };
 }
 
-function waitWarning({ task, waitsFor, err, until, advice = '', obstacle }: WaitingTask, now: number): string {
+function waitWarning(wait: WaitingTask, context: MoveContext): string {
+  const { task, waitsFor, err, until, obstacle } = wait;
   if (waitsFor.code !== 'volume') return `${nameOf(task)} will be ${err}.`;
   const { volume } = waitsFor;
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
-  if (until === Number.POSITIVE_INFINITY) return `${stops}${advice}${describeObstacle(obstacle)}`;
-  return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;
+  if (until === Number.POSITIVE_INFINITY)
+    return [`${stops}${describeObstacle(obstacle)}`, ...adviseOnWait(context, task, wait)].join('; ');
+  return `${stops}. After ${humanDuration(until - context.now).toLowerCase()} it will start elsewhere without it.`;
 }
 
 export function forecastNodeRemoval(view: ClusterView, node: Node, now: number): NodeForecast {

@@ -9,7 +9,8 @@ import type { Move } from '../model/move.ts';
 import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { listHeldNodeIds, type VolumeHold } from '../model/volume-hold.ts';
-import { getHostname, hostnameOf, nodeReference } from '../tasks/name.ts';
+import { getHostname, hostnameOf } from '../tasks/name.ts';
+import { describeRemoval } from '../tasks/node-removal.ts';
 import { describeMove, listActiveMoves, locateFiles } from './moves.ts';
 
 /** A move or a hold, in the one form that callers need. */
@@ -93,7 +94,7 @@ function listNodesAwaitedByMove(view: ClusterView, { from, to, phase, isRecovere
 function adviseOnDeadNode(view: ClusterView, { from, to, isRecovered }: Move, dead: Node): string {
   const keepsAll = dead.id === to && !isRecovered && !isDead(view.get('node', from));
   const effect = keepsAll ? `, and node ${getHostname(view, from)} keeps all data` : '';
-  return `; node ${hostnameOf(dead)} is down: start it, or remove it with "tscluster node rm ${nodeReference(view, dead)}"${effect}`;
+  return `; node ${hostnameOf(dead)} is down: start it, or ${describeRemoval(view, dead)}${effect}`;
 }
 
 /** Whether a living node may have files that the move can still deliver. */

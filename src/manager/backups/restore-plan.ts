@@ -20,6 +20,7 @@ import { findDefinition, isRemote, listMounts } from '../../tasks/volumes.ts';
 import {
   findBackupRecord,
   findPresentCopy,
+  findUsableCopy,
   listAwaitedBackups,
   listBackupRecords,
   listRestoredOwners,
@@ -32,6 +33,8 @@ import { usesAny } from '../../volumes/moves.ts';
 import { listBlockingOperations } from '../../volumes/operations.ts';
 import { listNewestBackups, type Run, type SavedVolume } from './catalogue.ts';
 
+export { findUsableCopy };
+
 const namesShownMax = 20;
 
 export interface RestorePlan {
@@ -39,15 +42,6 @@ export interface RestorePlan {
   /** A sentence for each volume that is left as it is. */
   readonly skipped: readonly string[];
   readonly failures: readonly string[];
-}
-
-/**
- * Finds the copy that the saved volume's tasks can use now. Undefined: there is none, its node is
- * down, or it has a defect.
- */
-export function findUsableCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
-  const present = findPresentCopy(view, saved);
-  return present === undefined || isOutOfReach(view, present) ? undefined : present;
 }
 
 /**
@@ -67,7 +61,7 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
     if (operation?.deadNode !== undefined)
       plan.failures.push(`cannot restore ${volume}: the cluster is ${operation.text}`);
     else if (operation !== undefined) plan.skipped.push(`skipped ${volume}: the cluster is ${operation.text}`);
-    else if (usable !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(usable.node)} has it`);
+    else if (usable !== undefined) plan.skipped.push(describeSkipped(view, record, usable));
     else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: ${lacks}`);
     else plan.volumes.push({ ...saved, ...record });
   }
@@ -78,6 +72,12 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
   for (const { volume, node } of unsaved)
     plan.skipped.push(`skipped ${volume}: it has no backup, and its tasks wait for node ${hostnameOf(node)}`);
   return { ...plan, volumes: sortNewestFirst(plan.volumes, runs) };
+}
+
+function describeSkipped(view: ClusterView, saved: SavedClaim, { node }: VolumeCopy): string {
+  const text = `skipped ${saved.volume}: node ${hostnameOf(node)} has it`;
+  const isInUse = findPresentCopy(view, saved)?.node.id === node.id;
+  return isInUse ? text : `${text}, but its tasks wait for another copy: see "tscluster service ls"`;
 }
 
 /**

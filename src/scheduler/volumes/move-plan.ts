@@ -137,7 +137,7 @@ function findRequesterRefusal(view: ClusterView, task: Task, group: VolumeGroup)
   const other = group.source.spec.Availability === 'drain' ? others.find(isOnNode) : others[0];
   // A reader may, too, unless it is a job for which another service would have to stop.
   if (task.jobIteration === undefined || other === undefined) return undefined;
-  return `${getSlotName(other)} uses it too, and does not stop for a job that only reads: use "tscluster volume move"`;
+  return `${getSlotName(other)} uses it too, and does not stop for a job that only reads`;
 }
 
 /**

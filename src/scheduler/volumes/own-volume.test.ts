@@ -703,7 +703,7 @@ describe('the preview of a node', () => {
         'The node accepts no tasks until you activate it.',
       ],
       Warnings: [
-        'db.1 will stop and wait for this node, which has its volume "data"; to start it empty instead: tscluster task move --without-data db.1; the volume cannot move: node n1 needs rsync and a current tscluster',
+        'db.1 will stop and wait for this node, which has its volume "data"; the volume cannot move: node n1 needs rsync and a current tscluster',
         'cache will start elsewhere without the files that it has here in cache.',
         expect.stringMatching(/^big.\d will stay pending: no suitable node/),
         'once will lose 1 task, because its restart condition is "none".',
@@ -719,7 +719,7 @@ describe('the preview of a node', () => {
     expect((await preview(world, { Labels: { a: 'c' } })).Warnings).toEqual([]);
     expect((await preview(world, { Labels: { a: 'b' } })).Warnings).toEqual([
       "db will stop on node n1, which does not meet its constraint 'node.labels.a!=b'.",
-      expect.stringMatching(/^db.1 will stop.* --constraint-rm 'node.labels.a!=b' db; to start it empty/),
+      expect.stringMatching(/^db.1 will stop.* --constraint-rm 'node.labels.a!=b' db$/),
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([
