@@ -50,6 +50,8 @@ export interface Sabotage {
 }
 
 export interface WorldOptions {
+  /** Fewer hosts make a run without faults cheaper. */
+  readonly size?: { readonly managers: number; readonly agents: number };
   readonly sabotage?: Sabotage;
   /** Gets every line of the event log. */
   readonly onTrace?: (line: string) => void;
@@ -125,10 +127,12 @@ export class World {
     this.random = seededRandom(seed * 8 + 1);
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
     this.stops = new Stops(this);
-    this.managers = [1, 2, 3].map((number) => new ManagerHost(this, number));
+    const { managers, agents } = options.size ?? { managers: 3, agents: 5 };
+    const countTo = (length: number) => Array.from({ length }, (_, at) => at + 1);
+    this.managers = countTo(managers).map((number) => new ManagerHost(this, number));
     const shared = options.hasAgentOnManager === true ? this.managers[0] : undefined;
-    this.agents = [1, 2, 3, 4, 5].map((number) =>
-      number === 5 && shared !== undefined ? new ManagerAgent(this, number, shared) : new AgentHost(this, number),
+    this.agents = countTo(agents).map((number) =>
+      number === agents && shared !== undefined ? new ManagerAgent(this, number, shared) : new AgentHost(this, number),
     );
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
@@ -452,7 +456,7 @@ export class World {
     const voters = () => this.leader()?.process?.raft.status().conf.voters.length;
     await this.until(
       () =>
-        voters() === 3 && this.managers.every((host) => host.process !== undefined)
+        voters() === this.managers.length && this.managers.every((host) => host.process !== undefined)
           ? undefined
           : 'managers have not joined',
       setUpLimitMs,
