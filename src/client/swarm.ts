@@ -21,7 +21,12 @@ export interface SwarmUpdateOptions {
 type Addresses = Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined };
 
 type RepositoryOptions = Addresses & { readonly at?: string | undefined };
-type Restored = { readonly NodeID: string; readonly BackupID: string; readonly CreatedAt: string };
+type Restored = {
+  readonly NodeID: string;
+  readonly BackupID: string;
+  readonly CreatedAt: string;
+  readonly Warnings?: readonly string[];
+};
 
 function addressQuery({ ListenAddr, AdvertiseAddr, DataPathAddr }: Addresses): Query {
   return { listenAddr: ListenAddr, advertiseAddr: AdvertiseAddr, dataPathAddr: DataPathAddr };

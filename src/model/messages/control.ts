@@ -389,7 +389,7 @@ export interface NodeBackend {
    */
   restoreFrom(
     request: AddressRequest & { readonly text: string; readonly at: string },
-  ): Promise<{ nodeId: string; run: RunMark }>;
+  ): Promise<{ nodeId: string; run: RunMark; warnings?: readonly string[] }>;
   /**
    * Starts another cluster from that backup, which cannot affect the real one. Errors:
    * `failed_precondition` if this host has volumes.
