@@ -60,6 +60,7 @@ export class Progress {
   readonly warnings: string[] = [];
   readonly failures: string[] = [];
   readonly services = new Set<string>();
+  readonly slots = new Set<string>();
   refusal: string | undefined;
   isOver = false;
   #step: { Text: string; Bytes: number; Total?: number } | undefined;
@@ -100,6 +101,7 @@ export class Progress {
       Warnings: [...this.warnings],
       Failures: [...this.failures],
       Services: [...this.services],
+      Slots: [...this.slots],
       ...defined({ Step: this.isOver || !this.#step ? undefined : { ...this.#step }, Refusal: this.refusal }),
     };
   }

@@ -13,6 +13,7 @@ import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { describeOtherVolumes, formatAge, listRestoredOwners } from '../../volumes/backups.ts';
+import { listOwningSlots } from '../../volumes/data-notes.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { abandonHolds } from '../volumes/holds.ts';
 import { lookUpRun, type Run, type SavedVolume } from './catalogue.ts';
@@ -145,16 +146,19 @@ async function restoreImages(
 }
 
 /**
- * Notes the services that now have all their volumes, for the command to wait for, and warns of the
- * others.
+ * Notes the services that now have all their volumes, with the restored slots for the command to
+ * wait for, and warns of the others.
  */
 function noteServices({ store: { view }, progress }: BackupContext, volumes: readonly SavedVolume[]): void {
-  for (const consumer of volumes.flatMap((saved) => listRestoredOwners(view, saved))) {
-    const service = view.serviceByName(consumer.spec.Name);
-    const missing = service === undefined ? [] : listMissingVolumes(view, service);
-    const warning = `${consumer.spec.Name} still waits for volume ${listed(missing)}: see "tscluster service ls"`;
-    if (missing.length > 0) progress.warn(warning);
-    if (missing.length === 0 && service !== undefined && !isStopped(service) && !isJobSpec(service.spec))
-      progress.services.add(service.spec.Name);
+  const owners = volumes.flatMap((saved) => listRestoredOwners(view, saved));
+  for (const service of new Set(owners.flatMap(({ spec }) => view.serviceByName(spec.Name) ?? []))) {
+    const { Name } = service.spec;
+    const missing = listMissingVolumes(view, service);
+    if (missing.length > 0)
+      progress.warn(`${Name} still waits for volume ${listed(missing)}: see "tscluster service ls"`);
+    if (missing.length > 0 || isStopped(service) || isJobSpec(service.spec)) continue;
+    progress.services.add(Name);
+    for (const { slot, own } of listOwningSlots(view, service))
+      if (volumes.some(({ volume }) => own.includes(volume))) progress.slots.add(slot);
   }
 }
