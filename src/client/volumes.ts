@@ -62,9 +62,9 @@ export class VolumesClient {
   /** A tar archive. Unless `live`, the volume's tasks are paused until it is read. */
   export(
     name: string,
-    { node, live, signal }: ArchiveOptions & { readonly live?: boolean } = {},
+    { node, live, signal, onWarnings }: ArchiveOptions & Pick<Call, 'onWarnings'> & { readonly live?: boolean } = {},
   ): AsyncGenerator<Buffer> {
-    return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal });
+    return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal, onWarnings });
   }
 
   /**

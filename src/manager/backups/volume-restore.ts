@@ -44,6 +44,7 @@ import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { makeStreamError, withNodeStream } from './node-stream.ts';
 import { collectLabels, findUsableCopy, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
+import { describeWayBack } from './way-back.ts';
 
 const stopLimitMs = 15 * 60_000;
 const listedLimitMs = 30_000;
@@ -61,6 +62,7 @@ export class VolumeRestore {
   /** `unknown`: the node has the whole archive, and has not said what became of it. */
   #files: 'unchanged' | 'unknown' | 'restored' = 'unchanged';
   #hadFiles = false;
+  #oldCopy: string | undefined;
 
   constructor(context: BackupContext, saved: SavedVolume, node: Node, isForced: boolean) {
     this.#context = context;
@@ -77,7 +79,8 @@ export class VolumeRestore {
   async run(): Promise<void> {
     const { store, progress } = this.#context;
     const { volume } = this.#saved;
-    const usable = findUsableCopy(store.view, this.#saved);
+    const home = findUsableCopy(store.view, this.#saved)?.node;
+    const stopped = listTasksInTheWay(store.view, this.#hold);
     try {
       await this.#waitForJobs();
       await store.transact((tx) => this.#begin(tx));
@@ -89,14 +92,17 @@ export class VolumeRestore {
       const { kind, message } = toClusterError(cause);
       throw new ClusterError(kind, `${message}; ${this.#describeFiles()}`, { cause });
     }
-    const host = hostnameOf(this.#node);
-    progress.lines.push(`restored ${volume} on node ${host}`);
-    if (this.#hadFiles)
-      progress.lines.push(`the files that it had on node ${host} stay as an old copy: see "tscluster volume ls"`);
-    if (usable === undefined || usable.node.id === this.#node.id) return;
-    const other = hostnameOf(usable.node);
+    const replacement = {
+      volume,
+      target: this.#node,
+      home,
+      hadFolder: this.#hadFiles,
+      oldCopy: this.#oldCopy,
+      stopped,
+    };
     progress.lines.push(
-      `its earlier files stay on node ${other}, until "tscluster volume rm --node ${other} ${volume}"`,
+      `restored ${volume} on node ${hostnameOf(this.#node)}`,
+      ...describeWayBack(store.view, replacement),
     );
   }
 
@@ -197,7 +203,9 @@ export class VolumeRestore {
         await stream.write(channels.input, new Uint8Array());
       };
       feed().catch((error: unknown) => stream.close(error));
-      if ((await answer).value?.kind !== 'exit') throw makeStreamError();
+      const end = await answer;
+      if (end.done === true || end.value.kind !== 'exit') throw makeStreamError();
+      this.#oldCopy = end.value.oldCopy;
     });
     this.#files = 'restored';
   }
