@@ -437,7 +437,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   hello: record({ id: short, refusal: optional(short) }),
   reply: record({ reply }),
   started: record({ pid: whole }),
-  exit: record({ exitCode: whole }),
+  exit: record({ exitCode: whole, oldCopy: optional(short) }),
   pathStat: record({ stat: record({ mode: whole, size: number, changedAt: number, linkTarget: text }) }),
   health: record({ log: optional(record({ failingStreak: whole, results: list(healthResult, healthResultsMax) })) }),
   processes: record({ processes: list(processInfo, processesMax) }),
@@ -457,7 +457,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   blob: record({ size: total }),
   listCopies: anyRecord,
   claimed: record({ volume: optional(volumeFacts), lastPass: optional(short) }),
-  working: anyRecord,
+  working: record({ changed: optional(record({ volume: short, count: total })) }),
   copied: record({ pausedMs: total }),
   moved: record({ digest: short }),
 };
