@@ -165,7 +165,7 @@ export function listRestoredOwners(view: ClusterView, saved: SavedClaim): readon
 
 /**
  * Names the further volumes of the tasks that get this backup, but for those that are restored
- * `along` with it. A database with its log on a second volume does not survive files of two moments.
+ * `along` with it. A database with its log on a second volume cannot use files of two moments.
  */
 export function describeOtherVolumes(
   view: ClusterView,

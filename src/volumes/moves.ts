@@ -38,7 +38,7 @@ export function findReported(node: Node | undefined, name: string): ReportedVolu
 
 /**
  * Says how far the disks show that the move has taken the volume. `between`: the target still has
- * this move's mark, so no task has written there. `elsewhere`: the files have moved on, or are gone.
+ * this move's mark, so no task has written there. `elsewhere`: the files have left both nodes.
  * Only marks count, since nodes of earlier releases keep no stamps.
  */
 export function locateFiles(

@@ -1,7 +1,7 @@
 /**
- * The order of the copies of one lineage (rule 6 of `model/claim.ts`). Placement, backups, restores,
- * prunes and advice all ask here. It reads no record of a move, which a recovery may have set back.
- * Pure.
+ * The order of the copies of one lineage (rule 6 of `model/claim.ts`). Placement, backups,
+ * restores, prunes and advice all ask here. It reads no record of a move, which a recovery may have
+ * set back. Pure.
  */
 
 import type { Claim } from '../model/claim.ts';

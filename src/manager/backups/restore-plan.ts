@@ -33,8 +33,6 @@ import { usesAny } from '../../volumes/moves.ts';
 import { listBlockingOperations } from '../../volumes/operations.ts';
 import { listNewestBackups, type Run, type SavedVolume } from './catalogue.ts';
 
-export { findUsableCopy };
-
 const namesShownMax = 20;
 
 export interface RestorePlan {

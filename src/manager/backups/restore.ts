@@ -12,20 +12,13 @@ import type { Node } from '../../model/objects.ts';
 import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
-import { describeOtherVolumes, formatAge, listRestoredOwners } from '../../volumes/backups.ts';
+import { describeOtherVolumes, findUsableCopy, formatAge, listRestoredOwners } from '../../volumes/backups.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { abandonHolds } from '../volumes/holds.ts';
 import { lookUpRun, type Run, type SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
-import {
-  chooseAll,
-  chooseOne,
-  findUsableCopy,
-  listMissingVolumes,
-  listTasksInTheWay,
-  resolveTarget,
-} from './restore-plan.ts';
+import { chooseAll, chooseOne, listMissingVolumes, listTasksInTheWay, resolveTarget } from './restore-plan.ts';
 import { refuseUnfitTarget } from './target-check.ts';
 import { VolumeRestore } from './volume-restore.ts';
 

@@ -32,7 +32,7 @@ import { findRestartRefusal } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isWanted } from '../../tasks/task.ts';
-import { findPresentCopy } from '../../volumes/backups.ts';
+import { findPresentCopy, findUsableCopy } from '../../volumes/backups.ts';
 import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
@@ -43,7 +43,7 @@ import { abandonHolds, beginHold, endHold } from '../volumes/holds.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { makeStreamError, withNodeStream } from './node-stream.ts';
-import { collectLabels, findUsableCopy, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
+import { collectLabels, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
 import { describeWayBack } from './way-back.ts';
 
 const stopLimitMs = 15 * 60_000;

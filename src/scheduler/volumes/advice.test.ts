@@ -95,6 +95,13 @@ test('a copy of unknown order is offered for use, but not for deletion', async (
   expect(adviceOf(world)).toEqual([expect.stringMatching(/may be the latest: tscluster task move --node n2 db.1$/)]);
 });
 
+test('a copy without a stamp, which the slot has used under an earlier release, is offered', async () => {
+  const world = await running();
+  await world.store.transact((tx) => applyReport(tx, 'n2', [{ name: 'data', usedBy: 'db.1', usedAt: 1 }]));
+  await world.node('n1', { state: 'down' });
+  expect(adviceOf(world)).toEqual([expect.stringMatching(/: tscluster task move --node n2 db.1$/)]);
+});
+
 test('old copies of unknown order are all named', async () => {
   const world = await running();
   for (const id of ['n2', 'n3']) await reportCopy(world, id, old);

@@ -74,9 +74,11 @@ function listLosses(view: ClusterView, consumer: VolumeConsumer): readonly Loss[
     const home = lost === undefined ? findHome(view, consumer, volume) : undefined;
     if (lost === undefined && (home === undefined || !isOutOfReach(view, home))) return [];
     const lineage = home === undefined ? lost?.lineage : getStamp(home)?.lineage;
-    // The moves of earlier releases have left copies without a stamp.
+    // Earlier releases have left copies without a stamp.
     const isRelated = (copy: VolumeCopy) =>
-      getStamp(copy) === undefined ? copy.reported?.mark !== undefined : getStamp(copy)?.lineage === lineage;
+      getStamp(copy) === undefined
+        ? copy.reported?.mark !== undefined || copy.reported?.usedBy === consumer.slot
+        : getStamp(copy)?.lineage === lineage;
     const living = listCopies(view, volume).filter((copy) => copy.node.status.state !== 'down' && isWhole(copy));
     const survivors = listLatest(living.filter(isRelated));
     return { volume, home, backup: home === undefined ? lost : findBackupRecord(view, home), survivors };
@@ -133,9 +135,12 @@ function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Los
   const copies = adviseOnSurvivors(context, consumer, loss);
   if (backup === undefined || findUsableCopy(view, backup) !== undefined) return copies;
   const restore = mayRestore(view, backup)
-    ? offerRestore(view, backup, now)
-    : `"${volume}" has a backup, but no node can take it`;
-  return survivors.some((copy) => predatesBackup(copy, backup)) ? [restore, ...copies] : [...copies, restore];
+    ? [offerRestore(view, backup, now)]
+    : [
+        `"${volume}" has a backup, but no node can take it`,
+        ...adviseOnObstacles(view, consumer, chooseRefuge(view, consumer)),
+      ];
+  return survivors.some((copy) => predatesBackup(copy, backup)) ? [...restore, ...copies] : [...copies, ...restore];
 }
 
 function adviseOnSurvivors(
@@ -175,7 +180,7 @@ function adviseOnSurvivors(
     : ways;
 }
 
-/** Returns the `task move` to this copy, unless that costs the slot better files of another volume. */
+/** Returns the `task move` to this copy, unless that costs better files of another volume. */
 function offerCopy(context: MoveContext, consumer: VolumeConsumer, { volume, node }: VolumeCopy): string | undefined {
   const { view } = context;
   const offer = offerTaskMove(context, consumer, node) ?? offerTaskMove(context, consumer, node, true);

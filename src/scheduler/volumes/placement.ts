@@ -52,7 +52,7 @@ export interface VolumeWait {
   /** The move that would end the wait. It has not begun. */
   readonly neededMove?: MoveSpec;
   /**
-   * What `advice.ts` has to end. `reports`: nodes are silent after a recovery. `loss`: the files are
+   * Selects the advice. `reports`: nodes are silent after a recovery. `loss`: the files are
    * out of reach. `refusal`: their living node does not take the task. `split`: its volumes are on
    * two nodes. `leftover`: a move has left a copy where a new volume would begin.
    */
