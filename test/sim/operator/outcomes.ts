@@ -35,7 +35,7 @@ export class Outcomes {
     { node, withoutData }: ControlRequest<'task.move'>,
   ): (outcome: Outcome) => void {
     const lost = volumes.filter((volume) => this.#isLost(volume));
-    const saved = lost.find((volume) => this.#backups.newestOf(volume) !== undefined);
+    const saved = lost.find((volume) => this.#hasBetterBackup(volume, node));
     const substitute = node === undefined ? { text: '' } : { host: node, mayBeEmpty: withoutData };
     const consents = lost.map((volume) => this.#world.files.giveUp(volume, substitute));
     return (outcome) => {
@@ -46,20 +46,38 @@ export class Outcomes {
 
   /** Call before the copy on this host loses its mark. */
   async judgeOldCopy(volume: string, host: AgentHost): Promise<void> {
-    const { files, agents, msSinceRecovery } = this.#world;
-    const text = host.volumes.disk.contents.get(volume) ?? '';
-    for (const { name, volumes } of agents) {
-      const { mark } = (await volumes.disk.moves.facts(volume, false)) ?? {};
-      const isWhole = mark?.state !== 'partial' || mark.replaces !== undefined;
-      if (isWhole && files.isLater(volume, volumes.disk.contents.get(volume) ?? '', text))
-        this.#object(`the old copy of "${volume}" on ${host.name}, although ${name} has a later one`);
-    }
+    const { files, msSinceRecovery } = this.#world;
+    const text = this.#read(volume, host.name);
+    const later = await this.findLaterCopy(volume, host.name);
+    if (later !== undefined)
+      this.#object(`the old copy of "${volume}" on ${host.name}, although ${later} has a later one`);
     if (files.isLater(volume, this.#backups.newestOf(volume)?.text ?? '', text))
       this.#object(`the old copy of "${volume}" on ${host.name}, although a backup is later`);
     if (this.#isLost(volume)) files.giveUp(volume, { text, lastHost: host.name });
     // Only a recovered cluster cannot know that a marked copy has the last write.
     else if (!Number.isFinite(msSinceRecovery))
       this.#world.violate({ invariant: 'strands', text: `"${volume}" keeps its mark on ${host.name}` });
+  }
+
+  /** Finds a living host with a whole copy that is later than the one on this node. */
+  async findLaterCopy(volume: string, node: string | undefined): Promise<string | undefined> {
+    const { files, agents } = this.#world;
+    for (const { name, volumes } of agents) {
+      const { mark } = (await volumes.disk.moves.facts(volume, false)) ?? {};
+      const isWhole = mark?.state !== 'partial' || mark.replaces !== undefined;
+      if (isWhole && files.isLater(volume, this.#read(volume, name), this.#read(volume, node))) return name;
+    }
+    return undefined;
+  }
+
+  #hasBetterBackup(volume: string, node: string | undefined): boolean {
+    const found = this.#read(volume, node);
+    const saved = this.#backups.newestOf(volume)?.text ?? found;
+    return saved !== found && !this.#world.files.isLater(volume, found, saved);
+  }
+
+  #read(volume: string, node: string | undefined): string {
+    return this.#world.agents.find(({ name }) => name === node)?.volumes.disk.contents.get(volume) ?? '';
   }
 
   /** Whether no disk has the last write, or a user has given it up before. */

@@ -3,8 +3,8 @@
  * answers to those commands say. That must get every service running, on the newest data that can
  * be had. Removing a node cannot be undone, so that also needs the word of one of them.
  *
- * The operator knows which hosts have died and which disks are not mounted, but sees no files.
- * `Outcomes` does, and judges each remedy that was followed.
+ * The operator knows which hosts have died and which disks are not mounted, but sees no files
+ * unless told to compare them. `Outcomes` judges each remedy that was followed.
  */
 
 import { sleep } from '../../../src/lib/clock.ts';
@@ -58,36 +58,27 @@ export class Remedies {
   readonly #commands: Commands;
   readonly #outcomes: Outcomes;
   readonly #rolledBack = new Set<string>();
+  /** A run that was cut leaves the record of a backup, which the repository then does not have. */
+  readonly #unsaved = new Set<string>();
   /** The patterns ignore case, which `reworded.test.ts` changes. */
   readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
     [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
-    [
-      /(?:old copy on node|for node(?!.*old copy on node)) (\S+), .*?delete worker\/volumes\/(\S+)\/mark\.json/i,
-      (words) => this.#useOldCopy(words),
-    ],
-    [/node (\w+)(?:: it)? has other files in a volume "(\S+)"/i, (words, service) => this.#removeCopy(words, service)],
+    [/old copy on node (\S+), [^;]*delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
     [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words, service) => this.#removeCopy(words, service)],
+    [/tscluster service update --constraint-rm [^;]* (\S+?)(?:;|$)/im, ([name = '']) => this.#unconstrain(name)],
     [
-      /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
-      (words, service) => this.#move(words, service),
-    ],
-    [
-      /tscluster node update --availability active (\w+)"/i,
+      /tscluster node update --availability active (\w+)/i,
       ([node = '']) => this.#commands.hosts.setAvailability(node, 'active'),
     ],
-    [
-      /tscluster volume move ([\w-]+) (\w+)/i,
-      ([volume = '', node = ''], service) => this.#move([node, volume], service),
-    ],
+    [/tscluster volume move ([\w-]+) (\w+)/i, (words, service) => this.#move(words, service)],
     [
       /tscluster task move --node (\S+) (\w[\w.-]*)/i,
       ([node = '', task = ''], service) => this.#moveTask({ task, node, withoutData: false }, service),
     ],
-    // A run that was cut leaves the record of a backup, which the repository then does not have.
     [
-      /tscluster volume restore (\w[\w-]*)(?![^]*(?:no backup has|does not have) a volume)/i,
-      ([volume = ''], service) => this.#restore(volume, service),
+      /tscluster volume restore (\w[\w-]*)/i,
+      ([volume = ''], service) => !this.#unsaved.has(volume) && this.#restore(volume, service),
     ],
     [
       /tscluster task move (?:--node (\S+) )?--without-data (?:--node (\S+) )?([\w.-]+)/i,
@@ -172,12 +163,16 @@ export class Remedies {
   }
 
   async #followOne({ service, code, said }: Complaint): Promise<void> {
-    const text = `${said}\n${this.#answers.get(service.id) ?? ''}`;
+    const advice = /compare them first/i.test(said) ? await this.#compareCopies(said) : said;
+    const text = `${advice}\n${this.#answers.get(service.id) ?? ''}`;
     this.#answers.delete(service.id);
-    const offers = this.#remedies.flatMap(([pattern, remedy]) => {
-      const match = pattern.exec(text);
-      return match === null ? [] : { match, remedy, place: match.index < said.length ? match.index : -1 };
-    });
+    const offers = this.#remedies.flatMap(([pattern, remedy]) =>
+      [...text.matchAll(new RegExp(pattern, `${pattern.flags}g`))].map((match) => ({
+        match,
+        remedy,
+        place: match.index < advice.length ? match.index : -1,
+      })),
+    );
     // Advice on a volume is followed in its printed order, after what a refusal asks for.
     if (code === 'volume-unavailable') offers.sort((one, other) => one.place - other.place);
     for (const { match, remedy } of offers) {
@@ -189,6 +184,17 @@ export class Remedies {
       await sleep(this.#terminal.world.clock, 2_000); // until the nodes have reported
       return;
     }
+  }
+
+  /** Looks at the files, as this advice asks. Returns it without the ways to an earlier copy. */
+  async #compareCopies(said: string): Promise<string> {
+    const ways: string[] = [];
+    for (const way of said.split(';')) {
+      const [, node] = /copy on node (\w+)/i.exec(way) ?? [];
+      const [, volume = ''] = /volumes\/(\S+)\/mark/i.exec(way) ?? /volume "(\S+)"/i.exec(said) ?? [];
+      if ((await this.#outcomes.findLaterCopy(volume, node)) === undefined) ways.push(way);
+    }
+    return ways.join(';');
   }
 
   /**
@@ -217,6 +223,7 @@ export class Remedies {
     const judge = this.#outcomes.beginRestore(volume);
     const job = await this.#commands.backups.work({ kind: 'restore', of: { volume } });
     this.#answers.set(id, job?.Failures.join('\n') ?? '');
+    if (job?.Failures.some((line) => /(no backup has|does not have) a volume/i.test(line))) this.#unsaved.add(volume);
     if (job?.Lines.some((line) => line.toLowerCase().startsWith(`restored ${volume} `))) judge();
   }
 
@@ -256,10 +263,15 @@ export class Remedies {
       .then(({ said }) => this.#answers.set(id, said));
   }
 
-  #move([node = '', name = '']: readonly string[], { id }: Service): Promise<unknown> {
+  #move([name = '', node = '']: readonly string[], { id }: Service): Promise<unknown> {
     return this.#terminal
       .attempt(`move ${name} to ${node}`, (backend) => backend.call('volume.move', { name, node, dryRun: false }))
       .then(({ said }) => this.#answers.set(id, said));
+  }
+
+  #unconstrain(name: string): Promise<void> | false {
+    const service = this.#terminal.view?.serviceByName(name);
+    return service !== undefined && this.#commands.services.unconstrain(service);
   }
 
   #start(name: string): Promise<void> | false {
