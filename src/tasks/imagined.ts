@@ -4,7 +4,7 @@ import { isJobSpec } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import { isSettled } from './up-to-date.ts';
+import { isOutdated, isSettled } from './up-to-date.ts';
 
 /** The task that the service would create for this slot now. By default for its first one. */
 export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = isJobSpec(spec) ? 0 : 1): Task {
@@ -33,8 +33,8 @@ export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = 
  */
 export function imagineSuccessor(view: ClusterView, task: Task, now?: number): Task {
   const service = view.get('service', task.serviceId);
-  const spec = service !== undefined && isSettled(task, service) ? service.spec.TaskTemplate : task.spec;
-  return { ...successorOf(task, now), spec };
+  const isCurrent = service && (isSettled(task, service) || !isOutdated(task, service, view.get('node', task.nodeId)));
+  return { ...successorOf(task, now), spec: isCurrent ? service.spec.TaskTemplate : task.spec };
 }
 
 /** The task that would follow this one in its slot, with the same spec. */
