@@ -39,7 +39,7 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
+    'test/integration/{claims,clients,crowd,dashboard,demo,managers,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
     'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,remedies,shutdown,silence}.test.ts',
