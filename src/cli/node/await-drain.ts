@@ -47,7 +47,7 @@ export async function awaitDrain(ctx: Context, id: string, { timeout, earlier }:
     const lines = describeRemains(remains);
     if (lines.join() !== stays.join()) changedAt = ctx.clock.monotonic();
     stays = lines;
-    if (stays.length === 0) return { node, volumes, nodes: await client.nodes.list({ role: ['manager'] }) };
+    if (stays.length === 0) return { node, volumes, nodes: await client.nodes.list() };
     if (node.Status.State === 'down') throw makeStaysError(`node ${id} is down`, stays);
     const patienceMs = isUnderWay(remains) ? (timeout === undefined ? stallLimitMs : Infinity) : idleLimitMs;
     if (ctx.clock.monotonic() - changedAt >= patienceMs)
@@ -106,21 +106,27 @@ async function readRemains(client: Client, id: string, stale: ReadonlySet<string
 }
 
 /** Whether something will leave by itself. A task stays with a volume that has failed to move. */
-function isUnderWay({ tasks, moves }: Remains): boolean {
+function isUnderWay({ node, tasks, moves }: Remains): boolean {
+  if (isBeingDemoted(node)) return true;
   const kept = moves.flatMap(({ Tasks }) => Tasks);
   return moves.some(({ Phase }) => !hasEnded(Phase)) || tasks.some((task) => !kept.includes(task));
 }
 
-function describeRemains({ tasks, moves, volumes }: Remains): readonly string[] {
+function isBeingDemoted({ Spec, ManagerStatus }: ApiNode): boolean {
+  return Spec.Role === 'worker' && Boolean(ManagerStatus);
+}
+
+function describeRemains({ node, tasks, moves, volumes }: Remains): readonly string[] {
   return [
+    ...(isBeingDemoted(node) ? ['its vote as a manager'] : []),
     ...tasks.map((task) => `task ${task}`),
     ...volumes.flatMap(({ name, slots }) => (slots.length > 0 ? `volume "${name}" of ${slots.join(', ')}` : [])),
     ...new Set(moves.map(({ Message }) => Message)),
   ];
 }
 
-function isNeededForQuorum({ ID, ManagerStatus }: ApiNode, managers: readonly ApiNode[]): boolean {
-  const members = managers.filter((one) => one.ManagerStatus);
+function isNeededForQuorum({ ID, ManagerStatus }: ApiNode, nodes: readonly ApiNode[]): boolean {
+  const members = nodes.filter((one) => one.ManagerStatus);
   const others = members.filter((one) => one.ID !== ID && one.ManagerStatus?.Reachability === 'reachable');
   return Boolean(ManagerStatus) && others.length <= members.length / 2;
 }
