@@ -6,9 +6,9 @@ import type { ClusterView } from '../model/view.ts';
 import { type Hold, holdOf } from '../tasks/migration.ts';
 
 /**
- * The wait for the dependency that blocks `task`; undefined: `task` may start. Only the first
- * tasks of a service wait: once it has run, a failure of a service that it depends on must not keep
- * it down. Migrations hold at every deploy (`tasks/migration.ts`).
+ * Returns the wait for the dependency that blocks the task, or undefined if it may start. Only the
+ * first tasks of a service wait: once it has run, a failure of a service that it depends on must
+ * not keep it down. Migrations are awaited at every deploy (`tasks/migration.ts`).
  */
 export function dependencyWaitOf(
   view: ClusterView,

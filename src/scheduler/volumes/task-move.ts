@@ -46,7 +46,10 @@ interface CopySwitch {
   readonly takesAll: boolean;
 }
 
-/** Plans the command. Errors: `invalid`, `not_found`, `conflict`, `failed_precondition`. */
+/**
+ * Plans `task move`: the slot's new node, the tasks that stop, and the claims that change. Errors:
+ * `invalid`, `not_found`, `conflict`, `failed_precondition`.
+ */
 export function planTaskMove(context: MoveContext, request: ControlRequest<'task.move'>): TaskMovePlan {
   const { view } = context;
   const { withoutData } = request;

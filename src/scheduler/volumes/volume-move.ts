@@ -11,8 +11,8 @@ import { listOperations, refuseDuring } from '../../volumes/operations.ts';
 import { listTasksUsing, type MoveContext, planMove } from './move-plan.ts';
 
 /**
- * Plans the command. Undefined: the volume is on that node already. Errors: `conflict`, `not_found`,
- * `failed_precondition`.
+ * Plans `volume move`, from the node that has the volume to `target`. Undefined: the volume is on
+ * that node already. Errors: `conflict`, `not_found`, `failed_precondition`.
  */
 export function planVolumeMove(context: MoveContext, name: string, target: Node): MoveSpec | undefined {
   refuseDuring(listOperations(context.view, name));
