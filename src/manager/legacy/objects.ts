@@ -7,7 +7,10 @@ import { acceptsLeave } from '../../tasks/leave.ts';
 import type { Store } from '../store/port.ts';
 import { changeBackupStatus } from '../volumes/backups.ts';
 
-/** A new leader calls this before it acts. If it is interrupted, the next leader finds the same. */
+/**
+ * Converts the objects that earlier releases have stored to today's form. A new leader calls this
+ * before it acts. If it is interrupted, the next leader finds the same.
+ */
 export async function convertObjects(store: Store): Promise<void> {
   await convertEvictions(store);
   await keepContainerIds(store);
