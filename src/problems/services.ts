@@ -22,7 +22,7 @@ import {
   isReady,
   prepareAdvice,
 } from '../scheduler/index.ts';
-import { holdOf, isMigration, migrationsOf } from '../tasks/migration.ts';
+import { findMigrationWait, isMigration, migrationsOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
@@ -94,7 +94,7 @@ function withOutage(service: Service, factsOf: FactsOf): readonly Found[] {
 
 /** A migration may run for any time, so its dependant has a problem only while it has one. */
 function ofStuckMigration({ view, service, slots, isDown }: ServiceFacts, factsOf: FactsOf): Found | undefined {
-  if (!isDown || !slots.some(({ tasks }) => tasks.some(isWanted)) || holdOf(view, service) === undefined)
+  if (!isDown || !slots.some(({ tasks }) => tasks.some(isWanted)) || findMigrationWait(view, service) === undefined)
     return undefined;
   const migrations = migrationsOf(service.spec.Labels).flatMap((name) => view.serviceByName(name) ?? []);
   const stuck = migrations.find((migration) => findProblems(factsOf(migration)).some(isCritical));
@@ -128,10 +128,10 @@ function* ofRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Foun
   const { spec, previousSpec, updateStatus } = service;
   const { state, message, completedAt = now } = updateStatus ?? {};
   const back = previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
-  const hold = holdOf(view, service);
-  if (hold?.hasFailed) {
+  const migrationWait = findMigrationWait(view, service);
+  if (migrationWait?.hasFailed) {
     const logs = migrationsOf(spec.Labels).map((name) => ({ run: `tscluster service logs ${name}` }));
-    const text = `the new tasks of ${spec.Name} wait: ${hold.text}`;
+    const text = `the new tasks of ${spec.Name} wait: ${migrationWait.text}`;
     const level = isDown ? 'critical' : 'warning';
     yield { code: 'migration-failed', level, check: 'services', text, remedy: [...logs, ...back] };
   }

@@ -83,8 +83,8 @@ export class RunWriter {
   }
 
   manifest(parts: readonly PartNote[], failed: number): Header {
-    const holds = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
-    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds });
+    const contents = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
+    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds: contents });
   }
 
   #header(path: string, own: Tags): Header {

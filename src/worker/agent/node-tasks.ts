@@ -199,7 +199,7 @@ export class NodeTasks {
     }
     if (set.kind === 'full' && !this.#isReconciled) {
       this.#isReconciled = true;
-      await this.#gate.holdDuring(this.#discardUnknown());
+      await this.#gate.closeDuring(this.#discardUnknown());
     }
   }
 

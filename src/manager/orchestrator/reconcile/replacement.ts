@@ -7,7 +7,7 @@ import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isPaused } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { heldTemplateOf } from '../../../tasks/migration.ts';
+import { findOldCodeTemplate } from '../../../tasks/migration.ts';
 import { isRunningOn } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';
@@ -39,7 +39,7 @@ export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
 
 /** Returns the task whose spec a new slot copies. Undefined: it gets that of the service. */
 export function templateTaskOf(view: ClusterView, service: Service): Task | undefined {
-  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return heldTemplateOf(view, service);
+  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return findOldCodeTemplate(view, service);
   // A step up is to carry load, which the spec that has failed would not.
   return [...view.tasksOfService(service.id)].findLast(
     (task) => isRunningOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),
