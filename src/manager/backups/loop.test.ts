@@ -207,7 +207,7 @@ test('a restored volume has the labels that it was saved with, and those of its 
   const { world, repository, requests, folder, work } = await withBackup();
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', VolumeOptions: { Labels: { stack: 'shop' } } }];
   await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } } });
-  // As 10407aa5 has written it.
+  // As 0.2.0 has written it.
   expect(repository.stored.flatMap(({ tags }) => tags).join()).not.toContain('label');
   await work(forcedRestore);
   expect(requests.at(-1).labels).toEqual({ stack: 'shop' });

@@ -178,7 +178,7 @@ export function isStartedJob(view: ClusterView, { desired, serviceId, serviceLab
 }
 
 /**
- * Returns the labels for the restored volume. A backup of 10407aa5 has none, so they include those
+ * Returns the labels for the restored volume. A backup of 0.2.0 has none, so they include those
  * of its mounts.
  */
 export function collectLabels(view: ClusterView, saved: SavedVolume): Labels {

@@ -252,12 +252,12 @@ export class BackupSaver {
   async #saveImages(images: NonNullable<BackupContext['images']>, ids: readonly string[]): Promise<void> {
     const { progress, store } = this.#context;
     const lacking = (await images.lacking()).filter((id) => ids.includes(id));
-    const held = ids.filter((id) => !lacking.includes(id));
+    const present = ids.filter((id) => !lacking.includes(id));
     const part = ++this.#begunParts;
     progress.begin('saving the pushed images');
-    await this.#upload(this.#writer.images(part), images.pack(held));
+    await this.#upload(this.#writer.images(part), images.pack(present));
     this.#parts.push({ part, bytes: progress.bytes, pausedMs: 0 });
-    progress.lines.push(`saved ${plural(held.length, 'pushed image')}: ${humanSize(progress.bytes)}`);
+    progress.lines.push(`saved ${plural(present.length, 'pushed image')}: ${humanSize(progress.bytes)}`);
     const names = lacking.flatMap((id) => store.view.get('image', id)?.repository ?? []);
     if (names.length > 0) throw refused(`the leader has no copy of ${listed(names)}: see "tscluster image ls"`);
   }

@@ -17,7 +17,7 @@ export async function convertObjects(store: Store): Promise<void> {
   await startStoppedServices(store);
 }
 
-/** A restore of 10407aa5 stopped whole services, and has ended with its leader. */
+/** A restore of 0.2.0 stopped whole services, and has ended with its leader. */
 async function startStoppedServices(store: Store): Promise<void> {
   if (store.view.cluster()?.backups?.stoppedServices === undefined) return;
   await store.transact((tx) => {

@@ -20,8 +20,8 @@ export interface BeginContext {
 }
 
 /**
- * `kept`: the tasks that belong to the slot, oldest first. No actions when one has the new spec
- * already.
+ * Returns the actions that begin the update of a slot, or none if a task has the new spec already.
+ * `kept`: the tasks that belong to the slot, oldest first.
  */
 export function decideBegin(kept: readonly Task[], context: BeginContext): readonly Action[] {
   const { now, order } = context;
