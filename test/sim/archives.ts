@@ -7,7 +7,7 @@ import { between } from '../../src/lib/random.ts';
 import { blockBytes, padding, tarHeader } from '../../src/lib/tar.ts';
 import type { ImportTarget } from '../../src/model/messages/node-request.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../src/model/volume.ts';
-import type { VolumeArchives, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
+import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
 import type { HostVolumes } from './data.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
@@ -75,8 +75,12 @@ export class HostArchives implements VolumeArchives {
     });
   }
 
-  export(): Promise<void> {
-    throw new Error('no simulated user exports a volume');
+  export({ name, isLive, signal, write }: VolumeExport): Promise<void> {
+    return this.#alone([name], async () => {
+      await this.#pass(signal);
+      const copy = () => this.#archiveOf(name);
+      await write(pack(await (isLive ? copy() : this.#whilePaused([name], copy))));
+    });
   }
 
   save({ names, isLive, signal, write, onCopied }: VolumesSave): Promise<void> {

@@ -38,7 +38,9 @@ export const shapeNames = Object.keys(shapes) as readonly Shape[];
 /** Whether no node can hold two of its tasks. */
 export function needsOwnNode({ TaskTemplate, EndpointSpec }: ServiceSpec): boolean {
   return Boolean(
-    TaskTemplate.Placement?.MaxReplicas || TaskTemplate.Resources?.Reservations || EndpointSpec?.Ports?.length,
+    TaskTemplate.Placement?.MaxReplicas ||
+      TaskTemplate.Resources?.Reservations?.MemoryBytes >= overHalfBytes ||
+      EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host'),
   );
 }
 
