@@ -246,7 +246,7 @@ describe('after node rm', () => {
   test('a task waits for its restore, also under another name', async () => {
     const run = await withBackup({ volumes: ['data', 'log'] });
     await run.remove('a1');
-    expect(run.waits()).toMatch(/backup from less than a minute ago: tscluster volume restore data/);
+    expect(run.waits()).toMatch(/backup from less than a minute ago \(.*\): tscluster volume restore data/);
     await removeDb(run);
     await run.put(specOf('renamed', ['data', 'log']), 10_000);
     expect((await run.restore('data')).Failures).toEqual([]);
