@@ -1,4 +1,4 @@
-/** Which hosts hear a manager, and since when. Only one that does not may act on outdated orders. */
+/** Which hosts hear a manager, and since when. Only the others may act on outdated orders. */
 import type { Duplex } from '../../src/lib/stream.ts';
 import type { AgentMessage, ManagerMessage } from '../../src/model/messages/assignment.ts';
 import type { ProcessClock } from './process-clock.ts';
@@ -63,14 +63,14 @@ export class Contacts {
     return now - (this.#contacts.get(host)?.since ?? now);
   }
 
-  /** Returns for how long the host has been up. Undefined: it has heard a manager since its boot. */
+  /** Returns for how long the host has been up. Undefined: it has heard a manager since. */
   getWaitAfterBootMs(host: string): number | undefined {
     const { clock, network } = this.#world;
     const bootedAt = network.getBootTime(host);
     return (this.#contacts.get(host)?.beganAt ?? -1) >= bootedAt ? undefined : clock.monotonic() - bootedAt;
   }
 
-  /** Finds the only leader, unless it is frozen, or a recovery has left it behind some host's disk. */
+  /** Finds the only leader, unless it is frozen, or awaits a living host after a recovery. */
   #findInformedLeader(): ProcessClock | undefined {
     const { managers, agents } = this.#world;
     const [leader, rival] = managers.flatMap(({ process }) => (process?.raft.isLeader() ? process : []));

@@ -23,7 +23,7 @@ const isWanted = ({ desired }: Task) => desired <= TaskState.running;
 const isBroken = ({ ContainerSpec }: Task['spec']) => ContainerSpec.Image.includes('broken');
 const sameCode = (one: Task['spec'], other: Task['spec']) => isDeepStrictEqual(one.ContainerSpec, other.ContainerSpec);
 
-/** Whether the only change since `before` is a release that cannot be pulled, and is still tried. */
+/** Whether the only change is a release that cannot be pulled, and is still tried. */
 function triesBrokenRelease(before: Service, after: Service): boolean {
   const getRest = ({ spec, stopped, startVersion }: Service) => [
     { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: undefined } },
@@ -100,7 +100,7 @@ export class Bystanders {
         return false;
       }
     }
-    // The update tries its release beside the task. If that has stopped, `Releases` judges the slot.
+    // The update tries its release beside the task. Once that stops, `Releases` judges the slot.
     if (isInVain) return !watch.isStopped;
     const next = view.tasksOfSlot(before.id, watch.task.slot).findLast(isWanted);
     if (next === undefined || sameCode(next.spec, watch.task.spec)) return true;

@@ -249,7 +249,7 @@ export class Remedies {
     const host = this.#terminal.world.agents.find((one) => one.name === node);
     if (host === undefined) return;
     await this.#outcomes.judgeOldCopy(name, host);
-    // Unlike the end of a move, deleting the file does not swap in what has arrived beside the copy.
+    // Unlike the end of a move, deleting the file swaps in nothing that has arrived.
     await host.volumes.disk.moves.mark(name, { state: 'old', moveId: 'deleted' });
     await host.volumes.disk.moves.mark(name, undefined);
   }
