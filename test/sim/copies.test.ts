@@ -57,6 +57,7 @@ const samples = [
   ['before', 'marked 2', 'a3', 'a3', 'dead'],
   ['before', 'marked 2', 'a1', 'a1', 'dead'],
   ['copying 1', 'unmarked 1', 'a1', 'a1', 'dead'],
+  ['copying 1', 'marked 2', 'a3', 'a1', 'dead'],
   ['marked 1', 'done 2', 'a3', 'a3', 'late'],
 ];
 

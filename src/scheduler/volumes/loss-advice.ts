@@ -130,8 +130,8 @@ function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly 
 function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Loss): readonly string[] {
   const { view, now } = context;
   const { volume, backup, survivors } = loss;
-  // The mover is about to undo that move.
-  if (survivors.some((copy) => findWaitingTarget(view, copy) !== undefined)) return [];
+  // The mover undoes that move, as soon as no other has the volume.
+  if (survivors.some((copy) => findWaitingTarget(view, copy) !== undefined)) return adviseOnStuckMove(view, volume);
   const copies = adviseOnSurvivors(context, consumer, loss);
   if (backup === undefined || findUsableCopy(view, backup) !== undefined) return copies;
   const restore = mayRestore(view, backup)
@@ -141,6 +141,11 @@ function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Los
         ...adviseOnObstacles(view, consumer, chooseRefuge(view, consumer)),
       ];
   return survivors.some((copy) => predatesBackup(copy, backup)) ? [...restore, ...copies] : [...copies, ...restore];
+}
+
+function adviseOnStuckMove(view: ClusterView, volume: string): readonly string[] {
+  const awaited = listOperations(view, volume).flatMap(({ deadNode }) => deadNode ?? []);
+  return adviseOnSilentNodes(view, awaited);
 }
 
 function adviseOnSurvivors(
@@ -162,7 +167,7 @@ function adviseOnSurvivors(
   const ways = shown.flatMap((copy) => {
     const { volume, node, reported } = copy;
     const which = `copy on node ${hostnameOf(node)}, which ${isLeft(copy) || isEarlier(copy) ? 'lacks what was written since' : 'may be the latest'}`;
-    if (listOperations(view, volume, node.id).length > 0) return [];
+    if (listOperations(view, volume, node.id).length > 0) return adviseOnStuckMove(view, volume);
     if (reported?.mark !== undefined)
       return `to use the old ${which}, delete worker/volumes/${volume}/mark.json in that node's data directory`;
     const command = offerCopy(context, consumer, copy);
