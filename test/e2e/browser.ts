@@ -16,9 +16,9 @@ export function hasBrowser(): boolean {
 
 export function launchBrowser(flags: readonly string[] = []): Promise<Browser> {
   // Debian's launcher is a script, which needs the ordinary PATH.
-  const env = { ...process.env, PATH: '/usr/bin:/bin' };
+  const env = { ...process.env, PATH: '/usr/bin:/bin', CHROMIUM: executablePath };
   return chromium.launch({
-    executablePath,
+    executablePath: process.platform === 'linux' ? join(projectDir, 'test/e2e/steady-chromium') : executablePath,
     env,
     timeout: hangMs,
     args: ['--disable-gpu', '--disable-lcd-text', '--font-render-hinting=none', ...flags],
