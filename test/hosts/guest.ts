@@ -23,8 +23,6 @@ const loadedAt = Date.now();
 const guestNow = () => loadedAt + (Date.now() - loadedAt) / slowdown;
 
 const qemu = 'qemu-system-x86_64';
-/** Without `cmpxchg16b`: under qemu 7.2, Debian 13's allocator has crashed there with damaged flags. */
-const cpu = 'Nehalem,-cx16';
 const debFile = `./${debName('amd64')}`;
 const election =
   /does not have a leader|not heard from a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
@@ -225,11 +223,13 @@ export class Guest {
     const { index } = this.#host;
     const kernelArgs = [
       `root=/dev/vda rw console=ttyS0 quiet panic=-1 systemd.firstboot=no systemd.hostname=${this.name}`,
+      // Under qemu 7.2, Debian 13's allocator has crashed at `cmpxchg16b`. HAProxy needs it in the CPU.
+      'clearcpuid=cx16',
       // For speed.
       'mitigations=off nokaslr norandmaps tsc=reliable cryptomgr.notests init_on_alloc=0 systemd.ssh_auto=no',
     ];
     return [
-      ...['-accel', 'tcg', '-cpu', cpu, '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
+      ...['-accel', 'tcg', '-cpu', 'Nehalem', '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
       ...[
         '-kernel',
         join(this.#rootDir, 'kernel'),
