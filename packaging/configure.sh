@@ -13,3 +13,7 @@ getent group tscluster >/dev/null || groupadd --system tscluster || true
 rm -rf /var/cache/tscluster
 @PREFIX@/bin/tscluster --host unix:///nonexistent node ls >/dev/null 2>&1 || true
 @PREFIX@/bin/tscluster help daemon >/dev/null
+
+# A cached page counts for the unit that has read or written it first, and MemoryMin= protects only
+# the daemon's own. So this drops Node.js from the cache, and the daemon reads it anew.
+dd if=@PREFIX@/lib/tscluster/node iflag=nocache count=0 status=none || true
