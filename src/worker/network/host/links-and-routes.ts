@@ -137,6 +137,8 @@ function routingRules(marks: readonly number[], gatewaySubnet: string): readonly
 
 /** The kernel's number for the route to an address of the host. A /32 has no other. */
 const localType = '2';
+/** How `ip` names a link that is deleted while it lists the routes, such as an ending task's. */
+const deletedLink = /^if\d+$/;
 
 /** Reports the addresses and routes of others that overlap the cluster's pools or subnets. */
 export function overlapProblems({ state }: Desired, routes: readonly RouteJson[]): readonly NetworkProblem[] {
@@ -145,7 +147,7 @@ export function overlapProblems({ state }: Desired, routes: readonly RouteJson[]
   const foreign = routes.flatMap(({ dst, dev: device = '', table, type }) => {
     const block = parseBlock(dst.includes('/') ? dst : `${dst}/32`);
     const isOurs = device === ingressLink || device.startsWith(linkPrefix);
-    const counts = table === undefined || `${type}` === localType;
+    const counts = (table === undefined || `${type}` === localType) && !deletedLink.test(device);
     return block === undefined || isOurs || !counts || device === 'lo' ? [] : [{ block, device }];
   });
   const problems: NetworkProblem[] = [];

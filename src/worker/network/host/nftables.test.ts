@@ -270,6 +270,7 @@ test("the host's own routes are found in the way, ours are not", () => {
   expect(
     check(route('172.28.2.0/24', 'ing0', '116'), route('172.28.1.5', 'tscg12345678'), route('192.168.0.0/16', 'eth0')),
   ).toEqual([]);
+  expect(check(route('172.28.1.5', 'if8')), 'a link that has just gone').toEqual([]);
   expect(check(route('172.16.0.0/12', 'vpn0'))).toEqual([
     "the gateway pool 172.28.0.0/14 overlaps this host's route to 172.16.0.0/12 of vpn0: hosts there may be out of reach; choose another with --gateway-pool at init",
   ]);
