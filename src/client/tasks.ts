@@ -20,10 +20,7 @@ export class TasksClient {
   }
 
   /** `task`: `SERVICE.SLOT`, or an id. */
-  move(
-    task: string,
-    to: { node: string | undefined; withoutData: true | undefined },
-  ): Promise<{ Hostname: string; Warnings?: readonly string[] }> {
+  move(task: string, to: { node: string | undefined; withoutData: true | undefined }): Promise<{ Hostname: string }> {
     return this.#http.json('POST', `/tscluster/tasks/${enc(task)}/move`, {
       query: { node: to.node, withoutData: to.withoutData && 1 },
     });

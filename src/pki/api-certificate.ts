@@ -16,10 +16,7 @@ interface ApiCertificateRequest {
   readonly lifeMs: number;
 }
 
-/**
- * Issues a client certificate for a user. It contains no host name, and nothing that the user
- * chose.
- */
+/** A client certificate for a user. It contains no host name, and nothing that the user chose. */
 export function issueAccessCertificate(
   authority: Authority,
   request: ApiCertificateRequest & { readonly id: string },
@@ -34,8 +31,8 @@ export function issueAccessCertificate(
 }
 
 /**
- * Issues the server certificate of a manager's API. Clients trust its owner as a manager, so
- * issuing one takes the root key, and no call between nodes returns one.
+ * The server certificate of a manager's API. Clients trust its owner as a manager, so issuing one
+ * takes the root key, and no call between nodes returns one.
  */
 export function issueApiCertificate(
   authority: Authority,
@@ -50,7 +47,7 @@ export function issueApiCertificate(
   });
 }
 
-/** Returns the certificate's SHA-256 fingerprint, as Node.js writes it. */
+/** SHA-256, as Node.js writes it. */
 export function fingerprintOf(certPem: string): string {
   return new X509Certificate(certPem).fingerprint256;
 }

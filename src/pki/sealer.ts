@@ -34,7 +34,7 @@ export function newDataKey(id: number, random: Random): DataKey {
   return { id, key: Buffer.from(random.bytes(keyLength)).toString('base64') };
 }
 
-/** Creates a sealer that encrypts with the first key, and decrypts with any of them. */
+/** Seals with the first key; opens with any. */
 export function createSealer(keys: readonly DataKey[], random: Pick<Random, 'bytes'>): Sealer {
   const byId = new Map(keys.map(({ id, key }) => [id, Buffer.from(key, 'base64')]));
   const nonces = nonceSource(random);

@@ -88,10 +88,7 @@ function covers(leaf: X509Certificate, host: string): boolean {
   return leaf.checkHost(host, { subject: 'never', partialWildcards: false }) !== undefined;
 }
 
-/**
- * Creates the root that signs the certificates of `internal` routes. The cluster's root must not
- * sign them, because clients of the API trust every server that it signs.
- */
+/** Not the cluster's root, because clients of the API trust every server that this one signs. */
 export function createInternalRoot(now: number): Issued {
   const { certPem, keyPem } = createAuthority(now, generateKey(), 'tscluster-internal');
   return readSite(certPem + keyPem);
@@ -104,10 +101,7 @@ export function issueSite(root: Issued, host: string, now: number, lifeMs = inte
   return readSite(issueLeaf({ certPem: root.chainPem, keyPem: root.keyPem }, request) + keyPem);
 }
 
-/**
- * Creates the signing request for a host, as PKCS#10 in DER. It has no subject, because a common
- * name holds only 64 characters.
- */
+/** PKCS#10 in DER. It has no subject, because a common name holds only 64 characters. */
 export function siteRequest(keyPem: string, host: string): Buffer {
   const key = createPrivateKey(keyPem);
   const tagged = (tag: number, value: string | Asn1[]) =>
@@ -122,10 +116,7 @@ export function siteRequest(keyPem: string, host: string): Buffer {
   );
 }
 
-/**
- * Returns the id by which a CA is asked when to renew the certificate (RFC 9773 §4.1). Undefined:
- * the certificate does not name its issuer's key.
- */
+/** RFC 9773 §4.1. Undefined: the certificate does not name its issuer's key. */
 export function renewalId(chainPem: string): string | undefined {
   const leaf = new X509Certificate(chainPem);
   const keyId = children(extensionOf(leaf, oid.authorityKeyId) ?? sequence([])).find(({ type }) => type === 0);

@@ -18,7 +18,6 @@ export { explanation } from './refusal-text.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { dependencyWaitOf } from './start-order.ts';
-export { explainDataWait, explainError, explainOtherCopy, explainSharedHost, prepareAdvice } from './volumes/advice.ts';
 export {
   decidePlacement,
   excludeMarkedNodes,
@@ -26,7 +25,6 @@ export {
   waitForHold,
   warnOfDataLeftBehind,
 } from './volumes/affinity.ts';
-export type { MoveContext } from './volumes/move-plan.ts';
 export {
   canTakeData,
   listArrivals,
@@ -41,6 +39,5 @@ export {
   chooseRestoreTarget,
   findRestartRefusal,
   findRestoreRefusal,
+  listRestoredOwners,
 } from './volumes/restore-target.ts';
-export { planTaskMove } from './volumes/task-move.ts';
-export { planVolumeMove } from './volumes/volume-move.ts';

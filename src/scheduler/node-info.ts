@@ -13,26 +13,26 @@ import { isWanted } from '../tasks/task.ts';
 import { hashOf } from './hash.ts';
 
 /**
- * After `faultyAfterFailures` failures of a service version within this time, the node comes last
+ * After `failuresFaulty` failures of a service version within this time, the node comes last
  * (SwarmKit: 5 in 5 min).
  */
 export const failureWindowMs = 5 * 60_000;
-export const faultyAfterFailures = 5;
+export const failuresFaulty = 5;
 const failureKeysMax = 1000;
 
 /** How many active tasks of each service the nodes of an index have. */
 export class ServiceCounts {
   readonly #services = new Map<string, Map<NodeInfo, number>>();
 
-  /** Returns the counts of the nodes that have a task of the service, or undefined if none has. */
-  get(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
+  /** Without nodes that have no task of the service; undefined: none has one. */
+  of(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
     return this.#services.get(serviceId);
   }
 
-  add(serviceId: string, info: NodeInfo, by: number): void {
+  bump(serviceId: string, info: NodeInfo, by: number): void {
     let counts = this.#services.get(serviceId);
     if (counts === undefined) this.#services.set(serviceId, (counts = new Map()));
-    addToCount(counts, info, by);
+    bump(counts, info, by);
     const count = counts.get(info) ?? 0;
     assert(count >= 0, `node ${info.node.id} has ${count} tasks of service ${serviceId}`);
     if (counts.size === 0) this.#services.delete(serviceId);
@@ -49,8 +49,8 @@ interface Reservation {
    * It counts for spreading: it is wanted, and no other task is about to take over. A stopping task
    * only keeps resources and ports.
    */
-  readonly isActive: boolean;
-  readonly isWanted: boolean;
+  readonly active: boolean;
+  readonly wanted: boolean;
   readonly nanoCpus: number;
   readonly memoryBytes: number;
   readonly generic: ReadonlyMap<string, number>;
@@ -59,20 +59,19 @@ interface Reservation {
 }
 
 export class NodeInfo {
-  /** The CPU and memory that the node's tasks reserve. */
   nanoCpus = 0;
   memoryBytes = 0;
-  /** The number of active tasks, of all services. */
-  taskCount = 0;
+  /** Active tasks. */
+  total = 0;
   readonly #reservations = new Map<string, Reservation>();
   readonly #counts: ServiceCounts;
   // These maps are created lazily, because few nodes need them.
   #ports: Map<string, number> | undefined;
   #generic: Map<string, number> | undefined;
   /** `kind=name` of the generic resources that have names. */
-  #namedGeneric: Map<string, number> | undefined;
+  #named: Map<string, number> | undefined;
   /** The number of wanted but superseded tasks, by service. */
-  #supersededCounts: Map<string, number> | undefined;
+  #leaving: Map<string, number> | undefined;
   #failures: BoundedCache<string, readonly number[]> | undefined;
   #idHash: number | undefined;
   #node: Node;
@@ -103,30 +102,29 @@ export class NodeInfo {
     return this.#isReady;
   }
 
-  /** Whether the node cannot start tasks. It then gets only those that fit nowhere else. */
+  /** It cannot start tasks, so it gets only those that fit nowhere else. */
   get isUnfit(): boolean {
     return this.#isUnfit;
   }
 
-  /** Counts the service's tasks on this node that are wanted and not superseded. */
-  countActiveTasks(serviceId: string): number {
-    return this.#counts.get(serviceId)?.get(this) ?? 0;
+  tasksOf(serviceId: string): number {
+    return this.#counts.of(serviceId)?.get(this) ?? 0;
   }
 
-  /** Counts the active tasks and the superseded ones, which stay until their handover completes. */
-  countWantedTasks(serviceId: string): number {
-    return this.countActiveTasks(serviceId) + (this.#supersededCounts?.get(serviceId) ?? 0);
+  /** `tasksOf` plus the superseded tasks, which stay until their handover completes. */
+  presentOf(serviceId: string): number {
+    return this.tasksOf(serviceId) + (this.#leaving?.get(serviceId) ?? 0);
   }
 
-  /** Returns the number of the service's active tasks for each node of the index that has any. */
-  getCountsByNode(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
-    return this.#counts.get(serviceId);
+  /** `tasksOf` for every node of the index. */
+  countsOf(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
+    return this.#counts.of(serviceId);
   }
 
   /** Whether it has a wanted task of a service with one of these names, in lower case. */
   runs(names: readonly string[]): boolean {
-    for (const reservation of this.#reservations.values())
-      if (reservation.isWanted && names.includes(reservation.serviceName.toLowerCase())) return true;
+    for (const { wanted, serviceName } of this.#reservations.values())
+      if (wanted && names.includes(serviceName.toLowerCase())) return true;
     return false;
   }
 
@@ -144,13 +142,13 @@ export class NodeInfo {
     if (reserved?.GenericResources === undefined) return noneAssigned;
     const names = this.node.description?.resources.GenericResources ?? [];
     return [...genericCounts(reserved)].flatMap(([Kind, count]): readonly GenericResource[] => {
-      const ofKind = names.filter(({ NamedResourceSpec: named }) => named?.Kind === Kind);
-      if (ofKind.length === 0) return count === 0 ? [] : [{ DiscreteResourceSpec: { Kind, Value: count } }];
-      return ofKind.filter((one) => this.#namedGeneric?.has(nameKey(one)) !== true).slice(0, count);
+      const own = names.filter(({ NamedResourceSpec: named }) => named?.Kind === Kind);
+      if (own.length === 0) return count === 0 ? [] : [{ DiscreteResourceSpec: { Kind, Value: count } }];
+      return own.filter((one) => this.#named?.has(nameKey(one)) !== true).slice(0, count);
     });
   }
 
-  /** Returns the generic resources that the task got. */
+  /** The generic resources that the task got. */
   assignedTo(taskId: string): readonly GenericResource[] {
     return this.#reservations.get(taskId)?.assigned ?? [];
   }
@@ -165,7 +163,7 @@ export class NodeInfo {
     this.#reserve(task.id, reservationOf(task, { superseded: false, assigned }));
   }
 
-  /** The hash of the node's id. Ties break by a hash, never at random. */
+  /** Ties break by a hash, never at random. */
   get idHash(): number {
     this.#idHash ??= hashOf(this.node.id);
     return this.#idHash;
@@ -189,23 +187,22 @@ export class NodeInfo {
     return tenthsOf(this.reservedShare);
   }
 
-  /** Whether its tasks stay. They then count for spreading, even if it takes no new ones. */
-  get keepsTasks(): boolean {
+  /** Its tasks stay, so they count for spreading even if it takes no new ones. */
+  get isKept(): boolean {
     return this.node.status.state !== 'down' && this.node.spec.Availability !== 'drain';
   }
 
   /** Records the task as it is now. `superseded`: another one is about to take over from it. */
   put(task: Task, superseded = false): void {
     const before = this.#reservations.get(task.id);
-    if (before !== undefined && isUpToDate(before, task, superseded)) return;
+    if (before !== undefined && isSame(before, task, superseded)) return;
     this.#reserve(task.id, reservationOf(task, { superseded, assigned: task.genericResources ?? noneAssigned }));
   }
 
-  /** Records that another task is about to take over from this one, or no longer is. */
+  /** Another task is about to take over from this one, or no longer is. */
   supersede(taskId: string, superseded: boolean): void {
     const reservation = this.#reservations.get(taskId);
-    if (reservation !== undefined)
-      this.#reserve(taskId, { ...reservation, isActive: reservation.isWanted && !superseded });
+    if (reservation !== undefined) this.#reserve(taskId, { ...reservation, active: reservation.wanted && !superseded });
   }
 
   /** Evaluates `ask` with the task's reservation temporarily removed. */
@@ -220,18 +217,17 @@ export class NodeInfo {
   #reserve(taskId: string, reservation: Reservation): void {
     this.drop(taskId);
     this.#reservations.set(taskId, reservation);
-    this.#addToTotals(reservation, 1);
+    this.#account(reservation, 1);
   }
 
-  /** Frees what the task has reserved. */
   drop(taskId: string): void {
     const reservation = this.#reservations.get(taskId);
     if (reservation === undefined) return;
     this.#reservations.delete(taskId);
-    this.#addToTotals(reservation, -1);
+    this.#account(reservation, -1);
     assert(
-      this.taskCount <= this.#reservations.size,
-      `node ${this.node.id} counts ${this.taskCount} of ${this.#reservations.size} tasks`,
+      this.total <= this.#reservations.size,
+      `node ${this.node.id} counts ${this.total} of ${this.#reservations.size} tasks`,
     );
   }
 
@@ -239,32 +235,29 @@ export class NodeInfo {
     for (const taskId of [...this.#reservations.keys()]) this.drop(taskId);
   }
 
-  #addToTotals(reservation: Reservation, sign: 1 | -1): void {
+  #account(reservation: Reservation, sign: 1 | -1): void {
     this.nanoCpus += sign * reservation.nanoCpus;
     this.memoryBytes += sign * reservation.memoryBytes;
-    for (const [kind, count] of reservation.generic) addToCount((this.#generic ??= new Map()), kind, sign * count);
+    for (const [kind, count] of reservation.generic) bump((this.#generic ??= new Map()), kind, sign * count);
     for (const one of reservation.assigned)
-      if (one.NamedResourceSpec !== undefined) addToCount((this.#namedGeneric ??= new Map()), nameKey(one), sign);
-    for (const port of reservation.ports) addToCount((this.#ports ??= new Map()), port, sign);
-    if (reservation.isWanted && !reservation.isActive)
-      addToCount((this.#supersededCounts ??= new Map()), reservation.serviceId, sign);
-    if (!reservation.isActive) return;
-    this.taskCount += sign;
-    this.#counts.add(reservation.serviceId, this, sign);
+      if (one.NamedResourceSpec !== undefined) bump((this.#named ??= new Map()), nameKey(one), sign);
+    for (const port of reservation.ports) bump((this.#ports ??= new Map()), port, sign);
+    if (reservation.wanted && !reservation.active) bump((this.#leaving ??= new Map()), reservation.serviceId, sign);
+    if (!reservation.active) return;
+    this.total += sign;
+    this.#counts.bump(reservation.serviceId, this, sign);
   }
 
-  /** Records that a task has failed here. `key` is its `groupKey`. */
   noteFailure(key: string, now: number): void {
     const failures = (this.#failures ??= new BoundedCache(failureKeysMax));
-    failures.set(key, [...this.#listRecentFailures(key, now), now].slice(-faultyAfterFailures * 4));
+    failures.set(key, [...this.#recent(key, now), now].slice(-failuresFaulty * 4));
   }
 
-  /** Counts the failures of this `groupKey` within `failureWindowMs`. */
   failures(key: string, now: number): number {
-    return this.#failures === undefined ? 0 : this.#listRecentFailures(key, now).length;
+    return this.#failures === undefined ? 0 : this.#recent(key, now).length;
   }
 
-  #listRecentFailures(key: string, now: number): readonly number[] {
+  #recent(key: string, now: number): readonly number[] {
     return (this.#failures?.get(key) ?? []).filter((at) => at > now - failureWindowMs);
   }
 }
@@ -282,32 +275,28 @@ export function isReady(node: Node): boolean {
   return node.status.state === 'ready' && node.spec.Availability === 'active';
 }
 
-/** Rounds a share down to whole tenths, allowing for the error of floating point. */
 export function tenthsOf(share: number): number {
   return Math.floor(share * 10 + 1e-9);
 }
 
-/**
- * Returns the key of the task's group. To the scheduler, tasks of one version of one service are
- * equal.
- */
+/** To the scheduler, tasks of one version of one service are equal. */
 export function groupKey(task: Pick<Task, 'serviceId' | 'specVersion'>): string {
   return `${task.serviceId}/${task.specVersion}`;
 }
 
-/** Lists the fixed ports that the task uses on its node, in the form `8080/tcp`. */
+/** `8080/tcp` for each port that the task uses on its node. */
 export function hostPortNames(task: Task): readonly string[] {
   if (task.endpoint?.Ports === undefined) return noPorts;
   return fixedHostPortsOf(task.endpoint).map(({ port, protocol }) => `${port}/${protocol}`);
 }
 
-/** Counts generic resources by kind. A named one counts as one. */
+/** Generic resources by kind: a named one counts as one. */
 export function genericCounts(resources: Resources | undefined): ReadonlyMap<string, number> {
   if (resources?.GenericResources === undefined) return noCounts;
   const counts = new Map<string, number>();
   for (const { DiscreteResourceSpec: discrete, NamedResourceSpec: named } of resources.GenericResources) {
-    if (discrete !== undefined) addToCount(counts, discrete.Kind, discrete.Value);
-    if (named !== undefined) addToCount(counts, named.Kind, 1);
+    if (discrete !== undefined) bump(counts, discrete.Kind, discrete.Value);
+    if (named !== undefined) bump(counts, named.Kind, 1);
   }
   return counts;
 }
@@ -321,15 +310,15 @@ const noPorts: readonly string[] = [];
 const noneAssigned: readonly GenericResource[] = [];
 
 /**
- * Whether the reservation is sure to match the task still. Specs are shared and never change, so a
- * task that only reports its state reserves the same as before.
+ * Specs are shared and never change, so a task that only reports its state reserves the same as
+ * before.
  */
-function isUpToDate(reservation: Reservation, task: Task, superseded: boolean): boolean {
+function isSame(reservation: Reservation, task: Task, superseded: boolean): boolean {
   return (
     reservation.spec === task.spec &&
     reservation.endpoint === task.endpoint &&
-    reservation.isWanted === isWanted(task) &&
-    reservation.isActive === (reservation.isWanted && !superseded) &&
+    reservation.wanted === isWanted(task) &&
+    reservation.active === (reservation.wanted && !superseded) &&
     reservation.assigned.length === 0 &&
     task.genericResources === undefined
   );
@@ -348,8 +337,8 @@ function reservationOf(task: Task, { superseded, assigned }: ReservationOptions)
     endpoint: task.endpoint,
     serviceId: task.serviceId,
     serviceName: task.serviceName,
-    isActive: wanted && !superseded,
-    isWanted: wanted,
+    active: wanted && !superseded,
+    wanted,
     nanoCpus: reserved?.NanoCPUs ?? 0,
     memoryBytes: reserved?.MemoryBytes ?? 0,
     generic: genericCounts(reserved),
@@ -358,7 +347,7 @@ function reservationOf(task: Task, { superseded, assigned }: ReservationOptions)
   };
 }
 
-function addToCount<K>(counts: Map<K, number>, key: K, by: number): void {
+function bump<K>(counts: Map<K, number>, key: K, by: number): void {
   const count = (counts.get(key) ?? 0) + by;
   if (count === 0) counts.delete(key);
   else counts.set(key, count);

@@ -1,8 +1,4 @@
-/**
- * The simulated network: partitions and latency, and the streams and calls subject to them. They
- * fail as those of `src/rpc` do: only `unavailable` says that a request never left, and a server
- * cannot rely on an error to tell it that its client has failed.
- */
+/** The simulated network: partitions and latency, and the streams and calls subject to them. */
 import type { Clock } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
@@ -38,8 +34,6 @@ export class SimNetwork {
   readonly #slow = new Set<string>();
   #connections: Connection[] = [];
   readonly #calls = new Set<Call>();
-  readonly #bootedAt = new Map<string, number>();
-  #failedClients = 0;
 
   /** The maximum one-way latency. */
   readonly #latencyMaxMs: number;
@@ -96,12 +90,8 @@ export class SimNetwork {
 
   /** Power is back, or was never off. */
   boot(host: string): void {
-    if (this.#down.delete(host)) this.#bootedAt.set(host, this.#clock.monotonic());
+    this.#down.delete(host);
     this.#update();
-  }
-
-  getBootTime(host: string): number {
-    return this.#bootedAt.get(host) ?? 0;
   }
 
   healAll(): void {
@@ -131,19 +121,12 @@ export class SimNetwork {
     };
     const near = new GuardedDuplex(pair.left, caller, closed);
     this.#clock.timer(this.delay(from, to), () => {
-      const wrap = (server: ProcessClock) =>
-        new GuardedDuplex(pair.right, server, closed, () => this.#blurFailure(from));
-      if (this.reaches(from, to) && accept(wrap)) return;
+      if (this.reaches(from, to) && accept((server) => new GuardedDuplex(pair.right, server, closed))) return;
       pair.cut(new ClusterError('unavailable', `${to} cannot be reached`));
       connection.openEnds = 1;
       closed();
     });
     return near;
-  }
-
-  /** Returns what a server sees of a client that has died or cancelled: mostly a clean end. */
-  #blurFailure(client: string): Error | undefined {
-    return ++this.#failedClients % 3 === 0 ? new ClusterError('unavailable', `${client} closed the stream`) : undefined;
   }
 
   /**
@@ -188,7 +171,8 @@ export class SimNetwork {
     }
     for (const call of [...this.#calls]) {
       if (call.from === host) this.#calls.delete(call);
-      else if (call.to === host && this.reaches(call.from, host)) call.fail(makeGoneError(host));
+      else if (call.to === host && this.reaches(call.from, host))
+        call.fail(new ClusterError('unavailable', `${host} closed the connection`));
     }
     this.#update();
   }
@@ -202,15 +186,11 @@ export class SimNetwork {
   #update(): void {
     for (const { from, to, pair, dead } of this.#connections) {
       const open = this.reaches(from, to);
-      if (open && dead) pair.cut(makeGoneError(to));
+      if (open && dead) pair.cut();
       else pair.stall(!open);
     }
     this.#connections = this.#connections.filter(({ from, to, dead }) => !(dead && this.reaches(from, to)));
   }
-}
-
-function makeGoneError(server: string): ClusterError {
-  return new ClusterError('deadline', `${server} went away before it answered`);
 }
 
 /** Messages are serialised, so the two ends share no objects. */
@@ -225,20 +205,13 @@ class GuardedDuplex<Out, In> implements Duplex<Out, In> {
   readonly #process: ProcessClock;
   #outcome: { readonly error: Error | undefined } | undefined;
   #handle: ((error: Error | undefined) => void) | undefined;
-  #ownError: Error | undefined;
 
-  /** `perceive` returns what this end sees of an error that is not its own. */
-  constructor(
-    inner: Duplex<Out, In>,
-    process: ProcessClock,
-    closed: () => void,
-    perceive = (error: Error): Error | undefined => error,
-  ) {
+  constructor(inner: Duplex<Out, In>, process: ProcessClock, closed: () => void) {
     this.#inner = inner;
     this.#process = process;
     inner.onClose((error) => {
       closed();
-      this.#outcome = { error: error === undefined || error === this.#ownError ? error : perceive(error) };
+      this.#outcome = { error };
       this.#process.enter(() => this.#tell());
     });
   }
@@ -257,7 +230,6 @@ class GuardedDuplex<Out, In> implements Duplex<Out, In> {
   }
 
   close(error?: Error): void {
-    this.#ownError ??= error;
     if (this.#process.alive) this.#inner.close(error);
   }
 

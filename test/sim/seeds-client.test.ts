@@ -22,7 +22,6 @@ if (isAll)
     const args = ['-C', 'source', '--import', 'tsx', main, '--seeds', range];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], signal });
     const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
-    process.stdout.write(output);
-    const lines = output.split('\n').filter((line) => line !== '' && !line.includes('poor advice ['));
+    const lines = output.split('\n').filter((line) => line !== '' && !line.includes('meets a known fault'));
     expect([lines, code]).toEqual([[expect.stringContaining(`${newCount} of ${newCount} seeds passed`)], 0]);
   });

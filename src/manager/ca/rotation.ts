@@ -12,14 +12,12 @@ import { issuerOfRoot } from '../../pki/facts.ts';
 import type { Authority } from '../../pki/issue.ts';
 import { areAlike, createAuthority, crossSign, readAuthority, readKey, readRoot } from '../../pki/root.ts';
 
-/**
- * Returns the root whose key signs now, and the cross certificate that goes with its certificates.
- */
+/** The root whose key signs now, and the cross certificate that goes with its certificates. */
 export function signerOf({ rotation, certPem, keyPem }: RootCa): Authority & { readonly crossPem: string } {
   return rotation ?? { certPem, keyPem, crossPem: '' };
 }
 
-/** Returns the issuer and trust roots that every node should have. */
+/** The issuer and trust roots that every node should have. */
 export function desiredCertificate(root: RootCa): DesiredCertificate {
   const { issuerKey } = issuerOfRoot(signerOf(root).certPem);
   return { issuerKey, trustRoot: root.certPem + (root.rotation?.certPem ?? '') };
@@ -59,10 +57,7 @@ function rotated(root: RootCa, next: Authority): RootCa {
   return { ...root, rotation: { ...next, crossPem: crossSign(root, next.certPem) } };
 }
 
-/**
- * Lists the nodes that have not shown a certificate of the next root yet: they keep the rotation
- * open.
- */
+/** Nodes that have not shown a certificate of the next root yet: they keep the rotation open. */
 export function nodesBehind(nodes: Iterable<Node>, { rotation }: RootCa): readonly Node[] {
   if (rotation === undefined) return [];
   const { issuerName, issuerKey } = issuerOfRoot(rotation.certPem);

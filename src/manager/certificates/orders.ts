@@ -216,10 +216,7 @@ export class Orders {
     });
   }
 
-  /**
-   * Saves the changes, unless an earlier write whose outcome was unknown has been committed during
-   * the step.
-   */
+  /** A write whose outcome was unknown may have arrived during the step. Then that one holds. */
   async #write({ record: { id, order, issued } }: Site, changes: Patch): Promise<0> {
     this.#options.signal.throwIfAborted();
     await this.#options.store.transact((tx) => {

@@ -7,10 +7,7 @@ import type { Internet } from '../internet.ts';
 const token = 'tscluster-checks-this-host-before-it-orders';
 const shownMax = 8;
 
-/**
- * Asks the host for a trial challenge, and says what was found in place of this cluster. Undefined:
- * one of its proxies answered.
- */
+/** Undefined: a proxy of this cluster answered. Otherwise what was found instead. */
 export async function whyUnreached(
   internet: Internet,
   host: string,

@@ -27,10 +27,7 @@ export interface RecordChange {
   readonly write: (tx: Transaction) => void;
 }
 
-/**
- * Yields the changes of certificate records that the routes call for, each with its time. `sites`
- * has one route with TLS for each host.
- */
+/** `sites` has one route with TLS for each host. */
 export function* dueChanges(
   view: ClusterView,
   sites: ReadonlyMap<string, Route>,

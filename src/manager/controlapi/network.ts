@@ -71,7 +71,7 @@ function checkApart(blocks: readonly Block[], others: readonly Block[], owner: s
 const known = new WeakMap<object, readonly Block[]>();
 
 /**
- * Lists the allocated subnets, or those in the spec until then. Cached, because each new network is
+ * The allocated subnets, or those in the spec until then. Cached, because each new network is
  * compared with all others.
  */
 export function subnetsOf({ spec, allocation }: Network): readonly Block[] {

@@ -11,10 +11,7 @@ interface Change {
   readonly step?: DeployStep;
 }
 
-/**
- * Returns the draft with the author of its revision and the deploy that wrote it. `before` is
- * absent for a new service.
- */
+/** `before` is absent for a new service. */
 export function recorded(draft: Draft, before: Service | undefined, { by, step }: Change, now: number): Draft {
   const After = pointOf(draft);
   const isRevised = before === undefined || before.revision !== draft.revision;

@@ -29,10 +29,7 @@ export function manifestOf(body: Uint8Array): Manifest {
   return parsed(() => parseManifest(body, ''));
 }
 
-/**
- * Reads which blobs and platforms an image has, and checks that they are on this disk. An index may
- * lack platforms, but not all. A manifest may lack nothing. Errors: `PushError`.
- */
+/** An index may lack platforms, but not all. A manifest may lack nothing. Errors: `PushError`. */
 export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false): Promise<Contents> {
   const body = await readDocument(blobs, id);
   const manifest = manifestOf(body);
@@ -70,10 +67,7 @@ export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false
   return { parts, isAttestation, summary: { id, mediaType, size: body.length, totalBytes, platforms } };
 }
 
-/**
- * Turns the error of an incomplete or invalid image into undefined, in a `catch`. Other errors,
- * such as those of the disk, are thrown again.
- */
+/** For `catch`: the errors of the disk pass. */
 export function unlessIncomplete(error: unknown): undefined {
   if (error instanceof PushError) return undefined;
   throw error;

@@ -10,7 +10,6 @@ import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { getHostname } from '../../tasks/name.ts';
 import { hasContainer } from '../../tasks/task.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 
@@ -40,7 +39,6 @@ interface Read {
 /** A node with reads that have not ended. */
 interface Source {
   readonly nodeId: string;
-  readonly hostname: string;
   readonly reads: Map<string, Read>;
   readonly stop: AbortController;
   channel?: LogChannel | undefined;
@@ -61,8 +59,7 @@ export class LogRequest {
   readonly #turns: Semaphore;
   readonly #sources = new Map<string, Source>();
   readonly #askedTasks = new Set<string>();
-  /** Why lines are missing. The key is the id of a node that is away, or else the text. */
-  readonly #reasons = new Map<string, string>();
+  readonly #reasons = new Set<string>();
   /** At most one of each node. */
   readonly #batches: { readonly lines: readonly LogLine[]; readonly taken: () => void }[] = [];
   readonly #changed = new Signal();
@@ -84,7 +81,7 @@ export class LogRequest {
       batch?.taken();
       if (batch !== undefined) yield* batch.lines;
       else if (this.#sources.size > 0 || this.#expectsMore()) await this.#changed.next(signal);
-      else if (this.#reasons.size > 0) throw incomplete([...this.#reasons.values()].slice(0, reasonsMax));
+      else if (this.#reasons.size > 0) throw incomplete([...this.#reasons].slice(0, reasonsMax));
       else return;
     }
   }
@@ -151,7 +148,7 @@ export class LogRequest {
   }
 
   #ask(tasks: readonly Task[], query: LogQuery): void {
-    const { store, clock, random } = this.#options;
+    const { clock, random } = this.#options;
     // In nanoseconds, as the times of lines, with which it is compared.
     const from = query.tail < 0 ? '' : new Date(clock.now() - 1).toISOString().replace('Z', '999999Z');
     const byNode = new Map<string, Map<string, Position>>();
@@ -161,12 +158,7 @@ export class LogRequest {
     }
     for (const [nodeId, positions] of byNode) {
       const request = { id: newId(random), taskIds: [...positions.keys()], query };
-      const source: Source = this.#sources.get(nodeId) ?? {
-        nodeId,
-        hostname: getHostname(store.view, nodeId),
-        reads: new Map(),
-        stop: new AbortController(),
-      };
+      const source: Source = this.#sources.get(nodeId) ?? { nodeId, reads: new Map(), stop: new AbortController() };
       source.reads.set(request.id, { request, from, positions });
       source.channel?.ask([request]);
       if (this.#sources.has(nodeId)) continue;
@@ -183,7 +175,7 @@ export class LogRequest {
     const backoff = new Backoff({ firstMs: 200, maxMs: 2_000, random });
     while (reads.size > 0 && !stop.signal.aborted) {
       if (isUp(nodeId, store.view) && (await this.#read(source))) continue;
-      this.#reasons.set(nodeId, `node ${source.hostname} is not available`);
+      this.#reasons.add(notAvailable(nodeId));
       if (!this.#expectsMore() || store.view.get('node', nodeId) === undefined) break;
       for (const read of reads.values()) resume(read);
       await sleep(clock, backoff.nextMs(), stop.signal).catch(() => {}); // the reader has left
@@ -198,7 +190,7 @@ export class LogRequest {
     try {
       source.channel = await this.#options.open(nodeId, stop.signal);
       stop.signal.throwIfAborted();
-      this.#reasons.delete(nodeId);
+      this.#reasons.delete(notAvailable(nodeId));
       source.channel.ask([...reads.values()].map(({ request }) => request));
       for await (const part of source.channel.parts()) {
         stop.signal.throwIfAborted();
@@ -209,7 +201,7 @@ export class LogRequest {
       if (source.channel === undefined) {
         if (isKind(error, 'exhausted') || isKind(error, 'unimplemented')) this.close(error);
       } else if (isKind(error, 'exhausted') || isKind(error, 'invalid')) {
-        this.#warn(`node ${source.hostname}: ${error.message}`);
+        this.#warn(`node ${nodeId}: ${error.message}`);
         reads.clear();
         return true;
       }
@@ -238,8 +230,7 @@ export class LogRequest {
   }
 
   #warn(reason: string): void {
-    const text = reason.slice(0, 1_000);
-    if (this.#reasons.size < reasonsMax) this.#reasons.set(text, text);
+    if (this.#reasons.size < reasonsMax) this.#reasons.add(reason.slice(0, 1_000));
   }
 
   #expectsMore(): boolean {
@@ -273,6 +264,10 @@ function isUp(nodeId: string, view: Pick<ClusterView, 'get'>): boolean {
 function hasLog(task: Task, view: Pick<ClusterView, 'get'>): boolean {
   const isRemoved = task.desired === TaskState.remove && isTerminal(task.status.state);
   return hasContainer(task) && !isRemoved && view.get('node', task.nodeId) !== undefined;
+}
+
+function notAvailable(nodeId: string): string {
+  return `node ${nodeId} is not available`;
 }
 
 function incomplete(reasons: readonly string[]): ClusterError {

@@ -68,8 +68,7 @@ function mayEvict(task: Task): boolean {
 }
 
 /**
- * Returns the ids of the tasks that exceed the node's capacity; the oldest stay. A task without
- * reservations always fits.
+ * Tasks that exceed the node's capacity; the oldest stay. A task without reservations always fits.
  */
 export function tasksOverCapacity(node: Node, view: ClusterView): ReadonlySet<string> {
   const out = new Set<string>();

@@ -102,8 +102,7 @@ async function makeRoom(
     if (own.mark.state === 'partial') await volumes.remove(name, own.mark.moveId, true);
   }
   const replaces = own?.mark?.state === 'old' ? own.mark.moveId : own?.mark?.replaces;
-  const oldGeneration = replaces === undefined ? undefined : (own?.mark?.oldGeneration ?? own?.stamp?.generation ?? 0);
-  await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces, oldGeneration }) });
+  await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces }) });
 }
 
 function buildTransfer(stream: ManagerStream, { name, action, isFinal }: MoveStep, pass: Pass | undefined): Transfer {

@@ -300,8 +300,7 @@ export class MemoryExecutor implements Executor {
     container.foreground?.cancel();
     if (container.state === 'running') await this.#stopping(graceMs);
     if (container.state === 'running') container.end({ exitCode: 143, at: this.#clock.now() });
-    // As on containerd, one that never started leaves no exit, and can be prepared again.
-    else if (container.state === 'created') container.end();
+    else if (container.state === 'created') container.state = 'exited';
   }
 
   #status(taskId: string): ContainerStatus | undefined {

@@ -167,8 +167,7 @@ export async function checkRoom(folder: string, bytes: number): Promise<void> {
   throw new ClusterError('failed_precondition', text);
 }
 
-/** Fails once the disk has less than its reserve. */
-export async function watchRoom(folder: string, clock: Clock, signal: AbortSignal): Promise<never> {
+async function watchRoom(folder: string, clock: Clock, signal: AbortSignal): Promise<never> {
   for (;;) {
     await sleep(clock, roomCheckMs, signal);
     await checkRoom(folder, 0);

@@ -65,10 +65,7 @@ export function networkRecord(
   return { id, name: spec.Name, driver, vni, subnets, internal: spec.Internal ?? false, options, ...defined({ keys }) };
 }
 
-/**
- * Builds the network record of a service. Undefined: nothing reaches the service by a name, a port
- * or a route.
- */
+/** Undefined: nothing reaches the service by a name, a port or a route. */
 export function serviceRecord(service: Service): ServiceRecord | undefined {
   const { id, spec, endpoint } = service;
   const networks = serviceNetworks(service);
@@ -79,10 +76,7 @@ export function serviceRecord(service: Service): ServiceRecord | undefined {
   return { id, name: spec.Name, mode, networks, ports, ...(routedPorts.length === 0 ? {} : { routedPorts }) };
 }
 
-/**
- * Whether the service has an ingress port or a route. Every node gets such a service, and its
- * active tasks.
- */
+/** Every node gets such a service, and its active tasks. */
 export function isExposed({ ports, routedPorts }: ServiceRecord): boolean {
   return ports.length > 0 || routedPorts !== undefined;
 }
@@ -111,22 +105,22 @@ function ingressPort(port: PortConfig): readonly IngressPort[] {
   return [{ protocol, published: PublishedPort, target: TargetPort, source, ...hostIp }];
 }
 
-/** Whether the task is a backend of its service. The task of a job is one until it completes. */
+/** The task is a backend of its service. The task of a job is one until it completes. */
 export function isActive(task: Task, node: Node | undefined): boolean {
   if (node?.description?.halting === true) return false;
   return isRunningOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
 }
 
 /**
- * Whether the task ran when its node fell silent, and may still serve. It stays a backend while its
- * service has no active task, because its clients would otherwise fail for certain.
+ * The task ran when its node fell silent, and may still serve. It stays a backend while its service
+ * has no active task, because its clients would otherwise fail for certain.
  */
 export function isLastResort(task: Task, node: Node | undefined): boolean {
   if (node?.status.state !== 'down' || node.description?.halting === true) return false;
   return isWanted(task) && task.status.state === TaskState.running && task.status.halted !== true;
 }
 
-/** Builds the network record of a task that is on a node. */
+/** The record of a task that is on a node. */
 export function taskRecord(task: Task, node: Node | undefined, active: boolean): TaskRecord {
   const { id, nodeId, serviceId, attachments = [] } = task;
   const gateway = gatewayOf(task, node);

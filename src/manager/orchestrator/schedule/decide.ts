@@ -30,10 +30,7 @@ interface Context {
   readonly dueAfter: DueAfter;
 }
 
-/**
- * Decides whether a run of a scheduled job begins or ends now, and when to look again. Undefined:
- * the service has no schedule.
- */
+/** Undefined: the service has no schedule. */
 export function decideSchedule(service: Service, view: ClusterView, now: number): ScheduleDecision | undefined {
   const { jobStatus, spec } = service;
   if (jobStatus?.schedule === undefined) return undefined;
