@@ -39,12 +39,12 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
+    'test/integration/{claims,clients,crowd,dashboard,demo,managers,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
     'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,remedies,shutdown,silence}.test.ts',
-    'test/sim/{seeds*,moves,mutants,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
-    'test/sim/{obstacles,unfit,clones,releases,constraints}.test.ts',
+    'test/sim/{seeds*,moves,mutants*,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
+    'test/sim/{copies,obstacles,restore-commands,unfit,clones,releases,constraints,shapes}.test.ts',
   ],
   contract: [
     'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,last-user,mount-debian13,nfs,proxy*,restic,restic-storage,volume-archives,volume-move,volume-passes,volume-saves,volume-snapshots,volume-plugins}.test.ts',

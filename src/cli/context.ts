@@ -59,6 +59,8 @@ export interface DaemonStarted {
 export interface Context extends World {
   /** A client for the daemon that flags or environment name. */
   client(): Promise<Client>;
+  /** Counts the client's own lines on stderr. Each has moved what a command has drawn. */
+  countNotices?(): number;
   /** Sets the exit code of a command that failed in part. The errors are already on stderr. */
   fail(code: number): void;
 }

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Readable } from 'node:stream';
+import { splitAddresses } from '../client/address.ts';
 import { defaultHost, type Endpoint, type TlsFiles } from '../client/index.ts';
 import { decodeText } from '../lib/decode.ts';
 import { ClusterError, invalid, messageOf } from '../lib/errors.ts';
@@ -17,6 +18,9 @@ import type { World } from './context.ts';
 export function dockerFolder(env: World['env']): string {
   return env['DOCKER_CONFIG'] ?? join(env['HOME'] ?? '/root', '.docker');
 }
+
+/** The key in a context's `Metadata` that lists all managers. Docker's client only keeps it. */
+const hostsKey = 'tscluster.hosts';
 
 type Place = Pick<World, 'env' | 'cwd'>;
 
@@ -87,7 +91,11 @@ async function readArchive(path: string, name: string): Promise<Endpoint> {
 }
 
 function hostOf(meta: string): string {
-  return String(JSON.parse(meta).Endpoints.docker.Host);
+  const { Endpoints, Metadata } = JSON.parse(meta);
+  const host = String(Endpoints.docker.Host);
+  const all = splitAddresses(String(Metadata?.[hostsKey]));
+  // After `docker context update` to a host of its own, the list may be that of another cluster.
+  return all.includes(host) ? [host, ...all.filter((other) => other !== host)].join(',') : host;
 }
 
 /**
@@ -109,8 +117,13 @@ async function readText(path: string, kind: FileKind): Promise<string> {
   return decodeText(await readUserFile(path, kind), path);
 }
 
-export function contextArchive(name: string, host: string, { ca, cert, key }: TlsFiles): Buffer {
-  const meta = { Name: name, Metadata: {}, Endpoints: { docker: { Host: host, SkipTLSVerify: false } } };
+/** `hosts` has commas between the addresses. Docker's client and earlier releases use the first. */
+export function contextArchive(name: string, hosts: string, { ca, cert, key }: TlsFiles): Buffer {
+  const meta = {
+    Name: name,
+    Metadata: { [hostsKey]: hosts },
+    Endpoints: { docker: { Host: splitAddresses(hosts)[0], SkipTLSVerify: false } },
+  };
   return tar({
     'meta.json': JSON.stringify(meta),
     'tls/docker/ca.pem': ca,

@@ -41,6 +41,13 @@ test.each([
   [{}, { DOCKER_CONTEXT: 'a', TSCLUSTER_HOST: 'unix:///t' }, 'unix:///t'],
   [{ hasDaemon: true }, { DOCKER_CONTEXT: 'a' }, defaultHost],
   [{ hasDaemon: true, context: 'a' }, {}, 'ssh://a'],
+  [{ verb: 'volume restore' }, {}, 'ssh://a'],
+  [{ verb: 'volume restore', host: 'ssh://x,ssh://y' }, {}, 'ssh://x,ssh://y'],
+  ...['init', 'join', 'leave', 'recover', 'restore', 'unlock'].map((verb) => [
+    { verb },
+    { TSCLUSTER_HOST: 'unix:///a,b,ssh://y' },
+    'unix:///a,b',
+  ]),
   [{ verb: 'init' }, {}, defaultHost],
   [{ verb: 'join' }, {}, defaultHost],
   [{ verb: 'restore' }, {}, defaultHost],

@@ -17,7 +17,7 @@ export function rootCommand(): Command {
     .usage('[OPTIONS] COMMAND')
     .option(
       '-H, --host <address>',
-      `Daemon to talk to: unix://, tcp:// or ssh:// (env TSCLUSTER_HOST, default ${defaultHost})`,
+      `Daemon to talk to: unix://, tcp:// or ssh://, or several managers with commas between them (env TSCLUSTER_HOST, default ${defaultHost})`,
     )
     .option('--context <name>', 'Context of Docker\'s client, or the .tar file of "tscluster access create"')
     .option('-v, --version', 'Print the version of this client');

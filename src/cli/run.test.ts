@@ -476,7 +476,7 @@ describe('logs', () => {
     header.writeUInt32BE(payload.length, 4);
     return Buffer.concat([header, payload]);
   };
-  const details = `com.docker.swarm.node.id=${id('n')},com.docker.swarm.service.id=${id('s')},com.docker.swarm.task.id=${id('a')}`;
+  const details = `2026-01-01T00:00:00.000000000Z com.docker.swarm.node.id=${id('n')},com.docker.swarm.service.id=${id('s')},com.docker.swarm.task.id=${id('a')}`;
 
   test('each line says which task on which node wrote it', async () => {
     daemon.on('GET', `/tasks/${id('a')}`, () => task('a', 1, 'running'));
@@ -494,6 +494,7 @@ describe('logs', () => {
       stderr: '1',
       tail: '2',
       details: '1',
+      timestamps: '1',
     });
   });
 
@@ -518,7 +519,7 @@ describe('logs', () => {
   });
 
   test('raw lines pass unchanged; a name that is nothing is an error', async () => {
-    daemon.on('GET', /\/logs$/, () => ({ raw: frame(1, 'plain\n') }));
+    daemon.on('GET', /\/logs$/, () => ({ raw: frame(1, `${details} plain\n`) }));
     expect((await daemon.run(['service', 'logs', '--raw', 'web'])).stdout).toBe('plain\n');
     expect(await daemon.run(['service', 'logs', 'nope'])).toEqual({
       code: 1,

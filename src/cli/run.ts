@@ -9,7 +9,7 @@ import { suggestion } from '../lib/suggestion.ts';
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
-import { chooseEndpoint, hasLocalDaemon } from './endpoint.ts';
+import { adviseOtherManagers, chooseEndpoint, hasLocalDaemon, isAboutOneHost } from './endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
 import { adviceFor, translate } from './habits.ts';
 import { escaping } from './output/safe-output.ts';
@@ -23,12 +23,12 @@ export async function run(argv: readonly string[], world: World): Promise<ExitCo
   const session = new Session(world);
   try {
     await session.execute(argv);
-    return session.exitCode;
   } catch (error) {
-    return session.report(error);
+    session.exitCode = session.report(error);
   } finally {
     session.close();
   }
+  return session.exitCode;
 }
 
 /** The client and the exit code of one command line. */
@@ -37,6 +37,9 @@ class Session {
   readonly #program: Command;
   #client: Client | undefined;
   #command: Command;
+  /** Follows the errors of a command that has not reached its only address. */
+  #advice: string | undefined;
+  #notices = 0;
   exitCode = 0;
 
   constructor(world: World) {
@@ -64,6 +67,8 @@ class Session {
   }
 
   close(): void {
+    if (this.exitCode === exitCodes.failure && this.#advice !== undefined)
+      this.#world.stderr.write(`${this.#advice}\n`);
     this.#client?.close();
   }
 
@@ -146,31 +151,43 @@ class Session {
 
   #context(command: Command): Context {
     const session = this;
+    const verb = command.parent === this.#program ? command.name() : `${command.parent?.name()} ${command.name()}`;
     const endpoint = (): Promise<Endpoint> => {
       const own = command.options.find((option) => option.short === '-H');
       const { env } = this.#world;
       const { context, ...global } = this.#program.opts<{ readonly host?: string; readonly context?: string }>();
       const given: unknown = (own && command.opts()[own.attributeName()]) ?? global.host;
       const host = typeof given === 'string' ? given : undefined;
-      return chooseEndpoint(this.#world, { host, context, verb: command.name(), hasDaemon: hasLocalDaemon(env) });
+      return chooseEndpoint(this.#world, { host, context, verb, hasDaemon: hasLocalDaemon(env) });
     };
     return {
       ...this.#world,
       async client() {
-        session.#client ??= await session.#connect(await endpoint());
+        session.#client ??= await session.#connect(await endpoint(), verb);
         return session.#client;
       },
+      countNotices: () => this.#notices,
       fail(code) {
         session.exitCode = code;
       },
     };
   }
 
-  async #connect(endpoint: Endpoint): Promise<Client> {
-    const onLoginOutput = (text: string) => this.#world.stderr.write(text);
-    const client = await this.#world.createClient({ ...endpoint, onLoginOutput });
-    const { address } = client;
-    if (address.kind === 'tcp' && address.tls === undefined && !/^(localhost|127\.[\d.]+|::1)$/.test(address.host)) {
+  async #connect(endpoint: Endpoint, verb: string): Promise<Client> {
+    const client = await this.#world.createClient({
+      ...endpoint,
+      onLoginOutput: (text) => this.#world.stderr.write(text),
+      onNotice: (text) => {
+        this.#notices++;
+        this.#world.stderr.write(`${text}\n`);
+      },
+      onContact: (isReached) => {
+        this.#advice = isReached || isAboutOneHost(verb) ? undefined : adviseOtherManagers(endpoint);
+      },
+    });
+    for (const address of client.addresses) {
+      if (address.kind !== 'tcp' || address.tls !== undefined || /^(localhost|127\.[\d.]+|::1)$/.test(address.host))
+        continue;
       this.#world.stderr.write(
         `Warning: the connection to ${formatAddress(address)} is not encrypted, and anyone who can reach it controls the cluster. ` +
           `Use "tscluster access create" on that host, or ssh.\n`,

@@ -23,6 +23,8 @@ export interface SshAddress {
   /** Of the socket on that host. */
   readonly path: string;
   readonly onLoginOutput?: Endpoint['onLoginOutput'];
+  /** Set where logins run side by side. Resolves when this one may ask the user something. */
+  readonly awaitTurn?: () => Promise<void>;
 }
 
 /** PEM: the root for the daemon's certificate, and the client's own certificate and key. */
@@ -33,13 +35,23 @@ export interface TlsFiles {
 }
 
 export interface Endpoint {
+  /** One address, or those of several managers with commas between them. */
   readonly host: string;
   readonly tls?: TlsFiles;
+  /** Gets a sentence when the first answer takes long, or another manager is used. */
+  readonly onNotice?: ((text: string) => void) | undefined;
+  /** With a single address, hears whether each request has reached it. */
+  readonly onContact?: ((isReached: boolean) => void) | undefined;
   /** Gets what ssh prints while it logs in, such as an address at which to sign in. */
   readonly onLoginOutput?: ((text: string) => void) | undefined;
 }
 
 export const defaultHost = `unix://${defaultSocket}`;
+
+/** Splits only before a scheme, because the path of a socket may contain commas. */
+export function splitAddresses(text: string): readonly string[] {
+  return [...new Set(text.split(/, *(?=[a-z]+:\/\/)/))];
+}
 
 /**
  * Reads `unix:///path`, `tcp://host:port[/base]`, `http://host:port[/base]`,

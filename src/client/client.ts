@@ -1,7 +1,7 @@
 /**
- * A typed client of the swarm part of the Docker Engine API. One instance talks to one daemon, and
- * every method is one request. It does not retry: a failed call throws DaemonError or
- * ConnectionError. Ids may be full ids, exact names or unique id prefixes.
+ * A typed client of the swarm part of the Docker Engine API. Every method is one request, to one
+ * daemon or to one of several managers. A failed call throws DaemonError or ConnectionError. Ids
+ * may be full ids, exact names or unique id prefixes.
  */
 
 import { problemsIn, problemsInInfo } from '../legacy/answers.ts';
@@ -13,10 +13,12 @@ import type { NodePaths } from '../model/messages/paths.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
 import type { Problem } from '../model/problem.ts';
 import { AccessClient } from './access.ts';
-import { type Address, type Endpoint, parseAddress } from './address.ts';
+import { type Address, type Endpoint, parseAddress, splitAddresses } from './address.ts';
 import { BackupsClient } from './backups.ts';
 import { ConfigsClient } from './configs.ts';
 import { ContainersClient } from './containers.ts';
+import { Managers } from './failover/managers.ts';
+import { FailoverTransport } from './failover/transport.ts';
 import { ImagesClient } from './images.ts';
 import { NetworksClient } from './networks.ts';
 import { NodesClient } from './nodes.ts';
@@ -27,7 +29,7 @@ import { ServicesClient } from './services.ts';
 import { demultiplex, jsonLines, type LogFrame } from './streams.ts';
 import { SwarmClient } from './swarm.ts';
 import { TasksClient } from './tasks.ts';
-import { apiVersion, type Query, Transport } from './transport.ts';
+import { apiVersion, DaemonTransport, type Observer, type Query, type Transport } from './transport.ts';
 import { VolumesClient } from './volumes.ts';
 
 export interface LogOptions {
@@ -51,13 +53,27 @@ export type ClientOptions = { readonly socketPath: string } | Endpoint;
 
 export function createClient(options: ClientOptions): Client {
   if ('socketPath' in options) return new Client({ kind: 'unix', path: options.socketPath });
-  const address = parseAddress(options.host);
-  if (address.kind === 'ssh') return new Client({ ...address, onLoginOutput: options.onLoginOutput });
-  return new Client(address.kind === 'tcp' ? { ...address, tls: options.tls } : address);
+  const read = (text: string): Address => {
+    const address = parseAddress(text);
+    if (address.kind === 'ssh') return { ...address, onLoginOutput: options.onLoginOutput };
+    return address.kind === 'tcp' ? { ...address, tls: options.tls } : address;
+  };
+  const [first = '', ...others] = splitAddresses(options.host);
+  if (others.length === 0) return new Client(read(first), { observer: options });
+  const managers = new Managers([first, ...others].map(read), options.onNotice);
+  return new Client(read(first), { managers, onClose: () => managers.close() });
+}
+
+interface ClientParts {
+  readonly observer?: Observer;
+  /** Set if there is more than one address. */
+  readonly managers?: Managers | undefined;
+  readonly onClose?: () => void;
 }
 
 export class Client {
-  readonly address: Address;
+  /** In the order in which they were given. */
+  readonly addresses: readonly Address[];
   readonly swarm: SwarmClient;
   readonly nodes: NodesClient;
   readonly services: ServicesClient;
@@ -72,11 +88,17 @@ export class Client {
   readonly access: AccessClient;
   readonly routes: RoutesClient;
   readonly #http: Transport;
+  /** For the calls that are about one host. */
+  readonly #firstHost: Transport;
+  readonly #parts: ClientParts;
 
-  constructor(address: Address) {
-    this.address = address;
-    this.#http = new Transport(address);
-    this.swarm = new SwarmClient(this.#http);
+  constructor(address: Address, parts: ClientParts = {}) {
+    const { managers, observer } = parts;
+    this.addresses = managers?.addresses ?? [address];
+    this.#parts = parts;
+    this.#firstHost = new DaemonTransport(address, observer);
+    this.#http = managers === undefined ? this.#firstHost : new FailoverTransport(managers);
+    this.swarm = new SwarmClient(this.#http, this.#firstHost);
     this.nodes = new NodesClient(this.#http);
     this.services = new ServicesClient(this.#http);
     this.tasks = new TasksClient(this.#http);
@@ -91,8 +113,20 @@ export class Client {
     this.access = new AccessClient(this.#http);
   }
 
+  /** The one of `addresses` that is in use. */
+  get address(): Address {
+    return this.#http.address;
+  }
+
+  /** Makes a client with its own connections to the same manager. Close it before this one. */
+  fork(): Client {
+    return new Client(this.#firstHost.address, { managers: this.#parts.managers });
+  }
+
   close(): void {
     this.#http.close();
+    this.#firstHost.close();
+    this.#parts.onClose?.();
   }
 
   /** Throws ConnectionError when no daemon answers. */
@@ -102,7 +136,7 @@ export class Client {
 
   /** Stops the node's containers for a shutdown. Unlike other calls, a stream has no time limit. */
   async halt(): Promise<void> {
-    await this.#http.stream('POST', '/tscluster/halt').next();
+    await this.#firstHost.stream('POST', '/tscluster/halt').next();
   }
 
   info(): Promise<ApiInfo> {
@@ -156,6 +190,7 @@ export class Client {
       query: { filters: filterText({ type: ['node', 'service', 'task', 'certificate'] }) },
       signal,
       onOpen,
+      isEndless: true,
     };
     return jsonLines(this.#http.stream('GET', `/v${apiVersion}/events`, call)) as AsyncGenerator<ApiEvent>;
   }
@@ -177,7 +212,8 @@ export class Client {
     options: LogOptions,
     signal?: AbortSignal,
   ): AsyncGenerator<Buffer> {
-    return this.#http.stream('GET', `/v${apiVersion}/${kind}/${enc(id)}/logs`, { query: logQuery(options), signal });
+    const call = { query: logQuery(options), signal, isEndless: options.follow === true };
+    return this.#http.stream('GET', `/v${apiVersion}/${kind}/${enc(id)}/logs`, call);
   }
 
   /** `until`: seconds since the epoch. */
@@ -187,7 +223,7 @@ export class Client {
     period: Readonly<Partial<Record<'since' | 'until' | 'tail', string | undefined>>> = {},
   ): AsyncGenerator<ApiEvent> {
     const query = { filters: JSON.stringify(filters), ...period };
-    const chunks = this.#http.stream('GET', `/v${apiVersion}/events`, { query, signal });
+    const chunks = this.#http.stream('GET', `/v${apiVersion}/events`, { query, signal, isEndless: true });
     for await (const event of jsonLines(chunks)) yield event as ApiEvent;
   }
 }

@@ -1,10 +1,13 @@
 /** Runs a script on a host through the user's `ssh`, with that user's keys and configuration. */
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { deferred } from '../lib/deferred.ts';
 import { realClock } from '../lib/real.ts';
 import type { SshAddress } from './address.ts';
+import { askedFile, wantsToAsk } from './ssh-prompts.ts';
 
 /** It includes the time that a person needs to sign in for a `ProxyCommand`. */
 const connectLimitS = 120;
@@ -17,7 +20,10 @@ export const readyLine = 'tscluster-ready';
 /** The script travels as the first line of input, because login shells differ in their quoting. */
 const remoteCommand = `sh -c 'read -r line && eval "$(printf %b "$line")"'`;
 /** The shell outlives a killed client, and removes the folder. */
-const wrapper = `folder=$1; shift; trap '[ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT TERM; ssh "$@"`;
+const wrapper = `folder=$1; shift; trap '[ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
+/bin/sh -c '[ -z "$1" ] || echo $$ >"$1/pid"; shift; exec ssh "$@"' sh "$folder" "$@"; code=$?
+[ -z "$folder" ] || [ ! -e "$folder/${askedFile}" ] || code=${wantsToAsk}
+exit $code`;
 
 export interface Ending {
   readonly code: number | null;
@@ -32,6 +38,8 @@ export interface Login {
   readonly ended: Promise<Ending>;
   /** From now on it keeps no program alive. */
   unref(): void;
+  /** Ends it, also while ssh waits for a dead host. */
+  close(): void;
 }
 
 export interface LoginOptions {
@@ -39,17 +47,19 @@ export interface LoginOptions {
   readonly folder?: string;
   /** The value of `ssh -L`. */
   readonly forward?: string;
+  readonly env?: NodeJS.ProcessEnv | undefined;
 }
 
 export function shellWord(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-export function logIn(address: SshAddress, script: string, { folder = '', forward }: LoginOptions = {}): Login {
-  const child = spawn('/bin/sh', ['-c', wrapper, 'sh', folder, ...sshArgs(address, forward)]);
+export function logIn(address: SshAddress, script: string, { folder = '', forward, env }: LoginOptions = {}): Login {
+  const child = spawn('/bin/sh', ['-c', wrapper, 'sh', folder, ...sshArgs(address, forward)], { env });
   const [output, ended] = [deferred<Readable | undefined>(), deferred<Ending>()];
   let [greeting, errors] = [Buffer.alloc(0), ''];
   let show = address.onLoginOutput;
+  let isLoggedIn = false;
   const readGreeting = (chunk: Buffer) => {
     greeting = Buffer.concat([greeting.subarray(-outputCharsMax), chunk]);
     const at = greeting.indexOf(`${readyLine}\n`);
@@ -58,6 +68,7 @@ export function logIn(address: SshAddress, script: string, { folder = '', forwar
     child.stdout.unshift(greeting.subarray(at + readyLine.length + 1));
     greeting = Buffer.alloc(0);
     show = undefined;
+    isLoggedIn = true;
     output.resolve(child.stdout);
   };
   const end = (code: number | null) => {
@@ -86,7 +97,23 @@ export function logIn(address: SshAddress, script: string, { folder = '', forwar
   const unref = () => {
     for (const handle of [child, child.stdout as Socket, child.stderr as Socket]) handle.unref();
   };
-  return { input: child.stdin, output: output.promise, ended: ended.promise, unref };
+  const close = () => {
+    child.stdin.destroy();
+    if (isLoggedIn || child.exitCode !== null) return;
+    show = undefined;
+    unref();
+    if (folder !== '') killSsh(folder);
+  };
+  return { input: child.stdin, output: output.promise, ended: ended.promise, unref, close };
+}
+
+function killSsh(folder: string): void {
+  try {
+    const pid = Number(readFileSync(join(folder, 'pid'), 'utf8'));
+    if (pid > 0) process.kill(pid);
+  } catch {
+    // It has ended. If it has yet to start, its closed input or its time limit ends it.
+  }
 }
 
 function sshArgs({ login, port }: SshAddress, forward: string | undefined): readonly string[] {

@@ -9,6 +9,7 @@ import { socketGroup } from '../model/api-socket.ts';
 import { formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError } from './errors.ts';
 import { type Login, logIn, readyLine, shellWord } from './ssh-login.ts';
+import { holdOutput, refusePrompts, wantsToAsk } from './ssh-prompts.ts';
 import { relayProgram, serveRelay } from './ssh-relay.ts';
 
 /** The exit code on a host where the user may use the socket, but no Node.js is found. */
@@ -41,24 +42,35 @@ export function forwardedSocket(address: SshAddress, closed: AbortSignal): Promi
 
 function open(address: SshAddress): Tunnel {
   let login: Login | undefined;
+  let isEnded = false;
   const end = () => {
+    isEnded = true;
     if (tunnels.get(address) === tunnel) tunnels.delete(address);
-    login?.input.destroy();
+    login?.close();
   };
-  const connect = async (way: 'relay' | 'forwarding'): Promise<string> => {
+  const connect = async (way: 'relay' | 'forwarding', mayAsk: boolean): Promise<string> => {
+    if (isEnded) throw new ConnectionError('The client was closed', { sent: false });
     const folder = mkdtempSync(join(tmpdir(), 'tscluster-ssh-'));
     const path = join(folder, 'api.sock');
+    const env = mayAsk ? undefined : refusePrompts(folder);
+    const held = mayAsk ? undefined : holdOutput(address);
+    const target = held === undefined ? address : { ...address, onLoginOutput: held.add };
     // Both scripts end with our end of the pipe, also if this process is killed.
     login =
       way === 'relay'
-        ? logIn(address, relayScript(address), { folder })
-        : logIn(address, `echo ${readyLine}; exec cat`, { folder, forward: `${path}:${address.path}` });
+        ? logIn(target, relayScript(address), { folder, env })
+        : logIn(target, `echo ${readyLine}; exec cat`, { folder, env, forward: `${path}:${address.path}` });
     const output = await login.output;
+    held?.end(output !== undefined);
     if (output === undefined) {
       const { code, reason } = await login.ended;
-      if (way === 'relay' && code === noRelay && tunnel.users.size > 0) return connect('forwarding');
+      if (way === 'relay' && code === noRelay) return connect('forwarding', mayAsk);
+      if (!mayAsk && code === wantsToAsk) {
+        await address.awaitTurn?.();
+        return connect(way, true);
+      }
       const message = `Cannot connect to the tscluster daemon at ${formatAddress(address)}: ${reason}`;
-      throw new ConnectionError(message, { sent: false });
+      throw new ConnectionError(message, { sent: false, cause: new Error(reason) });
     }
     const stop = way === 'relay' ? await serveRelay(path, output, login.input) : undefined;
     void login.ended.then(end).then(stop);
@@ -66,7 +78,7 @@ function open(address: SshAddress): Tunnel {
     login.unref();
     return path;
   };
-  const tunnel: Tunnel = { socketPath: connect('relay'), users: new Set(), end };
+  const tunnel: Tunnel = { socketPath: connect('relay', address.awaitTurn === undefined), users: new Set(), end };
   tunnel.socketPath.catch(end);
   return tunnel;
 }

@@ -21,7 +21,12 @@ export interface SwarmUpdateOptions {
 type Addresses = Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined };
 
 type RepositoryOptions = Addresses & { readonly at?: string | undefined };
-type Restored = { readonly NodeID: string; readonly BackupID: string; readonly CreatedAt: string };
+type Restored = {
+  readonly NodeID: string;
+  readonly BackupID: string;
+  readonly CreatedAt: string;
+  readonly Warnings?: readonly string[];
+};
 
 function addressQuery({ ListenAddr, AdvertiseAddr, DataPathAddr }: Addresses): Query {
   return { listenAddr: ListenAddr, advertiseAddr: AdvertiseAddr, dataPathAddr: DataPathAddr };
@@ -29,8 +34,11 @@ function addressQuery({ ListenAddr, AdvertiseAddr, DataPathAddr }: Addresses): Q
 
 export class SwarmClient {
   readonly #http: Transport;
+  readonly #firstHost: Transport;
 
-  constructor(http: Transport) {
+  /** `firstHost` gets the calls about one host, which no other may answer in its place. */
+  constructor(http: Transport, firstHost: Transport) {
+    this.#firstHost = firstHost;
     this.#http = http;
   }
 
@@ -39,17 +47,17 @@ export class SwarmClient {
   }
 
   async init(body: InitBody): Promise<string> {
-    if (body.TsCluster?.DataPath === 'encrypted') await requireKind(this.#http, dataPathKind);
-    return this.#http.json('POST', '/swarm/init', { body });
+    if (body.TsCluster?.DataPath === 'encrypted') await requireKind(this.#firstHost, dataPathKind);
+    return this.#firstHost.json('POST', '/swarm/init', { body });
   }
 
   async join(body: JoinBody): Promise<void> {
-    await this.#http.json('POST', '/swarm/join', { body });
+    await this.#firstHost.json('POST', '/swarm/join', { body });
   }
 
   /** `Backup`: this manager may have had the last copy of the state, and saved it. */
   leave(force: boolean): Promise<{ readonly Backup?: { readonly File: string; readonly Token: string } }> {
-    return this.#http.json('POST', '/swarm/leave', { query: { force: force ? 1 : undefined } });
+    return this.#firstHost.json('POST', '/swarm/leave', { query: { force: force ? 1 : undefined } });
   }
 
   async update(spec: ClusterSpec, options: SwarmUpdateOptions): Promise<void> {
@@ -82,11 +90,11 @@ export class SwarmClient {
 
   /** Makes this manager the only one, after quorum loss. */
   async forceNewCluster(): Promise<void> {
-    await this.#http.json('POST', '/swarm/init', { body: { ForceNewCluster: true } });
+    await this.#firstHost.json('POST', '/swarm/init', { body: { ForceNewCluster: true } });
   }
 
   recovery(): Promise<ApiRecovery> {
-    return this.#http.json('GET', '/tscluster/recovery');
+    return this.#firstHost.json('GET', '/tscluster/recovery');
   }
 
   /**
@@ -96,7 +104,7 @@ export class SwarmClient {
   async restore(file: Buffer, secret: string, addresses: Addresses): Promise<string> {
     const query = addressQuery(addresses);
     const headers = { 'Content-Type': 'application/octet-stream', 'X-Backup-Secret': enc(secret) };
-    return this.#http.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
+    return this.#firstHost.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
   }
 
   /**
@@ -114,7 +122,7 @@ export class SwarmClient {
 
   #startFrom(path: string, env: Buffer, { at, ...addresses }: RepositoryOptions): Promise<Restored> {
     const call = { query: { at, ...addressQuery(addresses) }, headers: { 'Content-Type': 'application/octet-stream' } };
-    return this.#http.json('POST', path, { ...call, upload: Readable.from([env]), isSlow: true });
+    return this.#firstHost.json('POST', path, { ...call, upload: Readable.from([env]), isSlow: true });
   }
 
   /** Says which receivers are set. It fails unless they all accept the test. */
@@ -128,7 +136,7 @@ export class SwarmClient {
   }
 
   async unlock(key: string): Promise<void> {
-    await this.#http.json('POST', '/swarm/unlock', { body: { UnlockKey: key } });
+    await this.#firstHost.json('POST', '/swarm/unlock', { body: { UnlockKey: key } });
   }
 }
 

@@ -20,7 +20,10 @@ export class TasksClient {
   }
 
   /** `task`: `SERVICE.SLOT`, or an id. */
-  move(task: string, to: { node: string | undefined; withoutData: true | undefined }): Promise<{ Hostname: string }> {
+  move(
+    task: string,
+    to: { node: string | undefined; withoutData: true | undefined },
+  ): Promise<{ Hostname: string; Warnings?: readonly string[] }> {
     return this.#http.json('POST', `/tscluster/tasks/${enc(task)}/move`, {
       query: { node: to.node, withoutData: to.withoutData && 1 },
     });

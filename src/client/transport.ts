@@ -6,14 +6,17 @@
 import http, { type Agent, type IncomingHttpHeaders, type IncomingMessage, type RequestOptions } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
+import { abortable } from '../lib/abortable.ts';
+import type { Cancel } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { decodeDetails, detailsHeader } from '../lib/error-details.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
+import { realClock } from '../lib/real.ts';
 import { defaultSocket, socketGroup } from '../model/api-socket.ts';
-import { errorTrailer } from '../model/messages/api-types.ts';
+import { errorTrailer, warningsHeader } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
-import { type Address, formatAddress, type SshAddress } from './address.ts';
+import { type Address, type Endpoint, formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
 
 export const apiVersion = '1.50';
@@ -26,6 +29,8 @@ const idleLimitMs = 120_000;
 const slowLimitMs = 2 * 3_600_000;
 /** The daemon closes an unused connection after 72 s, and a request at that moment would fail. */
 const unusedLimitMs = 30_000;
+/** A ping tells a silent daemon from a request that takes long, before the user is told. */
+const silence = { pingMs: 2_000, noticeMs: 1_000 };
 
 export type Method = 'GET' | 'POST' | 'PUT' | 'DELETE' | 'HEAD';
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -40,8 +45,12 @@ export interface Call {
   readonly signal?: AbortSignal | undefined;
   /** The daemon bounds the work, and may be silent for longer than other requests wait. */
   readonly isSlow?: boolean;
+  /** A stream that follows what happens, so its silence says nothing about the daemon. */
+  readonly isEndless?: boolean;
   /** Called when the daemon has accepted a stream. */
   readonly onOpen?: () => void;
+  /** Gets the warnings of an answer whose body has no place for them. */
+  readonly onWarnings?: ((warnings: readonly string[]) => void) | undefined;
 }
 
 export interface Answer {
@@ -50,7 +59,62 @@ export interface Answer {
   readonly headers: IncomingHttpHeaders;
 }
 
-export class Transport {
+/** The kinds of requests that the parts of a client make. */
+export abstract class Transport {
+  /** Where requests go at present. */
+  abstract readonly address: Address;
+
+  /** The whole answer as text; throws DaemonError for any status of 400 and above. */
+  abstract send(method: Method, path: string, call?: Call): Promise<Answer>;
+
+  /** Like `send`, but it leaves the body unread, and has no time limit. */
+  abstract open(method: Method, path: string, call: Call): Promise<IncomingMessage>;
+
+  abstract close(): void;
+
+  /**
+   * The answer as a stream of chunks, for logs and events. Ends quietly when `call.signal` fires.
+   */
+  async *stream(method: Method, path: string, call: Call = {}): AsyncGenerator<Buffer> {
+    const response = await this.open(method, path, call);
+    const { address } = this;
+    try {
+      call.onOpen?.();
+      for await (const chunk of response) yield chunk as Buffer;
+    } catch (error) {
+      if (call.signal?.aborted) return;
+      throw brokenConnection(address, error);
+    } finally {
+      response.destroy();
+    }
+    const failure = response.trailers[errorTrailer];
+    if (failure !== undefined) throw new DaemonError(500, decodeURIComponent(failure));
+    passWarnings(response, call);
+  }
+
+  /** An endpoint of the versioned API. Its answer is JSON, or empty. */
+  async json<T>(method: Method, path: string, call: Call = {}): Promise<T> {
+    const { text } = await this.send(method, `/v${apiVersion}${path}`, call);
+    return JSON.parse(text.trim() === '' ? '{}' : text) as T;
+  }
+
+  /** The headers of an answer. */
+  async head(path: string, call: Call): Promise<IncomingHttpHeaders> {
+    return (await this.send('HEAD', `/v${apiVersion}${path}`, call)).headers;
+  }
+
+  /** Upgrades to a raw bidirectional connection, as Docker's client does. */
+  async hijack(path: string, body: unknown): Promise<Socket> {
+    const call = { body, headers: { Connection: 'Upgrade', Upgrade: 'tcp' } };
+    const response = await this.open('POST', `/v${apiVersion}${path}`, call);
+    if (response.statusCode === 101) return response.socket;
+    throw daemonError(response, await readAll(response, this.address), path);
+  }
+}
+
+export type Observer = Pick<Endpoint, 'onNotice' | 'onContact'>;
+
+export class DaemonTransport extends Transport {
   readonly address: Address;
   readonly #http: Pick<typeof http, 'Agent' | 'request'>;
   readonly #agent: Agent;
@@ -58,8 +122,13 @@ export class Transport {
   readonly #streamAgent: Agent;
   readonly #user: string | undefined;
   readonly #closed = new AbortController();
+  readonly #observer: Observer;
+  /** Set by the first request. */
+  #cancelNotice: Cancel | undefined;
 
-  constructor(address: Address) {
+  constructor(address: Address, observer: Observer = {}) {
+    super();
+    this.#observer = observer;
     this.address = address;
     this.#user = address.kind === 'tcp' ? undefined : localUser();
     const tls = address.kind === 'tcp' ? address.tls : undefined;
@@ -72,67 +141,53 @@ export class Transport {
     this.#streamAgent = new this.#http.Agent(options);
   }
 
-  /** The whole answer as text; throws DaemonError for any status of 400 and above. */
   async send(method: Method, path: string, call: Call = {}): Promise<Answer> {
     const response = await this.#open(method, path, call, call.isSlow ? slowLimitMs : idleLimitMs);
     const text = await readAll(response, this.address);
-    const status = response.statusCode ?? 500;
-    if (status >= 400) throw daemonError(response, text, path);
-    return { status, text, headers: response.headers };
+    passWarnings(response, call);
+    return { status: response.statusCode ?? 500, text, headers: response.headers };
   }
 
-  /**
-   * The answer as a stream of chunks, for logs and events. Ends quietly when `call.signal` fires.
-   */
-  async *stream(method: Method, path: string, call: Call = {}): AsyncGenerator<Buffer> {
-    const response = await this.#open(method, path, call, 0);
-    const status = response.statusCode ?? 500;
-    if (status >= 400) throw daemonError(response, await readAll(response, this.address), path);
-    try {
-      call.onOpen?.();
-      for await (const chunk of response) yield chunk as Buffer;
-    } catch (error) {
-      if (call.signal?.aborted) return;
-      throw brokenConnection(this.address, error);
-    } finally {
-      response.destroy();
-    }
-    const failure = response.trailers[errorTrailer];
-    if (failure !== undefined) throw new DaemonError(500, decodeURIComponent(failure));
-  }
-
-  /** An endpoint of the versioned API. Its answer is JSON, or empty. */
-  async json<T>(method: Method, path: string, call: Call = {}): Promise<T> {
-    const { text } = await this.send(method, `/v${apiVersion}${path}`, call);
-    return JSON.parse(text.trim() === '' ? '{}' : text) as T;
-  }
-
-  /** The headers of an answer. */
-  async head(path: string, call: Call): Promise<IncomingHttpHeaders> {
-    const response = await this.#open('HEAD', `/v${apiVersion}${path}`, call, idleLimitMs);
-    await readAll(response, this.address);
-    const { statusCode = 500 } = response;
-    if (statusCode >= 400) throw daemonError(response, '', path);
-    return response.headers;
-  }
-
-  /** Upgrades to a raw bidirectional connection, as Docker's client does. */
-  async hijack(path: string, body: unknown): Promise<Socket> {
-    const call = { body, headers: { Connection: 'Upgrade', Upgrade: 'tcp' } };
-    const response = await this.#open('POST', `/v${apiVersion}${path}`, call, 0);
-    if (response.statusCode === 101) return response.socket;
-    throw daemonError(response, await readAll(response, this.address), path);
+  open(method: Method, path: string, call: Call): Promise<IncomingMessage> {
+    return this.#open(method, path, call, 0);
   }
 
   close(): void {
     this.#agent.destroy();
     this.#streamAgent.destroy();
     this.#closed.abort();
+    this.#cancelNotice?.();
   }
 
   async #open(method: Method, path: string, call: Call, idleMs: number): Promise<IncomingMessage> {
+    this.#cancelNotice ??= this.#noticeSilence();
+    try {
+      const response = await this.#request(method, path, call, idleMs);
+      this.#observer.onContact?.(true);
+      if ((response.statusCode ?? 500) < 400) return response;
+      throw daemonError(response, await readAll(response, this.address), path);
+    } catch (error) {
+      if (error instanceof ConnectionError) this.#observer.onContact?.(false);
+      throw error;
+    } finally {
+      this.#cancelNotice?.();
+    }
+  }
+
+  #noticeSilence(): Cancel | undefined {
+    const { onNotice } = this.#observer;
+    if (onNotice === undefined) return undefined;
+    const awaited = this.address.kind === 'ssh' ? 'the login and the daemon' : 'the daemon';
+    return realClock.timer(silence.pingMs, () => {
+      const notice = `Waiting for ${awaited} at ${formatAddress(this.address)}.`;
+      this.#cancelNotice = realClock.timer(silence.noticeMs, () => onNotice(notice));
+      this.send('GET', '/_ping').catch(() => {}); // the first request reports a failure
+    });
+  }
+
+  async #request(method: Method, path: string, call: Call, idleMs: number): Promise<IncomingMessage> {
     const { address } = this;
-    const local = address.kind === 'ssh' ? await forwarded(address, this.#closed.signal) : address;
+    const local = address.kind === 'ssh' ? await forwarded(address, this.#closed.signal, call) : address;
     const target =
       local.kind === 'unix' ? { socketPath: local.path, host: 'localhost' } : { host: local.host, port: local.port };
     return new Promise((resolve, reject) => {
@@ -178,9 +233,15 @@ export class Transport {
   }
 }
 
-async function forwarded(address: SshAddress, closed: AbortSignal) {
+function passWarnings({ headers, trailers }: IncomingMessage, { onWarnings }: Call): void {
+  const text = headers[warningsHeader] ?? trailers[warningsHeader];
+  if (typeof text === 'string') onWarnings?.(decodeURIComponent(text).split('\n'));
+}
+
+async function forwarded(address: SshAddress, closed: AbortSignal, { signal }: Call) {
   const { forwardedSocket } = await import('./ssh.ts');
-  return { kind: 'unix', path: await forwardedSocket(address, closed) } as const;
+  const path = forwardedSocket(address, closed);
+  return { kind: 'unix', path: await (signal ? abortable(path, signal) : path) } as const;
 }
 
 function queryString(query: Query | undefined): string {
@@ -244,6 +305,7 @@ function notRunning(address: Address, cause: unknown): ConnectionError {
 
 /** Without the hosts' package, the default socket usually means a laptop that lacks an address. */
 export function adviceWithoutDaemon(address: Address): string {
+  if (address.kind === 'tcp') return 'Check that the host and its daemon run, and that this port is open.';
   if (!isPackaged && address.kind === 'unix' && address.path === defaultSocket)
     return 'To reach a cluster, name one of its managers with -H ssh://USER@HOST, or export that address as TSCLUSTER_HOST. To make this machine a node, run tscluster init or join. If it is one, start it with: tscluster daemon';
   return `Is it running? Start it with: ${isPackaged ? 'systemctl start tscluster' : 'tscluster daemon'}. On a new host, tscluster init or join start it.`;

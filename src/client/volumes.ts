@@ -38,9 +38,13 @@ export class VolumesClient {
   }
 
   /** Deletes the volume and its data, on all nodes or on one. */
-  async remove(name: string, { node, force }: { readonly node?: string; readonly force?: boolean }): Promise<void> {
+  async remove(
+    name: string,
+    { node, force, onWarnings }: Pick<Call, 'onWarnings'> & { readonly node?: string; readonly force?: boolean },
+  ): Promise<void> {
     await this.#http.json('DELETE', `/volumes/${enc(name)}`, {
       query: { node, force: force === true ? 1 : undefined },
+      onWarnings,
     });
   }
 
@@ -58,9 +62,9 @@ export class VolumesClient {
   /** A tar archive. Unless `live`, the volume's tasks are paused until it is read. */
   export(
     name: string,
-    { node, live, signal }: ArchiveOptions & { readonly live?: boolean } = {},
+    { node, live, signal, onWarnings }: ArchiveOptions & Pick<Call, 'onWarnings'> & { readonly live?: boolean } = {},
   ): AsyncGenerator<Buffer> {
-    return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal });
+    return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal, onWarnings });
   }
 
   /**

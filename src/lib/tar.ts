@@ -157,11 +157,12 @@ const sparseAdvice = 'make the archive without --sparse';
 /**
  * The entries of an archive. Content that the caller has not read is skipped. Errors: `invalid`,
  * also from the content. `offset` is where the content begins. With `acceptsSparse`, a sparse file
- * of pax comes as it is stored: a map, and the bytes between its holes.
+ * of pax comes as it is stored: a map, and the bytes between its holes. With `needsEnd`, an
+ * archive without its two empty blocks is an error.
  */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
-  { acceptsSparse = false } = {},
+  { acceptsSparse = false, needsEnd = false } = {},
 ): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer>; readonly offset: number }> {
   const input = new Input(archive);
   const overrides = new Map<string, string>();
@@ -190,7 +191,9 @@ export async function* readTar(
     yield { entry, content: input.until(end), offset: input.position };
     for await (const _ of input.until(end + padding(entry.size).length));
   }
+  const restAt = input.position;
   while (await input.hasMore()) await input.read(input.buffered);
+  if (needsEnd && input.position - restAt < blockBytes) throw damaged('it is cut off before its end');
 }
 
 function entryOf(block: Buffer, flag: string, overrides: ReadonlyMap<string, string>): TarEntry {

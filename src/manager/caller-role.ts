@@ -4,9 +4,9 @@ import type { CallerRole } from '../rpc/callers.ts';
 import { isRemovedNode } from './dispatcher/removed-node.ts';
 
 /**
- * The current role of a certificate's holder. A manager certificate records the node's demotion
- * count, and loses its manager rights once the stored count is higher. A lagging replica has a
- * lower count, so it never rejects a manager that was promoted again.
+ * Returns the current role of a certificate's holder. A manager certificate records the node's
+ * demotion count, and loses its manager rights once the stored count is higher. A lagging replica
+ * has a lower count, so it never rejects a manager that was promoted again.
  */
 export function callerRoleOf(view: ClusterView, { nodeId, role, demotions = 0 }: Subject): CallerRole {
   if (isRemovedNode(view, nodeId)) return 'removed node';

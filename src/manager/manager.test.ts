@@ -142,6 +142,23 @@ test('a create whose outcome is unknown is repeated, and never reported as not d
   await manager.stop();
 });
 
+test.each([
+  ['service.startRun', { id: 'job' }],
+  ['service.act', { verb: 'restart', of: 'service', id: 'web' }],
+] as const)('%s is repeated only if it never reached the leader, or it might happen twice', async (method, request) => {
+  const failures = [new ClusterError('unavailable', 'cannot be reached'), new ClusterError('deadline', 'went away')];
+  let calls = 0;
+  const { manager, clock, lead } = setUp(async () => {
+    const failure = failures[calls++];
+    if (failure !== undefined) throw failure;
+    return { response: {}, version: 1 };
+  });
+  lead(other);
+  await expect(clock.settle(manager.backend.call(method, request))).rejects.toMatchObject({ kind: 'deadline' });
+  expect(calls).toBe(2);
+  await manager.stop();
+});
+
 test('the leader announces the commit of a forwarded write, for which the follower waits', async () => {
   const { manager, store, clock, lead, announced } = setUp();
   await store.transact((tx) => tx.create('node', newNode('m2', 'manager', 'active', 0)));

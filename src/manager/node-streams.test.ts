@@ -48,12 +48,13 @@ async function setUp() {
   const dialer: Dialer = { dial };
   const node = new ManagerStreams({ executor, dialer, clock, log: silentLog });
   const view = createStore({ proposer: null, now: () => clock.now() }).view;
-  const world = { hasSession: true, isAlive: true };
+  const world = { hasSession: true, isAlive: true, streamId: '' };
   const manager = new NodeStreams({
     view,
     clock,
     random,
     ask: async (_nodeId, streamId) => {
+      world.streamId = streamId;
       if (world.isAlive) void node.open(streamId, 'm1:2377');
       return world.hasSession;
     },
@@ -110,13 +111,19 @@ describe('a stream to a node', () => {
     const { clock, manager, world } = await setUp();
     world.isAlive = false;
     const opening = manager.open('n2');
-    opening.catch(() => {});
-    const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(clock);
-    manager.accept(right, identity);
-    const thief = new ByteStream(left);
-    const reading = thief.chunks().next();
-    thief.send({ kind: 'hello', id: 'guessed' });
-    await expect(clock.settle(reading)).rejects.toThrow('no request waits for this stream');
+    await clock.until(() => world.streamId !== '');
+    const answerAs = (nodeId: string) => {
+      const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(clock);
+      manager.accept(right, { ...identity, nodeId });
+      const stream = new ByteStream(left);
+      stream.send({ kind: 'hello', id: world.streamId });
+      return stream.messages().next();
+    };
+    const first = Promise.race([answerAs('n1'), opening.then(() => 'n1 has the stream')]);
+    await expect(clock.settle(first)).rejects.toThrow('no request waits for this stream');
+    const received = answerAs('n2');
+    (await clock.settle(opening)).send({ kind: 'detach' });
+    expect((await clock.settle(received)).value).toEqual({ kind: 'detach' });
   });
 
   test('is free again when its client has gone, although the command goes on', async () => {

@@ -76,7 +76,7 @@ export async function serviceMetrics(
     const desired = isDone ? counts.running : counts.desired;
     rows.push({ id: service.id, labels, ...counts, desired });
     for (const consumer of listOwningSlots(view, service)) {
-      const wait = findDataWait(view, consumer, clock.now());
+      const wait = findDataWait(view, consumer);
       if (wait !== undefined) waits.push(dataSample(labels, wait));
       copies.push(...describeOtherCopies(view, consumer).map((copy) => dataSample(labels, copy)));
     }

@@ -12,7 +12,7 @@ export interface BackupStatus {
   readonly isHeld?: true;
   readonly running?: RunMark;
   readonly last?: EndedRun;
-  /** Ids of the services that a restore of 10407aa5 has stopped. `manager/legacy` starts them. */
+  /** Ids of the services that a restore of 0.2.0 has stopped. `manager/legacy` starts them. */
   readonly stoppedServices?: readonly string[];
 }
 
@@ -31,7 +31,7 @@ export interface EndedRun extends RunMark {
   readonly cuts: number;
   /** Why old backups were not removed. */
   readonly pruneError?: string;
-  /** The longest first. Absent: it has paused nothing, or 10407aa5 has led. */
+  /** The longest first. Absent: it has paused nothing, or 0.2.0 has led. */
   readonly pauses?: readonly Pause[];
 }
 

@@ -16,8 +16,8 @@
  * 5. A move, an import, a restore, `task move` or an expired failover delay gives the claim a
  *    higher generation, and maybe another node. The node writes it beside the files before a task
  *    starts on them.
- * 6. Of the copies of one lineage, the highest generation has the claim. So the disks correct a
- *    recovered store, in which no claim is made until the nodes have reported their copies.
+ * 6. Of the copies of one lineage, the latest has the claim (`volumes/order.ts`). So the disks
+ *    correct a recovered store, in which no claim is made until the nodes have reported.
  * 7. Deleting the volume ends its claim, and the store's record of its backup. Removing its node
  *    makes it a `LostClaim`, and rule 2 applies again.
  * 8. A backup overrules rule 2: if the store records one, and no node has the copy, the owners wait

@@ -145,7 +145,7 @@ export interface Notice {
   readonly isOver: boolean;
   /** It has come back soon after its end, or has got worse again. */
   readonly isFlapping: boolean;
-  /** How bad the receiver takes it to be. 10407aa5 stores neither: what is bad is told again. */
+  /** How bad the receiver takes it to be. 0.2.0 stores neither: what is bad is told again. */
   readonly isCritical?: boolean;
   readonly parts?: readonly string[];
   /** It has got better since that message. */

@@ -25,8 +25,6 @@ export interface Move extends StoreObject, MoveSpec {
   readonly isAutomatic: boolean;
   /** It began before a recovery, so the nodes may be further than its phase. */
   readonly isRecovered?: true;
-  /** The source may still have its mark: the undo found no folder, or did not ask it. */
-  readonly mayLeaveMark?: true;
   readonly progress?: MoveProgress;
   /** Why it is undone or has failed. */
   readonly error?: string;

@@ -1,6 +1,6 @@
 /** The old copy in which a restore or import keeps the files that it has replaced. */
 
-/** How long a plain `volume prune` spares the newest one of a volume. */
+/** How long a plain `volume prune` spares it. */
 export const replacedKeepDays = 7;
 
 /**

@@ -1,5 +1,6 @@
 /** Volume messages between nodes and managers. Each node has its own data for a volume name. */
 
+import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Claim, GenerationStamp } from './claim.ts';
 import type { Labels, Mount } from './spec.ts';
@@ -52,8 +53,16 @@ export interface CopyMark {
   readonly moveId: string;
   /** A partial copy arrives beside the old one that this move left. */
   readonly replaces?: string;
+  /** The generation of the old files, if a move back has written its own stamp over theirs. */
+  readonly oldGeneration?: number;
   /** An import has set these files aside, under another name than that of their volume. */
   readonly of?: string;
+}
+
+/** Returns the mark of the old copy beside which this partial one arrives, if there is one. */
+export function findReplacedMark(mark: CopyMark | undefined): CopyMark | undefined {
+  const { replaces, oldGeneration } = mark ?? {};
+  return replaces === undefined ? undefined : { state: 'old', moveId: replaces, ...defined({ oldGeneration }) };
 }
 
 /** Refuses a copy that no task may use. Errors: `failed_precondition`. */

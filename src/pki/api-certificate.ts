@@ -16,7 +16,10 @@ interface ApiCertificateRequest {
   readonly lifeMs: number;
 }
 
-/** A client certificate for a user. It contains no host name, and nothing that the user chose. */
+/**
+ * Issues a client certificate for a user. It contains no host name, and nothing that the user
+ * chose.
+ */
 export function issueAccessCertificate(
   authority: Authority,
   request: ApiCertificateRequest & { readonly id: string },
@@ -31,8 +34,8 @@ export function issueAccessCertificate(
 }
 
 /**
- * The server certificate of a manager's API. Clients trust its owner as a manager, so issuing one
- * takes the root key, and no call between nodes returns one.
+ * Issues the server certificate of a manager's API. Clients trust its owner as a manager, so
+ * issuing one takes the root key, and no call between nodes returns one.
  */
 export function issueApiCertificate(
   authority: Authority,
@@ -47,7 +50,7 @@ export function issueApiCertificate(
   });
 }
 
-/** SHA-256, as Node.js writes it. */
+/** Returns the certificate's SHA-256 fingerprint, as Node.js writes it. */
 export function fingerprintOf(certPem: string): string {
   return new X509Certificate(certPem).fingerprint256;
 }

@@ -12,7 +12,7 @@ import type { StoredIdentity, UnlockKey } from './stored-identity.ts';
 
 const prefix = 'SWMKEY-1-';
 
-/** `SWMKEY-1-` and 32 random bytes in base64 without padding. */
+/** Creates an unlock key: `SWMKEY-1-` and 32 random bytes in base64 without padding. */
 export function newUnlockKey(random: Random): string {
   return prefix + Buffer.from(random.bytes(32)).toString('base64').replaceAll('=', '');
 }

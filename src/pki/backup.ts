@@ -53,9 +53,9 @@ export async function* sealBackup(
 }
 
 /**
- * `text` has a secret in it that opens the file. It may be a whole `tscluster join` command from
- * somebody's notes. Errors: `invalid` for what is no backup or is damaged, `unauthenticated` for
- * another secret.
+ * Decrypts a backup file with the secret that `text` contains. The text may be a whole
+ * `tscluster join` command from somebody's notes. Errors: `invalid` for what is no backup or is
+ * damaged, `unauthenticated` for another secret.
  */
 export function openBackup(file: Uint8Array, text: string): OpenedBackup {
   const { head, line, sealed } = parse(Buffer.from(file.buffer, file.byteOffset, file.byteLength));
@@ -64,7 +64,7 @@ export function openBackup(file: Uint8Array, text: string): OpenedBackup {
   return { clusterId: head.clusterId, madeAt: head.madeAt, snapshot: () => splitIntoSlices(gunzipSync(packed)) };
 }
 
-/** What can be checked without a secret. Errors: `invalid` for what is no backup. */
+/** Checks the file as far as that needs no secret. Errors: `invalid` for what is no backup. */
 export function checkBackupFormat(file: Buffer): void {
   parse(file);
 }

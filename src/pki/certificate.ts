@@ -59,13 +59,13 @@ export interface Subject {
   readonly demotions?: number;
 }
 
-/** A new P-256 key as PKCS#8 PEM. */
+/** Generates a P-256 key, as PKCS#8 PEM. */
 export function generateKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
-/** A certificate signing request (PKCS#10) that proves possession of `keyPem`. */
+/** Creates a certificate signing request (PKCS#10) that proves possession of `keyPem`. */
 export function createRequest(keyPem: string): string {
   const key = createPrivateKey(keyPem);
   const request = signed(key, () =>
@@ -102,8 +102,8 @@ export interface NodeCertificateRequest extends Subject {
 }
 
 /**
- * A node certificate for both ends of TLS. SANs are the role and the id, so that a dialer can
- * insist on a manager.
+ * Issues a node certificate for both ends of TLS. SANs are the role and the id, so that a dialer
+ * can insist on a manager.
  */
 export function issueNodeCertificate(authority: Authority, request: NodeCertificateRequest): string {
   const unit = roleUnit(request.role);
@@ -173,7 +173,10 @@ export function roleUnit(role: NodeRole): string {
   return role === 'manager' ? 'swarm-manager' : 'swarm-worker';
 }
 
-/** The node that a certificate names. The signature is not checked. Errors: `unauthenticated`. */
+/**
+ * Returns the node that a certificate names. The signature is not checked. Errors:
+ * `unauthenticated`.
+ */
 export function subjectOf(cert: X509Certificate): Subject {
   const fields = new Map(
     cert.subject.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),

@@ -8,7 +8,7 @@ function signs(issuer: X509Certificate, certificate: X509Certificate): boolean {
   return certificate.issuer === issuer.subject && certificate.verify(issuer.publicKey);
 }
 
-/** From `first` through its issuers, as far as `others` has them. */
+/** Lists `first` and the chain of its issuers, as far as `others` has them. */
 export function pathFrom(first: X509Certificate, others: readonly X509Certificate[]): readonly X509Certificate[] {
   const rest = others.filter((other) => other.fingerprint256 !== first.fingerprint256);
   const issuer = rest.find((other) => signs(other, first));
@@ -19,7 +19,8 @@ export function pathFrom(first: X509Certificate, others: readonly X509Certificat
 const missing = new WeakMap<Issued, string | undefined>();
 
 /**
- * The quoted name of the link that is missing. A chain may end below its root, but not at the leaf.
+ * Returns the quoted name of the issuer that the chain lacks, if any. A chain may end below its
+ * root, but not at the leaf.
  */
 export function missingIssuer(issued: Issued): string | undefined {
   if (missing.has(issued)) return missing.get(issued);

@@ -9,19 +9,20 @@ import { issuerNameOf } from './issue.ts';
 /** An issuer's name and public key, as DER in base64. */
 export type Issuer = Pick<NodeCertificate, 'issuerName' | 'issuerKey'>;
 
-/** The single certificates of a PEM text, in their order. */
+/** Splits a PEM text into its certificates, in their order. */
 export function certificatesIn(pem: string): readonly string[] {
   return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map((text) => `${text}\n`);
 }
 
-/** A root as the issuer of what it signs. */
+/** Returns the name and key by which a root appears as the issuer of what it signs. */
 export function issuerOfRoot(rootPem: string): Issuer {
   const root = new X509Certificate(rootPem);
   return { issuerName: issuerNameOf(root).toString('base64'), issuerKey: keyOf(root) };
 }
 
 /**
- * `certPem` is the node's certificate followed by its intermediates. `caPem` has the trusted roots.
+ * Reads what a node reports of its certificate: the issuer, the roots and the validity. `certPem`
+ * is the node's certificate followed by its intermediates. `caPem` has the trusted roots.
  */
 export function certificateFacts({
   certPem,

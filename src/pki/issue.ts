@@ -64,7 +64,7 @@ export function issue({ issuer, signer, subject, publicKey, notBefore, notAfter,
   return pem('CERTIFICATE', certificate);
 }
 
-/** The leftmost 160 bits of a SHA-256, as RFC 7093 has it. */
+/** Derives a key's identifier: the leftmost 160 bits of a SHA-256, as RFC 7093 has it. */
 export function keyIdOf(key: KeyObject): Buffer {
   return createHash('sha256')
     .update(key.export({ type: 'spki', format: 'der' }))
@@ -80,12 +80,12 @@ export function holderOf(certificate: X509Certificate): Holder {
   };
 }
 
-/** DER of the issuer's name. */
+/** Returns the name of the certificate's issuer, in DER. */
 export function issuerNameOf(certificate: X509Certificate): Buffer {
   return toDer(bodyOf(certificate).issuer);
 }
 
-/** The value of an extension; undefined when the certificate does not have it. */
+/** Returns the value of an extension, or undefined if the certificate does not have it. */
 export function extensionOf(certificate: X509Certificate, id: string): Asn1 | undefined {
   const found = bodyOf(certificate).extensions.find((one) => asn1.derToOid(stringValue(one[0])) === id);
   return found === undefined ? undefined : fromDer(Buffer.from(stringValue(found.at(-1)), 'binary'));

@@ -18,12 +18,18 @@ export function newJoinToken(caPem: string, random: Random): string {
   return `SWMTKN-1-${caDigest(caPem)}-${base36(random.bytes(16), 25)}`;
 }
 
-/** SHA-256 of the PEM as a number in base 36, padded to 50 characters. */
+/**
+ * Returns the digest by which a join token names the root: the SHA-256 of the PEM as a number in
+ * base 36, padded to 50 characters.
+ */
 export function caDigest(caPem: string): string {
   return base36(createHash('sha256').update(caPem).digest(), 50);
 }
 
-/** Errors: `invalid`, with what is wrong about the text. */
+/**
+ * Splits a join token into the root's digest and the secret. Errors: `invalid`, with what is wrong
+ * about the text.
+ */
 export function parseJoinToken(text: string): JoinToken {
   const match = /^SWMTKN-1-([0-9a-z]{50})-([0-9a-z]{25})$/.exec(text.trim());
   const [, digest, secret] = match ?? [];
@@ -36,7 +42,7 @@ export function parseJoinToken(text: string): JoinToken {
   return { caDigest: digest, secret };
 }
 
-/** The role a token gives, or undefined. Compares in constant time. */
+/** Returns the role that a token gives, or undefined. It compares in constant time. */
 export function roleOfToken(
   token: string,
   tokens: { readonly worker: string; readonly manager: string },

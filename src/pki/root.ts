@@ -32,7 +32,7 @@ const oid = {
   extendedKeyUsage: '2.5.29.37',
 } as const;
 
-/** A new root: P-256, 20 years, with a name that no other has. */
+/** Creates a new root: P-256, 20 years, with a name that no other has. */
 export function createAuthority(now: number, keyPem = generateKey(), prefix = 'swarm-ca'): Authority {
   const signer = createPrivateKey(keyPem);
   const publicKey = createPublicKey(signer);
@@ -78,7 +78,7 @@ export function readAuthority({ certPem, keyPem }: Authority, now: number): Auth
   return { certPem: certificate.toString(), keyPem: key };
 }
 
-/** Errors: `invalid`. */
+/** Parses a PEM text that must be exactly one certificate. Errors: `invalid`. */
 export function readRoot(certPem: string): X509Certificate {
   const all = certificatesIn(certPem);
   if (all.length !== 1)
@@ -90,14 +90,19 @@ export function readRoot(certPem: string): X509Certificate {
   }
 }
 
-/** Two roots that could be mistaken for each other: the same key, or the same name. */
+/**
+ * Says whether two roots share their key or their name, and so could be mistaken for each other.
+ */
 export function areAlike(onePem: string, otherPem: string): 'key' | 'name' | undefined {
   const [one, other] = [new X509Certificate(onePem), new X509Certificate(otherPem)];
   if (one.publicKey.equals(other.publicKey)) return 'key';
   return toDer(holderOf(one).name).equals(toDer(holderOf(other).name)) ? 'name' : undefined;
 }
 
-/** The key that belongs to `certificate`, as PKCS#8 PEM. Errors: `invalid`. */
+/**
+ * Checks that the key is of a supported type and belongs to `certificate`, and returns it as PKCS#8
+ * PEM. Errors: `invalid`.
+ */
 export function readKey(keyPem: string, certificate: X509Certificate): string {
   let key: KeyObject;
   try {

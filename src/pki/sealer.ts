@@ -34,7 +34,7 @@ export function newDataKey(id: number, random: Random): DataKey {
   return { id, key: Buffer.from(random.bytes(keyLength)).toString('base64') };
 }
 
-/** Seals with the first key; opens with any. */
+/** Creates a sealer that encrypts with the first key, and decrypts with any of them. */
 export function createSealer(keys: readonly DataKey[], random: Pick<Random, 'bytes'>): Sealer {
   const byId = new Map(keys.map(({ id, key }) => [id, Buffer.from(key, 'base64')]));
   const nonces = nonceSource(random);

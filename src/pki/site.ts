@@ -88,7 +88,10 @@ function covers(leaf: X509Certificate, host: string): boolean {
   return leaf.checkHost(host, { subject: 'never', partialWildcards: false }) !== undefined;
 }
 
-/** Not the cluster's root, because clients of the API trust every server that this one signs. */
+/**
+ * Creates the root that signs the certificates of `internal` routes. The cluster's root must not
+ * sign them, because clients of the API trust every server that it signs.
+ */
 export function createInternalRoot(now: number): Issued {
   const { certPem, keyPem } = createAuthority(now, generateKey(), 'tscluster-internal');
   return readSite(certPem + keyPem);
@@ -101,7 +104,10 @@ export function issueSite(root: Issued, host: string, now: number, lifeMs = inte
   return readSite(issueLeaf({ certPem: root.chainPem, keyPem: root.keyPem }, request) + keyPem);
 }
 
-/** PKCS#10 in DER. It has no subject, because a common name holds only 64 characters. */
+/**
+ * Creates the signing request for a host, as PKCS#10 in DER. It has no subject, because a common
+ * name holds only 64 characters.
+ */
 export function siteRequest(keyPem: string, host: string): Buffer {
   const key = createPrivateKey(keyPem);
   const tagged = (tag: number, value: string | Asn1[]) =>
@@ -116,7 +122,10 @@ export function siteRequest(keyPem: string, host: string): Buffer {
   );
 }
 
-/** RFC 9773 §4.1. Undefined: the certificate does not name its issuer's key. */
+/**
+ * Returns the id by which a CA is asked when to renew the certificate (RFC 9773 §4.1). Undefined:
+ * the certificate does not name its issuer's key.
+ */
 export function renewalId(chainPem: string): string | undefined {
   const leaf = new X509Certificate(chainPem);
   const keyId = children(extensionOf(leaf, oid.authorityKeyId) ?? sequence([])).find(({ type }) => type === 0);

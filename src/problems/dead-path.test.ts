@@ -36,7 +36,7 @@ test("a port that a host's firewall closes is the cause only once handshakes fai
   expect(dead?.problem.remedy).toEqual([{ on: 'a', run: 'admit' }]);
 });
 
-test('for a node of 10407aa5, the word of its peer and its obstacle count', () => {
+test('for a node of 0.2.0, the word of its peer and its obstacle count', () => {
   const dead = found([at('new', { stale: ['old'] }), at('old', { obstacle: 'wg is not installed' })]);
   expect(dead?.problem.text).toMatch(/On old: wg is not installed$/);
 });

@@ -15,12 +15,13 @@ import { ClusterIndex } from '../scheduler/cluster-index.ts';
 import type { FitContext } from '../scheduler/node-fit.ts';
 import { nodeFitOf, nodeFits } from '../scheduler/node-fit.ts';
 import { groupKey } from '../scheduler/node-info.ts';
+import { explainError } from '../scheduler/volumes/advice.ts';
 import { decidePlacement } from '../scheduler/volumes/affinity.ts';
 import { whyThere } from '../scheduler/why-there.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
 import { imaginedTask } from '../tasks/imagined.ts';
-import { holdOf } from '../tasks/migration.ts';
+import { findMigrationWait } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';
@@ -162,7 +163,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (state < TaskState.assigned) {
     const { until } =
       decidePlacement(task, { view, index, now, spec: view.get('service', task.serviceId)?.spec }).wait ?? {};
-    const text = `a node: ${err || 'it is being scheduled'}`;
+    const text = `a node: ${explainError({ view, index, now }, task) || 'it is being scheduled'}`;
     return until === undefined || until === Number.POSITIVE_INFINITY ? { text } : { text, until };
   }
   if (node === undefined) return { text: 'nothing: its node was removed' };
@@ -172,7 +173,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (node.status.state !== 'ready' && state < TaskState.running)
     return { text: `node ${host}, which is ${node.status.state}` };
   if (state < TaskState.ready) return { text: preparing(task, host) };
-  if (task.desired === TaskState.ready) return held(task, view, now);
+  if (task.desired === TaskState.ready) return explainPrepared(task, view, now);
   if (state === TaskState.ready) return { text: `the agent on ${host} to start it` };
   if (state === TaskState.starting) return { text: err || 'its container to start, or to be found healthy' };
   return { text: '' };
@@ -194,7 +195,7 @@ function preparing(task: Task, host: string): string {
 }
 
 /** Explains a task that is prepared but may not start yet. */
-function held(task: Task, view: ClusterView, now: number): Wait {
+function explainPrepared(task: Task, view: ClusterView, now: number): Wait {
   if (task.notBefore !== undefined && task.notBefore > now) {
     const failures = task.failures ?? 0;
     const loop = failures > 1 ? ` (${failures} failures in a row)` : '';
@@ -225,8 +226,8 @@ function modeOf({ spec: { Mode } }: Service): string {
 
 /** The work under way, which is no problem. `isEmpty`: it should have tasks, and has none. */
 function* progressOf(view: ClusterView, service: Service, isEmpty: boolean): Iterable<string> {
-  const hold = holdOf(view, service);
-  if (hold?.hasFailed === false) yield `its new tasks wait: ${hold.text}`;
+  const migrationWait = findMigrationWait(view, service);
+  if (migrationWait?.hasFailed === false) yield `its new tasks wait: ${migrationWait.text}`;
   if (isUpdating(service)) yield `update ${service.updateStatus?.state}: ${service.updateStatus?.message}`;
   if (isEmpty) yield 'no task has been created yet: is there a leader?';
 }

@@ -8,6 +8,7 @@ import type { NetworkProblem } from '../model/node.ts';
 import type { Node, Service } from '../model/objects.ts';
 import type { Problem, Subject } from '../model/problem.ts';
 import type { ClusterView } from '../model/view.ts';
+import type { MoveContext } from '../scheduler/index.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
 import type { ProblemCode } from './codes.ts';
@@ -102,6 +103,8 @@ export function hasLeader({ members }: ClusterFacts): boolean {
 export interface ServiceFacts {
   readonly view: ClusterView;
   readonly now: number;
+  /** For the checks of the commands that advice names. */
+  readonly planning: MoveContext;
   readonly service: Service;
   /** For a job, those of its current run. */
   readonly slots: readonly SlotTasks[];

@@ -12,6 +12,7 @@ import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { ReportedVolume } from '../model/volume.ts';
 import { hostnameOf, nodeReference } from '../tasks/name.ts';
+import { describeRemoval } from '../tasks/node-removal.ts';
 import { isOnNode } from '../tasks/task.ts';
 import { describeUnneededImages } from '../tasks/unneeded-images.ts';
 import { listBackupRecords } from '../volumes/backups.ts';
@@ -55,12 +56,10 @@ function* ofNode(
       remedy,
     };
   } else if (node.status.state === 'down') {
-    const reference = nodeReference(view, node);
-    const removal = `${node.role === 'manager' ? `demote it with "tscluster node demote ${reference}", and ` : ''}remove it with "tscluster node rm ${reference}"`;
     const isUnsaved = ({ name: volume }: ReportedVolume) => listBackupRecords(view, volume).length === 0;
     const hasData = node.volumes?.some((reported) => reported.mark === undefined && isUnsaved(reported)) === true;
     const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
-    const text = `node ${name} is down. If it is gone for good, ${removal}${loss}. Otherwise start it again`;
+    const text = `node ${name} is down. If it is gone for good, ${describeRemoval(view, node)}${loss}. Otherwise start it again`;
     yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, start) };
   } else yield* [...cloned(node), ...unrouted(node, view), ...undrained(node, view)];
   // The reports of a node that is down are out of date, unless it is this one.

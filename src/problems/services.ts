@@ -14,8 +14,15 @@ import { isStopped } from '../model/stopped.ts';
 import { isPaused } from '../model/update.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
-import { crowding, isReady } from '../scheduler/index.ts';
-import { holdOf, isMigration, migrationsOf } from '../tasks/migration.ts';
+import {
+  crowding,
+  explainDataWait,
+  explainOtherCopy,
+  explainSharedHost,
+  isReady,
+  prepareAdvice,
+} from '../scheduler/index.ts';
+import { findMigrationWait, isMigration, migrationsOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
@@ -44,10 +51,11 @@ export function serviceProblems(view: ClusterView, now: number): (service: Servi
     .filter(({ status }) => status.state !== 'down')
     .flatMap((node) => reportsOf(node).map((report) => ({ ...report, host: hostnameOf(node) })));
   const byObject = groupBy(all, ({ serviceId, networkId }) => serviceId ?? networkId ?? '');
+  const planning = prepareAdvice(view, now);
   const factsOf: FactsOf = (service) => {
     const slots = currentSlots(view, service);
     const reports = [service.id, ...networksOf(service.spec.TaskTemplate)].flatMap((key) => byObject.get(key) ?? []);
-    return { view, now, service, slots, reports, isDown: !slots.some(({ running }) => running) };
+    return { view, now, planning, service, slots, reports, isDown: !slots.some(({ running }) => running) };
   };
   return (service) =>
     worstFirst(about({ kind: 'service', id: service.id, name: service.spec.Name }, withOutage(service, factsOf)));
@@ -86,7 +94,7 @@ function withOutage(service: Service, factsOf: FactsOf): readonly Found[] {
 
 /** A migration may run for any time, so its dependant has a problem only while it has one. */
 function ofStuckMigration({ view, service, slots, isDown }: ServiceFacts, factsOf: FactsOf): Found | undefined {
-  if (!isDown || !slots.some(({ tasks }) => tasks.some(isWanted)) || holdOf(view, service) === undefined)
+  if (!isDown || !slots.some(({ tasks }) => tasks.some(isWanted)) || findMigrationWait(view, service) === undefined)
     return undefined;
   const migrations = migrationsOf(service.spec.Labels).flatMap((name) => view.serviceByName(name) ?? []);
   const stuck = migrations.find((migration) => findProblems(factsOf(migration)).some(isCritical));
@@ -120,10 +128,10 @@ function* ofRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Foun
   const { spec, previousSpec, updateStatus } = service;
   const { state, message, completedAt = now } = updateStatus ?? {};
   const back = previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
-  const hold = holdOf(view, service);
-  if (hold?.hasFailed) {
+  const migrationWait = findMigrationWait(view, service);
+  if (migrationWait?.hasFailed) {
     const logs = migrationsOf(spec.Labels).map((name) => ({ run: `tscluster service logs ${name}` }));
-    const text = `the new tasks of ${spec.Name} wait: ${hold.text}`;
+    const text = `the new tasks of ${spec.Name} wait: ${migrationWait.text}`;
     const level = isDown ? 'critical' : 'warning';
     yield { code: 'migration-failed', level, check: 'services', text, remedy: [...logs, ...back] };
   }
@@ -150,19 +158,20 @@ function* ofSchedule({ service, slots }: ServiceFacts): Iterable<Found> {
 }
 
 /** Says what keeps the slot from its files, or what is happening to them. */
-function volumeProblem(consumer: VolumeConsumer, { view, now, service, isDown }: ServiceFacts): Found | undefined {
+function volumeProblem(consumer: VolumeConsumer, { view, planning, service, isDown }: ServiceFacts): Found | undefined {
   const works = (listAllOperations(view).length === 0 ? [] : consumer.own).flatMap((volume) =>
     listOperations(view, volume, findHome(view, consumer, volume)?.node.id),
   );
   // Nobody waits for the volume of a stopped service.
   const stuck = isStopped(service) ? undefined : works.find(({ deadNode, givesWay }) => deadNode && !givesWay);
-  const wait = stuck ?? findDataWait(view, consumer, now);
+  const wait = stuck ?? findDataWait(view, consumer);
   if (wait !== undefined) {
     const level = isDown ? 'critical' : 'warning';
     // The ways on that the text offers give data up.
     const node = 'slot' in wait ? wait.node : undefined;
     const remedy = node?.status.state === 'down' ? on(hostnameOf(node), start) : [];
-    return { code: 'volume-unavailable', level, check: 'volumes', text: `${consumer.slot} is ${wait.text}`, remedy };
+    const text = 'slot' in wait ? explainDataWait(planning, consumer, wait) : wait.text;
+    return { code: 'volume-unavailable', level, check: 'volumes', text: `${consumer.slot} is ${text}`, remedy };
   }
   const [operation] = works;
   if (operation === undefined) return undefined;
@@ -171,10 +180,14 @@ function volumeProblem(consumer: VolumeConsumer, { view, now, service, isDown }:
 }
 
 function* ofVolumes(facts: ServiceFacts): Iterable<Found> {
-  const { view, service, slots } = facts;
+  const { view, planning, service, slots } = facts;
   const consumers = listOwningSlots(view, service);
-  const waits = consumers.flatMap((consumer) => volumeProblem(consumer, facts) ?? []);
-  yield* waits.slice(0, ofKindMax);
+  const waits: Found[] = [];
+  for (const consumer of consumers) {
+    const problem = waits.length < ofKindMax ? volumeProblem(consumer, facts) : undefined;
+    if (problem !== undefined) waits.push(problem);
+  }
+  yield* waits;
   const emptied = slots.flatMap(({ tasks }) => currentTask(tasks) ?? []).filter(({ dataWarning }) => dataWarning);
   // Its owner has allowed that, and nothing can undo it but the other copy.
   for (const task of emptied.slice(0, ofKindMax))
@@ -184,10 +197,13 @@ function* ofVolumes(facts: ServiceFacts): Iterable<Found> {
       check: 'volumes',
       text: `${displayName(task, undefined)} ${task.dataWarning}`,
     };
-  const copies = consumers.flatMap((consumer) => describeOtherCopies(view, consumer));
-  for (const { text } of copies.slice(0, ofKindMax)) yield { code: 'second-copy', check: 'volumes', text };
-  for (const text of warnOfSharedHosts(view, consumers).slice(0, ofKindMax))
-    yield { code: 'shared-host', level: 'advice', check: 'volumes', text };
+  const copies = consumers.flatMap((consumer) =>
+    describeOtherCopies(view, consumer).map((copy) => ({ consumer, copy })),
+  );
+  for (const { consumer, copy } of copies.slice(0, ofKindMax))
+    yield { code: 'second-copy', check: 'volumes', text: explainOtherCopy(planning, consumer, copy) };
+  for (const shared of warnOfSharedHosts(view, consumers).slice(0, ofKindMax))
+    yield { code: 'shared-host', level: 'advice', check: 'volumes', text: explainSharedHost(planning, shared) };
 }
 
 function* ofNetworks({ view, service, reports }: ServiceFacts): Iterable<Found> {

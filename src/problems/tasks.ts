@@ -10,7 +10,7 @@ import { stateName, TaskState } from '../model/task-state.ts';
 import { constraintsMatch, listUnmetConstraints, nameConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isReady } from '../scheduler/index.ts';
-import { holdOf } from '../tasks/migration.ts';
+import { findMigrationWait } from '../tasks/migration.ts';
 import { describeTaskError, displayName, getHostname } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
@@ -88,7 +88,7 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   if (wait === 'node' || wait === 'addresses')
     return { code: 'no-node', text: `is pending: ${task.status.err}${describeUnmet(task, view)}`, verb: 'explain' };
   // It is not restarted before its migration has succeeded, whose problems tell why that waits.
-  if (task.nodeId === '' && holdOf(view, facts.service, now, task.spec) !== undefined) return undefined;
+  if (task.nodeId === '' && findMigrationWait(view, facts.service, now, task.spec) !== undefined) return undefined;
   const ended = tasks.findLast(endedByItself);
   const verb = ended?.status.state === TaskState.rejected ? 'explain' : 'logs';
   // It may be running at this moment, and look well in every count.
@@ -117,11 +117,10 @@ function ofRepeated(task: Task, ended: Task | undefined): SlotProblem | undefine
   return { code: 'keeps-ending', level: 'advice', text, verb: 'logs' };
 }
 
-function ofLost(task: Task, { view, now }: ServiceFacts): SlotProblem | undefined {
+function ofLost(task: Task, { view }: ServiceFacts): SlotProblem | undefined {
   const consumer = getConsumer(view, task);
   // The node's own problem says it all for a global task, and that of the volume says more.
-  if (task.pinned === true || (consumer !== undefined && findDataWait(view, consumer, now) !== undefined))
-    return undefined;
+  if (task.pinned === true || (consumer !== undefined && findDataWait(view, consumer) !== undefined)) return undefined;
   const host = getHostname(view, task.nodeId);
   const stays = mayMove(task)
     ? ''
@@ -136,7 +135,7 @@ function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProb
   const waitedMs = now - Math.max(hasError ? task.meta.createdAt : task.meta.updatedAt, task.notBefore ?? 0);
   const limitMs = hasError ? errorPatienceMs : ownLabels.progressDeadline.read(service.spec.Labels);
   // A migration may run for any time, and has a problem of its own if it fails.
-  if (waitedMs <= limitMs || holdOf(view, service) !== undefined) return undefined;
+  if (waitedMs <= limitMs || findMigrationWait(view, service) !== undefined) return undefined;
   const where = isOnNode(task) ? ` (on node ${getHostname(view, task.nodeId)})` : '';
   return {
     code: 'not-starting',

@@ -199,7 +199,15 @@ const tunnelReport = record({
 });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
-const mark = optional(record({ state: short, moveId: short, replaces: optional(short), of: optional(short) }));
+const mark = optional(
+  record({
+    state: short,
+    moveId: short,
+    replaces: optional(short),
+    oldGeneration: optional(timestamp),
+    of: optional(short),
+  }),
+);
 const stamp = optional(record({ lineage: short, generation: timestamp, supersededBy: optional(timestamp) }));
 const knownVolume = {
   name: short,
@@ -429,7 +437,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   hello: record({ id: short, refusal: optional(short) }),
   reply: record({ reply }),
   started: record({ pid: whole }),
-  exit: record({ exitCode: whole }),
+  exit: record({ exitCode: whole, oldCopy: optional(short) }),
   pathStat: record({ stat: record({ mode: whole, size: number, changedAt: number, linkTarget: text }) }),
   health: record({ log: optional(record({ failingStreak: whole, results: list(healthResult, healthResultsMax) })) }),
   processes: record({ processes: list(processInfo, processesMax) }),
@@ -449,7 +457,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   blob: record({ size: total }),
   listCopies: anyRecord,
   claimed: record({ volume: optional(volumeFacts), lastPass: optional(short) }),
-  working: anyRecord,
+  working: record({ changed: optional(record({ volume: short, count: total })) }),
   copied: record({ pausedMs: total }),
   moved: record({ digest: short }),
 };

@@ -5,7 +5,10 @@ import { isOnNode } from '../tasks/task.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
 import { isReady, NodeInfo } from './node-info.ts';
 
-/** Needs no index: it reads the tasks of one node after the other, until one fits. */
+/**
+ * Whether another node would take the task with the service's current spec. It needs no index: it
+ * reads the tasks of one node after the other, until one fits.
+ */
 export function fitsElsewhere(view: ClusterView, { spec }: Service, task: Task): boolean {
   const filters = filtersFor({ ...task, spec: spec.TaskTemplate });
   const constraints = filters.filter(({ name }) => name === 'constraint');

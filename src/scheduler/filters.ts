@@ -38,7 +38,7 @@ export interface Filter {
 }
 
 /**
- * The filters that matter to this task, and to all tasks of its group.
+ * Lists the filters that matter to this task, and to all tasks of its group.
  *
  * A new filter is added here. The compiler then asks for its name and its two texts. A new node
  * property also needs `NodeDescription`, `describeHost` and `rpc/codec.ts`.
@@ -113,12 +113,18 @@ interface Plugin {
   readonly name: string;
 }
 
-/** Log drivers need no plugin: a node without the driver keeps the log itself. */
+/**
+ * Lists the volume plugins that the task needs. Log drivers need no plugin: a node without the
+ * driver keeps the log itself.
+ */
 export function pluginsWanted(task: Task): readonly Plugin[] {
   return [...listOwnDrivers(task.spec), ...(task.volumeDrivers ?? [])].map((name) => ({ type: 'Volume', name }));
 }
 
-/** A node that reports no plugins of this type counts as having them all. */
+/**
+ * Whether the node has the plugin. A node that reports no plugins of this type counts as having
+ * them all.
+ */
 export function hasPlugin(node: Node, wanted: Plugin): boolean {
   const plugins = (node.description?.engine.plugins ?? []).filter((plugin) => plugin.type === wanted.type);
   if (plugins.length === 0) return true;
@@ -130,7 +136,7 @@ function encryptionFilter({ encrypted }: Task): readonly Filter[] {
   return encrypted === true ? [{ name: 'encryption', passes: ({ node }) => canEncrypt(node) }] : [];
 }
 
-/** The `--allow` grants that the task needs and the node lacks. */
+/** Lists the `--allow` grants that the task needs and the node lacks. */
 export function grantsMissing({ serviceLabels }: Task, { description }: Node): readonly string[] {
   return missingGrants(hostAccess(serviceLabels), description?.allows);
 }
@@ -161,7 +167,10 @@ function runtimeFilter({ runtime }: HostAccess): readonly Filter[] {
   return runtime === '' ? [] : [{ name: 'runtime', passes: ({ node }) => runtimesOf(node).includes(runtime) }];
 }
 
-/** A node that does not report its CDI devices counts as having them all. */
+/**
+ * Lists the requested CDI devices that the node lacks. A node that does not report its devices
+ * counts as having them all.
+ */
 export function devicesMissing({ cdiDevices }: HostAccess, { description }: Node): readonly string[] {
   return cdiDevices.filter((name) => description?.cdiDevices?.includes(name) === false);
 }
@@ -216,5 +225,5 @@ function portFilter(task: Task): readonly Filter[] {
 
 function maxFilter(task: Task): readonly Filter[] {
   const max = task.spec.Placement?.MaxReplicas ?? 0;
-  return max === 0 ? [] : [{ name: 'maxReplicas', passes: (info) => info.presentOf(task.serviceId) < max }];
+  return max === 0 ? [] : [{ name: 'maxReplicas', passes: (info) => info.countWantedTasks(task.serviceId) < max }];
 }

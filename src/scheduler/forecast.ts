@@ -48,7 +48,10 @@ export interface Proposal extends Pick<Task, 'encrypted' | 'hasPushedImage'> {
   readonly now: number;
 }
 
-/** `index` and `planned` keep the forecast tasks and their volumes for a later forecast. */
+/**
+ * Predicts which tasks a proposed spec creates, keeps, replaces and removes, and where the new ones
+ * go. `index` and `planned` keep the forecast tasks and their volumes for a later forecast.
+ */
 export function forecast(
   view: ClusterView,
   proposal: Proposal,

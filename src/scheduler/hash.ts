@@ -1,7 +1,7 @@
 const offset = 0x811c9dc5;
 const prime = 0x01000193;
 
-/** FNV-1a, 32 bits. */
+/** Hashes the text with the 32-bit FNV-1a. */
 export function hashOf(text: string): number {
   let hash = offset;
   for (let at = 0; at < text.length; at++) {

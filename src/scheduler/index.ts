@@ -18,6 +18,7 @@ export { explanation } from './refusal-text.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { dependencyWaitOf } from './start-order.ts';
+export { explainDataWait, explainError, explainOtherCopy, explainSharedHost, prepareAdvice } from './volumes/advice.ts';
 export {
   decidePlacement,
   excludeMarkedNodes,
@@ -25,6 +26,7 @@ export {
   waitForHold,
   warnOfDataLeftBehind,
 } from './volumes/affinity.ts';
+export type { MoveContext } from './volumes/move-plan.ts';
 export {
   canTakeData,
   listArrivals,
@@ -39,5 +41,6 @@ export {
   chooseRestoreTarget,
   findRestartRefusal,
   findRestoreRefusal,
-  listRestoredOwners,
 } from './volumes/restore-target.ts';
+export { planTaskMove } from './volumes/task-move.ts';
+export { planVolumeMove } from './volumes/volume-move.ts';

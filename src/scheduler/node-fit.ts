@@ -24,7 +24,7 @@ import {
   runtimesOf,
 } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
-import { failuresFaulty, genericCounts, groupKey, hostPortNames } from './node-info.ts';
+import { faultyAfterFailures, genericCounts, groupKey, hostPortNames } from './node-info.ts';
 
 interface Words {
   readonly reason: string;
@@ -37,14 +37,17 @@ export interface FitContext {
   readonly now: number;
 }
 
-/** Nodes that fit first, then by name. */
+/**
+ * Says for each node whether the task fits there, or why not. The nodes that fit come first, and
+ * equal ones are sorted by name.
+ */
 export function nodeFits(task: Task, context: FitContext): readonly NodeFit[] {
   const filters = filtersFor(task);
   const all = [...context.index.infos()].map((info) => fitOf(info, task, { ...context, filters }));
   return all.sort((one, other) => rank(one) - rank(other) || (hostOf(one) < hostOf(other) ? -1 : 1));
 }
 
-/** `nodeFits` for one node. Undefined if the node does not exist. */
+/** Says whether the task fits on one node, or why not. Undefined: the node does not exist. */
 export function nodeFitOf(nodeId: string, task: Task, context: FitContext): NodeFit | undefined {
   const info = context.index.get(nodeId);
   return info === undefined ? undefined : fitOf(info, task, { ...context, filters: filtersFor(task) });
@@ -68,10 +71,10 @@ function fitOf(
     return { ...head, Reason: '', Remedy: '', Note: 'used only if no other node fits: it cannot start tasks' };
   const failures = info.failures(groupKey(task), context.now);
   const note = `used only if no other node fits: ${failures} tasks of this version failed here in the last 5 minutes`;
-  return { ...head, Reason: '', Remedy: '', ...(failures >= failuresFaulty ? { Note: note } : {}) };
+  return { ...head, Reason: '', Remedy: '', ...(failures >= faultyAfterFailures ? { Note: note } : {}) };
 }
 
-/** Why the filter refuses the node, and what would help. */
+/** Says why the filter refuses the node, and what would help. */
 export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, view: ClusterView): Words {
   switch (filter) {
     case 'ready':
@@ -243,7 +246,7 @@ function portWords(info: NodeInfo, task: Task, view: ClusterView): Words {
 function maxWords(info: NodeInfo, task: Task): Words {
   const max = task.spec.Placement?.MaxReplicas ?? 0;
   return {
-    reason: `it has ${info.presentOf(task.serviceId)} of at most ${max} tasks of this service`,
+    reason: `it has ${info.countWantedTasks(task.serviceId)} of at most ${max} tasks of this service`,
     remedy: 'allow more replicas per node, or add a node',
   };
 }

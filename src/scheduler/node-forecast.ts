@@ -20,11 +20,13 @@ import type { VolumeCopy } from '../volumes/claims.ts';
 import { hasFiles, listClaimedCopies, listConsumers, matchesClaim } from '../volumes/claims.ts';
 import type { VolumeConsumer } from '../volumes/consumers.ts';
 import { listOwningSlots, warnOfSharedHosts } from '../volumes/data-notes.ts';
+import { warnOfCutOffTasks } from '../volumes/given-up.ts';
 import { findHome, findHomes, listDependants } from '../volumes/home.ts';
 import { findReported } from '../volumes/moves.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { explanation } from './refusal-text.ts';
 import { scheduleGroup } from './schedule.ts';
+import { adviseOnWait } from './volumes/advice.ts';
 import { describeObstacle, placeByVolumes } from './volumes/affinity.ts';
 import type { MoveContext } from './volumes/move-plan.ts';
 import { listIdleCopies, planLeaving } from './volumes/move-plan.ts';
@@ -142,8 +144,10 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
       ),
     ],
     Warnings: [
-      ...waiting.filter((one) => !following.includes(one)).map((one) => waitWarning(one, now)),
-      ...(service === undefined ? [] : warnOfSharedHosts(view, listOwningSlots(view, service), targets)),
+      ...waiting.filter((one) => !following.includes(one)).map((one) => waitWarning(one, context)),
+      ...(service === undefined ? [] : warnOfSharedHosts(view, listOwningSlots(view, service), targets)).map(
+        ({ text }) => `${text}.`,
+      ),
       ...(unplaced.length > 0 ? [`${stuck} Its tasks here stop all the same.`] : []),
       ...(left.length > 0
         ? [`${spec.Name} will start elsewhere without the files that it has here in ${listed(left)}.`]
@@ -152,12 +156,14 @@ function moveOf(tasks: readonly Task[], context: PlacementContext & Pick<Service
   };
 }
 
-function waitWarning({ task, waitsFor, err, until, advice = '', obstacle }: WaitingTask, now: number): string {
+function waitWarning(wait: WaitingTask, context: MoveContext): string {
+  const { task, waitsFor, err, until, obstacle } = wait;
   if (waitsFor.code !== 'volume') return `${nameOf(task)} will be ${err}.`;
   const { volume } = waitsFor;
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
-  if (until === Number.POSITIVE_INFINITY) return `${stops}${advice}${describeObstacle(obstacle)}`;
-  return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;
+  if (until === Number.POSITIVE_INFINITY)
+    return [`${stops}${describeObstacle(obstacle)}`, ...adviseOnWait(context, task, wait)].join('; ');
+  return `${stops}. After ${humanDuration(until - context.now).toLowerCase()} it will start elsewhere without it.`;
 }
 
 export function forecastNodeRemoval(view: ClusterView, node: Node, now: number): NodeForecast {
@@ -168,7 +174,12 @@ export function forecastNodeRemoval(view: ClusterView, node: Node, now: number):
   const names = [...new Set([...copies.map(({ volume }) => volume), ...(node.volumes ?? []).map(({ name }) => name)])];
   const files = `The files of these volumes stay on the disk of ${hostnameOf(node)}: ${bounded(names).join(', ')}.`;
   const Lost = names.filter((name) => findReported(node, name)?.mark === undefined);
-  return { ...nonEmpty({ Lost }), Effects: [], Warnings: [...bounded(losses), ...(names.length > 0 ? [files] : [])] };
+  const Warnings = [
+    ...bounded(losses),
+    ...bounded(warnOfCutOffTasks(view, copies)),
+    ...(names.length > 0 ? [files] : []),
+  ];
+  return { ...nonEmpty({ Lost }), Effects: [], Warnings };
 }
 
 function lossText(
@@ -181,7 +192,7 @@ function lossText(
   const loses = `${consumer.slot} loses its volume "${volume}" with node ${hostnameOf(node)}`;
   const backup = matchesClaim(claim, next?.reported) ? undefined : findBackupRecord(view, { volume, node });
   if (backup !== undefined && consumer.own.includes(volume) && needsBackup(view, consumer, backup))
-    return `${loses}, and waits; ${offerRestore(backup, now)}`;
+    return `${loses}, and waits; ${offerRestore(view, backup, now)}`;
   if (next === undefined) return `${loses}, and starts empty on another node.`;
   const host = hostnameOf(next.node);
   if (next.reported?.mark !== undefined) return `${loses}, and waits: only an old copy is left, on node ${host}.`;

@@ -13,26 +13,26 @@ import { isWanted } from '../tasks/task.ts';
 import { hashOf } from './hash.ts';
 
 /**
- * After `failuresFaulty` failures of a service version within this time, the node comes last
+ * After `faultyAfterFailures` failures of a service version within this time, the node comes last
  * (SwarmKit: 5 in 5 min).
  */
 export const failureWindowMs = 5 * 60_000;
-export const failuresFaulty = 5;
+export const faultyAfterFailures = 5;
 const failureKeysMax = 1000;
 
 /** How many active tasks of each service the nodes of an index have. */
 export class ServiceCounts {
   readonly #services = new Map<string, Map<NodeInfo, number>>();
 
-  /** Without nodes that have no task of the service; undefined: none has one. */
-  of(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
+  /** Returns the counts of the nodes that have a task of the service, or undefined if none has. */
+  get(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
     return this.#services.get(serviceId);
   }
 
-  bump(serviceId: string, info: NodeInfo, by: number): void {
+  add(serviceId: string, info: NodeInfo, by: number): void {
     let counts = this.#services.get(serviceId);
     if (counts === undefined) this.#services.set(serviceId, (counts = new Map()));
-    bump(counts, info, by);
+    addToCount(counts, info, by);
     const count = counts.get(info) ?? 0;
     assert(count >= 0, `node ${info.node.id} has ${count} tasks of service ${serviceId}`);
     if (counts.size === 0) this.#services.delete(serviceId);
@@ -49,8 +49,8 @@ interface Reservation {
    * It counts for spreading: it is wanted, and no other task is about to take over. A stopping task
    * only keeps resources and ports.
    */
-  readonly active: boolean;
-  readonly wanted: boolean;
+  readonly isActive: boolean;
+  readonly isWanted: boolean;
   readonly nanoCpus: number;
   readonly memoryBytes: number;
   readonly generic: ReadonlyMap<string, number>;
@@ -59,19 +59,20 @@ interface Reservation {
 }
 
 export class NodeInfo {
+  /** The CPU and memory that the node's tasks reserve. */
   nanoCpus = 0;
   memoryBytes = 0;
-  /** Active tasks. */
-  total = 0;
+  /** The number of active tasks, of all services. */
+  taskCount = 0;
   readonly #reservations = new Map<string, Reservation>();
   readonly #counts: ServiceCounts;
   // These maps are created lazily, because few nodes need them.
   #ports: Map<string, number> | undefined;
   #generic: Map<string, number> | undefined;
   /** `kind=name` of the generic resources that have names. */
-  #named: Map<string, number> | undefined;
+  #namedGeneric: Map<string, number> | undefined;
   /** The number of wanted but superseded tasks, by service. */
-  #leaving: Map<string, number> | undefined;
+  #supersededCounts: Map<string, number> | undefined;
   #failures: BoundedCache<string, readonly number[]> | undefined;
   #idHash: number | undefined;
   #node: Node;
@@ -102,29 +103,30 @@ export class NodeInfo {
     return this.#isReady;
   }
 
-  /** It cannot start tasks, so it gets only those that fit nowhere else. */
+  /** Whether the node cannot start tasks. It then gets only those that fit nowhere else. */
   get isUnfit(): boolean {
     return this.#isUnfit;
   }
 
-  tasksOf(serviceId: string): number {
-    return this.#counts.of(serviceId)?.get(this) ?? 0;
+  /** Counts the service's tasks on this node that are wanted and not superseded. */
+  countActiveTasks(serviceId: string): number {
+    return this.#counts.get(serviceId)?.get(this) ?? 0;
   }
 
-  /** `tasksOf` plus the superseded tasks, which stay until their handover completes. */
-  presentOf(serviceId: string): number {
-    return this.tasksOf(serviceId) + (this.#leaving?.get(serviceId) ?? 0);
+  /** Counts the active tasks and the superseded ones, which stay until their handover completes. */
+  countWantedTasks(serviceId: string): number {
+    return this.countActiveTasks(serviceId) + (this.#supersededCounts?.get(serviceId) ?? 0);
   }
 
-  /** `tasksOf` for every node of the index. */
-  countsOf(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
-    return this.#counts.of(serviceId);
+  /** Returns the number of the service's active tasks for each node of the index that has any. */
+  getCountsByNode(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
+    return this.#counts.get(serviceId);
   }
 
   /** Whether it has a wanted task of a service with one of these names, in lower case. */
   runs(names: readonly string[]): boolean {
-    for (const { wanted, serviceName } of this.#reservations.values())
-      if (wanted && names.includes(serviceName.toLowerCase())) return true;
+    for (const reservation of this.#reservations.values())
+      if (reservation.isWanted && names.includes(reservation.serviceName.toLowerCase())) return true;
     return false;
   }
 
@@ -142,13 +144,13 @@ export class NodeInfo {
     if (reserved?.GenericResources === undefined) return noneAssigned;
     const names = this.node.description?.resources.GenericResources ?? [];
     return [...genericCounts(reserved)].flatMap(([Kind, count]): readonly GenericResource[] => {
-      const own = names.filter(({ NamedResourceSpec: named }) => named?.Kind === Kind);
-      if (own.length === 0) return count === 0 ? [] : [{ DiscreteResourceSpec: { Kind, Value: count } }];
-      return own.filter((one) => this.#named?.has(nameKey(one)) !== true).slice(0, count);
+      const ofKind = names.filter(({ NamedResourceSpec: named }) => named?.Kind === Kind);
+      if (ofKind.length === 0) return count === 0 ? [] : [{ DiscreteResourceSpec: { Kind, Value: count } }];
+      return ofKind.filter((one) => this.#namedGeneric?.has(nameKey(one)) !== true).slice(0, count);
     });
   }
 
-  /** The generic resources that the task got. */
+  /** Returns the generic resources that the task got. */
   assignedTo(taskId: string): readonly GenericResource[] {
     return this.#reservations.get(taskId)?.assigned ?? [];
   }
@@ -163,7 +165,7 @@ export class NodeInfo {
     this.#reserve(task.id, reservationOf(task, { superseded: false, assigned }));
   }
 
-  /** Ties break by a hash, never at random. */
+  /** The hash of the node's id. Ties break by a hash, never at random. */
   get idHash(): number {
     this.#idHash ??= hashOf(this.node.id);
     return this.#idHash;
@@ -187,22 +189,23 @@ export class NodeInfo {
     return tenthsOf(this.reservedShare);
   }
 
-  /** Its tasks stay, so they count for spreading even if it takes no new ones. */
-  get isKept(): boolean {
+  /** Whether its tasks stay. They then count for spreading, even if it takes no new ones. */
+  get keepsTasks(): boolean {
     return this.node.status.state !== 'down' && this.node.spec.Availability !== 'drain';
   }
 
   /** Records the task as it is now. `superseded`: another one is about to take over from it. */
   put(task: Task, superseded = false): void {
     const before = this.#reservations.get(task.id);
-    if (before !== undefined && isSame(before, task, superseded)) return;
+    if (before !== undefined && isUpToDate(before, task, superseded)) return;
     this.#reserve(task.id, reservationOf(task, { superseded, assigned: task.genericResources ?? noneAssigned }));
   }
 
-  /** Another task is about to take over from this one, or no longer is. */
+  /** Records that another task is about to take over from this one, or no longer is. */
   supersede(taskId: string, superseded: boolean): void {
     const reservation = this.#reservations.get(taskId);
-    if (reservation !== undefined) this.#reserve(taskId, { ...reservation, active: reservation.wanted && !superseded });
+    if (reservation !== undefined)
+      this.#reserve(taskId, { ...reservation, isActive: reservation.isWanted && !superseded });
   }
 
   /** Evaluates `ask` with the task's reservation temporarily removed. */
@@ -217,17 +220,18 @@ export class NodeInfo {
   #reserve(taskId: string, reservation: Reservation): void {
     this.drop(taskId);
     this.#reservations.set(taskId, reservation);
-    this.#account(reservation, 1);
+    this.#addToTotals(reservation, 1);
   }
 
+  /** Frees what the task has reserved. */
   drop(taskId: string): void {
     const reservation = this.#reservations.get(taskId);
     if (reservation === undefined) return;
     this.#reservations.delete(taskId);
-    this.#account(reservation, -1);
+    this.#addToTotals(reservation, -1);
     assert(
-      this.total <= this.#reservations.size,
-      `node ${this.node.id} counts ${this.total} of ${this.#reservations.size} tasks`,
+      this.taskCount <= this.#reservations.size,
+      `node ${this.node.id} counts ${this.taskCount} of ${this.#reservations.size} tasks`,
     );
   }
 
@@ -235,29 +239,32 @@ export class NodeInfo {
     for (const taskId of [...this.#reservations.keys()]) this.drop(taskId);
   }
 
-  #account(reservation: Reservation, sign: 1 | -1): void {
+  #addToTotals(reservation: Reservation, sign: 1 | -1): void {
     this.nanoCpus += sign * reservation.nanoCpus;
     this.memoryBytes += sign * reservation.memoryBytes;
-    for (const [kind, count] of reservation.generic) bump((this.#generic ??= new Map()), kind, sign * count);
+    for (const [kind, count] of reservation.generic) addToCount((this.#generic ??= new Map()), kind, sign * count);
     for (const one of reservation.assigned)
-      if (one.NamedResourceSpec !== undefined) bump((this.#named ??= new Map()), nameKey(one), sign);
-    for (const port of reservation.ports) bump((this.#ports ??= new Map()), port, sign);
-    if (reservation.wanted && !reservation.active) bump((this.#leaving ??= new Map()), reservation.serviceId, sign);
-    if (!reservation.active) return;
-    this.total += sign;
-    this.#counts.bump(reservation.serviceId, this, sign);
+      if (one.NamedResourceSpec !== undefined) addToCount((this.#namedGeneric ??= new Map()), nameKey(one), sign);
+    for (const port of reservation.ports) addToCount((this.#ports ??= new Map()), port, sign);
+    if (reservation.isWanted && !reservation.isActive)
+      addToCount((this.#supersededCounts ??= new Map()), reservation.serviceId, sign);
+    if (!reservation.isActive) return;
+    this.taskCount += sign;
+    this.#counts.add(reservation.serviceId, this, sign);
   }
 
+  /** Records that a task has failed here. `key` is its `groupKey`. */
   noteFailure(key: string, now: number): void {
     const failures = (this.#failures ??= new BoundedCache(failureKeysMax));
-    failures.set(key, [...this.#recent(key, now), now].slice(-failuresFaulty * 4));
+    failures.set(key, [...this.#listRecentFailures(key, now), now].slice(-faultyAfterFailures * 4));
   }
 
+  /** Counts the failures of this `groupKey` within `failureWindowMs`. */
   failures(key: string, now: number): number {
-    return this.#failures === undefined ? 0 : this.#recent(key, now).length;
+    return this.#failures === undefined ? 0 : this.#listRecentFailures(key, now).length;
   }
 
-  #recent(key: string, now: number): readonly number[] {
+  #listRecentFailures(key: string, now: number): readonly number[] {
     return (this.#failures?.get(key) ?? []).filter((at) => at > now - failureWindowMs);
   }
 }
@@ -275,28 +282,32 @@ export function isReady(node: Node): boolean {
   return node.status.state === 'ready' && node.spec.Availability === 'active';
 }
 
+/** Rounds a share down to whole tenths, allowing for the error of floating point. */
 export function tenthsOf(share: number): number {
   return Math.floor(share * 10 + 1e-9);
 }
 
-/** To the scheduler, tasks of one version of one service are equal. */
+/**
+ * Returns the key of the task's group. To the scheduler, tasks of one version of one service are
+ * equal.
+ */
 export function groupKey(task: Pick<Task, 'serviceId' | 'specVersion'>): string {
   return `${task.serviceId}/${task.specVersion}`;
 }
 
-/** `8080/tcp` for each port that the task uses on its node. */
+/** Lists the fixed ports that the task uses on its node, in the form `8080/tcp`. */
 export function hostPortNames(task: Task): readonly string[] {
   if (task.endpoint?.Ports === undefined) return noPorts;
   return fixedHostPortsOf(task.endpoint).map(({ port, protocol }) => `${port}/${protocol}`);
 }
 
-/** Generic resources by kind: a named one counts as one. */
+/** Counts generic resources by kind. A named one counts as one. */
 export function genericCounts(resources: Resources | undefined): ReadonlyMap<string, number> {
   if (resources?.GenericResources === undefined) return noCounts;
   const counts = new Map<string, number>();
   for (const { DiscreteResourceSpec: discrete, NamedResourceSpec: named } of resources.GenericResources) {
-    if (discrete !== undefined) bump(counts, discrete.Kind, discrete.Value);
-    if (named !== undefined) bump(counts, named.Kind, 1);
+    if (discrete !== undefined) addToCount(counts, discrete.Kind, discrete.Value);
+    if (named !== undefined) addToCount(counts, named.Kind, 1);
   }
   return counts;
 }
@@ -310,15 +321,15 @@ const noPorts: readonly string[] = [];
 const noneAssigned: readonly GenericResource[] = [];
 
 /**
- * Specs are shared and never change, so a task that only reports its state reserves the same as
- * before.
+ * Whether the reservation is sure to match the task still. Specs are shared and never change, so a
+ * task that only reports its state reserves the same as before.
  */
-function isSame(reservation: Reservation, task: Task, superseded: boolean): boolean {
+function isUpToDate(reservation: Reservation, task: Task, superseded: boolean): boolean {
   return (
     reservation.spec === task.spec &&
     reservation.endpoint === task.endpoint &&
-    reservation.wanted === isWanted(task) &&
-    reservation.active === (reservation.wanted && !superseded) &&
+    reservation.isWanted === isWanted(task) &&
+    reservation.isActive === (reservation.isWanted && !superseded) &&
     reservation.assigned.length === 0 &&
     task.genericResources === undefined
   );
@@ -337,8 +348,8 @@ function reservationOf(task: Task, { superseded, assigned }: ReservationOptions)
     endpoint: task.endpoint,
     serviceId: task.serviceId,
     serviceName: task.serviceName,
-    active: wanted && !superseded,
-    wanted,
+    isActive: wanted && !superseded,
+    isWanted: wanted,
     nanoCpus: reserved?.NanoCPUs ?? 0,
     memoryBytes: reserved?.MemoryBytes ?? 0,
     generic: genericCounts(reserved),
@@ -347,7 +358,7 @@ function reservationOf(task: Task, { superseded, assigned }: ReservationOptions)
   };
 }
 
-function bump<K>(counts: Map<K, number>, key: K, by: number): void {
+function addToCount<K>(counts: Map<K, number>, key: K, by: number): void {
   const count = (counts.get(key) ?? 0) + by;
   if (count === 0) counts.delete(key);
   else counts.set(key, count);

@@ -22,9 +22,9 @@ import { listLocalVolumes } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { fitsElsewhere } from './elsewhere.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
-import { failuresFaulty, groupKey, type NodeInfo } from './node-info.ts';
+import { faultyAfterFailures, groupKey, type NodeInfo } from './node-info.ts';
 
-/** Why no task of the service may move now. Undefined: they may. */
+/** Says why no task of the service may move now. Undefined: they may. */
 export function whyStays(view: ClusterView, service: Service): string | undefined {
   const { spec } = service;
   if (spec.Mode.Replicated === undefined) return spec.Mode.Global === undefined ? 'it is a job' : 'it is global';
@@ -59,7 +59,7 @@ function wantedOf(view: ClusterView, { id }: Service): Task[] {
   return [...view.tasksOfService(id)].filter(isWanted);
 }
 
-/** A warning if one node has all replicas, although rebalancing would change that. */
+/** Returns a warning if one node has all replicas, although rebalancing would change that. */
 export function crowding(view: ClusterView, service: Service): string | undefined {
   let first: Task | undefined;
   for (const task of replicasOf(service.spec) > 1 ? view.tasksOfService(service.id) : []) {
@@ -81,7 +81,10 @@ export interface RebalanceScope {
   readonly avoided?: { has(nodeId: string): boolean };
 }
 
-/** First spreads each service, then evens out the nodes without harming that spread. */
+/**
+ * Plans the moves of a rebalancing. It first spreads each service, and then evens out the nodes
+ * without harming that spread.
+ */
 export function planRebalance(view: ClusterView, { services, now, avoided }: RebalanceScope): RebalancePlan {
   const judged = services.map((service) => ({ service, reason: whyStays(view, service) }));
   const Skipped = judged.flatMap(({ service, reason }) =>
@@ -137,7 +140,7 @@ function bestMove(
     const branch = branchesOf(info).at(-1);
     const best = emptiest.get(branch);
     if (best !== undefined && compare(loadOf(info), loadOf(best)) >= 0) continue;
-    const isFaulty = info.failures(groupKey(sample), now) >= failuresFaulty;
+    const isFaulty = info.failures(groupKey(sample), now) >= faultyAfterFailures;
     if (!isFaulty && firstRefusal(filters, info) === undefined) emptiest.set(branch, info);
   }
   const sources = [...new Map(tasks.map((task) => [task.nodeId, task])).values()].flatMap((task) => {
@@ -169,12 +172,16 @@ function spreadOf({ spec, serviceId }: Task, index: ClusterIndex): Spread {
   const branchesOf = ({ node }: NodeInfo) =>
     levels.map((level) => spreadValue(level, node)).map((_, at, values) => JSON.stringify(values.slice(0, at + 1)));
   const counts = new Map<string, number>();
-  for (const [info, count] of index.infos()[0]?.countsOf(serviceId) ?? [])
+  for (const [info, count] of index.infos()[0]?.getCountsByNode(serviceId) ?? [])
     for (const branch of branchesOf(info)) counts.set(branch, (counts.get(branch) ?? 0) + count);
   const loadOf = (info: NodeInfo, from?: NodeInfo) => {
     const left = from === undefined ? [] : branchesOf(from);
     const inBranches = branchesOf(info).map((branch) => (counts.get(branch) ?? 0) - Number(left.includes(branch)));
-    return [...inBranches, info.tasksOf(serviceId) - Number(info === from), info.total - Number(info === from)];
+    return [
+      ...inBranches,
+      info.countActiveTasks(serviceId) - Number(info === from),
+      info.taskCount - Number(info === from),
+    ];
   };
   return { branchesOf, loadOf };
 }

@@ -6,7 +6,10 @@ import type { FilterName } from './filters.ts';
 /** How many nodes each filter turned down. */
 export type Refusals = ReadonlyMap<FilterName, number>;
 
-/** `no suitable node (A; B)`, most frequent first; bare when there was no node at all. */
+/**
+ * Formats the refusals as `no suitable node (A; B)`, the most frequent first. The brackets are left
+ * out if there was no node at all.
+ */
 export function explanation(refusals: Refusals): string {
   const parts = [...refusals]
     .filter(([, count]) => count > 0)
@@ -15,7 +18,7 @@ export function explanation(refusals: Refusals): string {
   return parts.length === 0 ? 'no suitable node' : `no suitable node (${parts.join('; ')})`;
 }
 
-/** One filter's words. `nodes`: such as `2 nodes` or `node n1`. */
+/** Says why one filter has refused `nodes`, which is a text such as `2 nodes` or `node n1`. */
 export function reason(name: FilterName, nodes: string): string {
   switch (name) {
     case 'ready':

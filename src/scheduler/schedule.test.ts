@@ -22,7 +22,7 @@ function infos(...nodes: Node[]): NodeInfo[] {
   return [...index.infos()];
 }
 
-const counts = (all: readonly NodeInfo[], service = 'a') => all.map((info) => info.tasksOf(service));
+const counts = (all: readonly NodeInfo[], service = 'a') => all.map((info) => info.countActiveTasks(service));
 const sorted = (numbers: readonly number[]) => [...numbers].sort((one, other) => one - other);
 const five = () => infos(...[1, 2, 3, 4, 5].map((at) => node(`n${at}`)));
 
@@ -41,7 +41,9 @@ describe('spreading', () => {
     scheduleGroup(all, tasks(18), 0);
     expect(sorted(counts(all))).toEqual([3, 3, 4, 4, 4]);
     scheduleGroup(all, tasks(2, 'b'), 0);
-    expect(all.filter((info) => info.tasksOf('b') === 1).map((info) => info.tasksOf('a'))).toEqual([3, 3]);
+    expect(all.filter((info) => info.countActiveTasks('b') === 1).map((info) => info.countActiveTasks('a'))).toEqual([
+      3, 3,
+    ]);
     scheduleGroup(all, tasks(3), 0);
     expect(sorted(counts(all))).toEqual([4, 4, 4, 4, 5]);
   });
@@ -145,9 +147,9 @@ describe('accounting', () => {
     info.put(task);
     info.put(task);
     info.drop('nobody');
-    expect([info.nanoCpus, info.memoryBytes, info.total, info.tasksOf('a')]).toEqual([1e9, 5, 1, 1]);
+    expect([info.nanoCpus, info.memoryBytes, info.taskCount, info.countActiveTasks('a')]).toEqual([1e9, 5, 1, 1]);
     info.drop(task.id);
-    expect([info.nanoCpus, info.memoryBytes, info.total, info.tasksOf('a')]).toEqual([0, 0, 0, 0]);
+    expect([info.nanoCpus, info.memoryBytes, info.taskCount, info.countActiveTasks('a')]).toEqual([0, 0, 0, 0]);
   });
 
   test('a task seen before its node counts once the node is known', () => {
@@ -156,9 +158,9 @@ describe('accounting', () => {
     const placed = { ...task, nodeId: 'n1', status: { ...task.status, state: TaskState.assigned } };
     index.changeTask(undefined, placed);
     index.putNode(node('n1'));
-    expect(index.get('n1')?.total).toBe(1);
+    expect(index.get('n1')?.taskCount).toBe(1);
     index.changeTask(placed, undefined);
-    expect(index.get('n1')?.total).toBe(0);
+    expect(index.get('n1')?.taskCount).toBe(0);
   });
 });
 
@@ -193,7 +195,7 @@ test('property: placed nodes pass all filters; what is left over fits nowhere', 
             info.node.status.state === 'ready' &&
             info.node.spec.Availability === 'active' &&
             info.node.spec.Labels['az'] !== '3';
-          expect(info.tasksOf('a')).toBeLessThanOrEqual(
+          expect(info.countActiveTasks('a')).toBeLessThanOrEqual(
             usable ? Math.min(4, Math.floor(info.capacity.memoryBytes / 2)) : 0,
           );
           if (unplaced.length > 0) expect(firstRefusal(filtersFor(group[0] as Task), info)).toBeDefined();

@@ -14,7 +14,7 @@ import { filtersFor, firstRefusal } from './filters.ts';
 import { hashOf, mixed } from './hash.ts';
 import { Heap } from './heap.ts';
 import type { NodeInfo } from './node-info.ts';
-import { failuresFaulty, groupKey, tenthsOf } from './node-info.ts';
+import { faultyAfterFailures, groupKey, tenthsOf } from './node-info.ts';
 import type { Refusals } from './refusal-text.ts';
 
 export interface Placement {
@@ -41,8 +41,9 @@ export interface GroupResult {
 }
 
 /**
- * `tasks` must share a service and spec version, and `infos` must belong to one index. Each
- * placement is reserved there at once. `infoOfTask` finds a predecessor's node.
+ * Chooses a node for each task, and reserves the task's resources there at once. `tasks` must share
+ * a service and spec version, and `infos` must belong to one index. `infoOfTask` finds a
+ * predecessor's node.
  */
 export function scheduleGroup(
   infos: Iterable<NodeInfo>,
@@ -55,29 +56,32 @@ export function scheduleGroup(
   const filters = filtersFor(sample);
   const nodes: readonly NodeInfo[] = Array.isArray(infos) ? infos : [...infos];
   const levels = spreadLevels(sample.spec.Placement);
-  const placeAmong = (areUnfit: boolean) => {
-    const criteria = criteriaOf(sample, nodes, now);
-    const isOpen = (info: NodeInfo) => info.isUnfit === areUnfit && fits(filters, info);
-    const root = rootOf(nodes, levels, { criteria, isOpen, count: tasks.length });
+  const createPlacer = (areUnfit: boolean) => {
+    const ranking = prepareRanking(sample, nodes, now);
+    const isEligible = (info: NodeInfo) => info.isUnfit === areUnfit && passesAll(filters, info);
+    const root = buildSpreadTree(nodes, levels, { ranking, isEligible, count: tasks.length });
     return (task: Task) => {
-      const old = task.replaces === undefined ? undefined : infoOfTask(task.replaces);
-      return root.place(task, filters) ?? (old?.isUnfit === areUnfit ? placeOver(task, filters, old) : undefined);
+      const oldNode = task.replaces === undefined ? undefined : infoOfTask(task.replaces);
+      return (
+        root.place(task, filters) ??
+        (oldNode?.isUnfit === areUnfit ? placeOnPredecessorNode(task, filters, oldNode) : undefined)
+      );
     };
   };
-  const placeOnSound = placeAmong(false);
+  const placeOnSound = createPlacer(false);
   let placeOnUnfit: typeof placeOnSound | undefined;
   const placed: Placement[] = [];
   const unplaced: Task[] = [];
   for (const task of tasks) {
     const info =
-      placeAsPlanned(task, filters, nodes) ?? placeOnSound(task) ?? (placeOnUnfit ??= placeAmong(true))(task);
+      placeAsPlanned(task, filters, nodes) ?? placeOnSound(task) ?? (placeOnUnfit ??= createPlacer(true))(task);
     if (info === undefined) unplaced.push(task);
     else placed.push({ task, nodeId: info.node.id, generic: info.assignedTo(task.id) });
   }
   return { placed, unplaced, refusals: unplaced.length === 0 ? new Map() : countRefusals(filters, nodes) };
 }
 
-/** The node that a rebalancing chose, if it still fits. */
+/** Assigns the task to the node that a rebalancing chose, if it still fits there. */
 function placeAsPlanned(task: Task, filters: readonly Filter[], nodes: readonly NodeInfo[]): NodeInfo | undefined {
   const info = task.rebalancesTo === undefined ? undefined : nodes.find(({ node }) => node.id === task.rebalancesTo);
   return info?.isUnfit === false && placeAt(info, task, filters) === undefined ? info : undefined;
@@ -99,54 +103,57 @@ export function confirmGroup(index: ClusterIndex, tasks: readonly Task[]): reado
 
 /** Assigns the task to this node, unless a filter refuses it. Returns that filter. */
 export function placeAt(info: NodeInfo, task: Task, filters = filtersFor(task)): FilterName | undefined {
-  const isFree = fits(filters, info);
-  const refusal = isFree ? undefined : refusalOver(task, filters, info);
+  const fitsAlready = passesAll(filters, info);
+  const refusal = fitsAlready ? undefined : findHandoverRefusal(task, filters, info);
   if (refusal !== undefined) return refusal;
-  info.take(task, isFree || task.handover === 'start-first' ? undefined : task.replaces);
+  info.take(task, fitsAlready || task.handover === 'start-first' ? undefined : task.replaces);
   return undefined;
 }
 
-/** Like `placeAt`, but reserves nothing. */
+/** Returns the filter that refuses the task on this node. Unlike `placeAt`, it reserves nothing. */
 export function refusalAt(info: NodeInfo, task: Task): FilterName | undefined {
   const filters = filtersFor(task);
-  return fits(filters, info) ? undefined : refusalOver(task, filters, info);
+  return passesAll(filters, info) ? undefined : findHandoverRefusal(task, filters, info);
 }
 
 /**
- * Runs the filters without the predecessor's reservation. With start-first both tasks run at once,
- * so only `maxReplicas` ignores the predecessor.
+ * Returns the filter that refuses the task even without its predecessor's reservation. With
+ * start-first both tasks run at once, so only `maxReplicas` ignores the predecessor.
  */
-function refusalOver(task: Task, filters: readonly Filter[], info: NodeInfo): FilterName | undefined {
+function findHandoverRefusal(task: Task, filters: readonly Filter[], info: NodeInfo): FilterName | undefined {
   const { handover, replaces } = task;
-  const [withoutOld, beside] = handover === 'start-first' ? split(filters) : [filters, []];
-  const refusal = firstRefusal(beside, info);
+  const [withoutOld, withOld] = handover === 'start-first' ? splitOffReplicaLimit(filters) : [filters, []];
+  const refusal = firstRefusal(withOld, info);
   if (refusal !== undefined || replaces === undefined) return refusal ?? firstRefusal(withoutOld, info);
   return info.without(replaces, () => firstRefusal(withoutOld, info));
 }
 
-function fits(filters: readonly Filter[], info: NodeInfo): boolean {
+function passesAll(filters: readonly Filter[], info: NodeInfo): boolean {
   return firstRefusal(filters, info) === undefined;
 }
 
 /**
- * The node of the old task, if the new one fits there once the old one has stopped. Stop-first: it
- * stops before this one starts. Start-first: both run for a moment, so only the limit per node may
- * be exceeded, and only here: one task too many is better than an update that never ends.
+ * Assigns the task to its predecessor's node, if it fits there once the predecessor has stopped.
+ * With stop-first, the two never run together. With start-first both run for a moment, so only the
+ * limit per node may be exceeded, and only here: one task too many is better than an update that
+ * never ends.
  */
-function placeOver(task: Task, filters: readonly Filter[], info: NodeInfo): NodeInfo | undefined {
+function placeOnPredecessorNode(task: Task, filters: readonly Filter[], info: NodeInfo): NodeInfo | undefined {
   const { handover, replaces } = task;
   if (handover === undefined || replaces === undefined) return undefined;
-  const [withoutOld, beside] = handover === 'stop-first' ? [filters, []] : split(filters);
-  if (!fits(beside, info) || !info.without(replaces, () => fits(withoutOld, info))) return undefined;
+  const [withoutOld, withOld] = handover === 'stop-first' ? [filters, []] : splitOffReplicaLimit(filters);
+  if (!passesAll(withOld, info) || !info.without(replaces, () => passesAll(withoutOld, info))) return undefined;
   info.take(task, handover === 'stop-first' ? replaces : undefined);
   return info;
 }
 
-function split(filters: readonly Filter[]): [readonly Filter[], readonly Filter[]] {
+/** Splits the filters into the limit of replicas per node, and all others. */
+function splitOffReplicaLimit(filters: readonly Filter[]): [readonly Filter[], readonly Filter[]] {
   const isLimit = ({ name }: Filter) => name === 'maxReplicas';
   return [filters.filter(isLimit), filters.filter((filter) => !isLimit(filter))];
 }
 
+/** Counts for each filter the nodes that it is the first to refuse. */
 function countRefusals(filters: readonly Filter[], nodes: readonly NodeInfo[]): Refusals {
   const counts = new Map<FilterName, number>();
   for (const info of nodes) {
@@ -156,116 +163,143 @@ function countRefusals(filters: readonly Filter[], nodes: readonly NodeInfo[]): 
   return counts;
 }
 
-/** A node with its sort keys, cached because there are many comparisons. */
+/**
+ * A node with its sort keys, in their order. They are cached because there are many comparisons.
+ */
 interface Candidate {
   info: NodeInfo;
-  fits: boolean;
+  /** It passes the filters, and belongs to this round: that of sound nodes, or of unfit ones. */
+  isEligible: boolean;
+  /** How often this version of the service has failed on the node lately. */
   failures: number;
+  /** The node's active tasks of this service. */
+  serviceTaskCount: number;
+  /** `reservedShare` in whole tenths, so that small differences do not outweigh `taskCount`. */
+  reservedTenths: number;
+  /** The node's active tasks of all services. */
+  taskCount: number;
+  /** The reserved share of the node's CPU or memory, whichever is larger. */
+  reservedShare: number;
+  /** Breaks ties, in another order for each service. */
   hash: number;
-  own: number;
-  tenths: number;
-  total: number;
-  share: number;
 }
 
-interface Criteria {
+/** What the sort keys need to know about the tasks that are being placed. */
+interface Ranking {
   readonly serviceId: string;
   readonly serviceHash: number;
-  readonly key: string;
+  readonly failureKey: string;
   readonly now: number;
   /** Tasks of the service, on the nodes that have any. */
   readonly counts: ReadonlyMap<NodeInfo, number> | undefined;
 }
 
-function criteriaOf({ serviceId, specVersion }: Task, [first]: readonly NodeInfo[], now: number): Criteria {
-  const counts = first?.countsOf(serviceId);
-  return { serviceId, serviceHash: hashOf(serviceId), key: groupKey({ serviceId, specVersion }), now, counts };
+function prepareRanking({ serviceId, specVersion }: Task, [first]: readonly NodeInfo[], now: number): Ranking {
+  const counts = first?.getCountsByNode(serviceId);
+  return { serviceId, serviceHash: hashOf(serviceId), failureKey: groupKey({ serviceId, specVersion }), now, counts };
 }
 
-function newCandidate(info: NodeInfo, fits: boolean): Candidate {
-  return { info, fits, failures: 0, hash: 0, own: 0, tenths: 0, total: 0, share: 0 };
+function newCandidate(info: NodeInfo, isEligible: boolean): Candidate {
+  return {
+    info,
+    isEligible,
+    failures: 0,
+    hash: 0,
+    serviceTaskCount: 0,
+    reservedTenths: 0,
+    taskCount: 0,
+    reservedShare: 0,
+  };
 }
 
-function read(one: Candidate, { serviceHash, key, now, counts }: Criteria): Candidate {
-  const { info } = one;
-  one.failures = info.failures(key, now);
-  one.hash = mixed(info.idHash, serviceHash);
-  one.own = counts?.get(info) ?? 0;
-  one.share = info.reservedShare;
-  one.tenths = tenthsOf(one.share);
-  one.total = info.total;
-  return one;
+function fillSortKeys(candidate: Candidate, { serviceHash, failureKey, now, counts }: Ranking): Candidate {
+  const { info } = candidate;
+  candidate.failures = info.failures(failureKey, now);
+  candidate.hash = mixed(info.idHash, serviceHash);
+  candidate.serviceTaskCount = counts?.get(info) ?? 0;
+  candidate.reservedShare = info.reservedShare;
+  candidate.reservedTenths = tenthsOf(candidate.reservedShare);
+  candidate.taskCount = info.taskCount;
+  return candidate;
 }
 
 /** Refreshes the sort keys after the node got another task. */
-function readAgain(one: Candidate, serviceId: string): Candidate {
-  one.own = one.info.tasksOf(serviceId);
-  one.share = one.info.reservedShare;
-  one.tenths = tenthsOf(one.share);
-  one.total = one.info.total;
-  return one;
+function refreshSortKeys(candidate: Candidate, serviceId: string): Candidate {
+  candidate.serviceTaskCount = candidate.info.countActiveTasks(serviceId);
+  candidate.reservedShare = candidate.info.reservedShare;
+  candidate.reservedTenths = tenthsOf(candidate.reservedShare);
+  candidate.taskCount = candidate.info.taskCount;
+  return candidate;
 }
 
-interface Choice {
-  readonly criteria: Criteria;
-  readonly isOpen: (info: NodeInfo) => boolean;
+interface Selection {
+  readonly ranking: Ranking;
+  readonly isEligible: (info: NodeInfo) => boolean;
+  /** How many tasks are to be placed. */
   readonly count: number;
 }
 
-function rootOf(nodes: readonly NodeInfo[], levels: readonly string[], choice: Choice): Branch {
-  const { criteria, isOpen } = choice;
-  if (levels.length === 0) return new Leaf(best(nodes, choice), criteria);
-  const candidates = nodes.map((info) => read(newCandidate(info, isOpen(info)), criteria));
-  return branch(candidates, levels, criteria);
+/** Groups the nodes by the labels that the service spreads over, with one level for each label. */
+function buildSpreadTree(nodes: readonly NodeInfo[], levels: readonly string[], selection: Selection): Branch {
+  const { ranking, isEligible } = selection;
+  if (levels.length === 0) return new Leaf(selectBestNodes(nodes, selection), ranking);
+  const candidates = nodes.map((info) => fillSortKeys(newCandidate(info, isEligible(info)), ranking));
+  return buildBranch(candidates, levels, ranking);
 }
 
 /**
- * The best `count` nodes that fit. `count` tasks never need more, because each changes only its own
- * node.
+ * Selects the best `count` eligible nodes. `count` tasks never need more, because each changes only
+ * its own node.
  */
-function best(nodes: readonly NodeInfo[], { criteria, isOpen, count }: Choice): readonly Candidate[] {
+function selectBestNodes(nodes: readonly NodeInfo[], { ranking, isEligible, count }: Selection): readonly Candidate[] {
   const kept: Candidate[] = [];
-  let worst: Heap<Candidate> | undefined;
+  let worstFirst: Heap<Candidate> | undefined;
+  // A candidate that has lost is reused, so that no object is allocated for each node.
   let spare: Candidate | undefined;
   for (const info of nodes) {
-    if (!isOpen(info)) continue;
-    const one = spare ?? newCandidate(info, true);
-    one.info = info;
-    read(one, criteria);
+    if (!isEligible(info)) continue;
+    const candidate = spare ?? newCandidate(info, true);
+    candidate.info = info;
+    fillSortKeys(candidate, ranking);
     spare = undefined;
     if (kept.length < count) {
-      kept.push(one);
+      kept.push(candidate);
       continue;
     }
-    worst ??= new Heap(kept, (a, b) => better(b, a));
-    const last = worst.top;
-    if (last !== undefined && better(one, last)) worst.replaceTop(one);
-    spare = last !== undefined && worst.top !== last ? last : one;
+    worstFirst ??= new Heap(kept, (a, b) => ranksBefore(b, a));
+    const worst = worstFirst.top;
+    if (worst !== undefined && ranksBefore(candidate, worst)) worstFirst.replaceTop(candidate);
+    spare = worst !== undefined && worstFirst.top !== worst ? worst : candidate;
   }
-  return worst?.items ?? kept;
+  return worstFirst?.items ?? kept;
 }
 
-function better(one: Candidate, other: Candidate): boolean {
-  if (one.failures >= failuresFaulty || other.failures >= failuresFaulty) {
+/**
+ * Whether `one` should get the next task rather than `other`. A node where the service keeps
+ * failing comes last. Among the rest, spreading the service matters more than an even load.
+ */
+function ranksBefore(one: Candidate, other: Candidate): boolean {
+  if (one.failures >= faultyAfterFailures || other.failures >= faultyAfterFailures) {
     if (one.failures !== other.failures) return one.failures < other.failures;
   }
-  if (one.own !== other.own) return one.own < other.own;
-  if (one.tenths !== other.tenths) return one.tenths < other.tenths;
-  if (one.total !== other.total) return one.total < other.total;
-  if (one.share !== other.share) return one.share < other.share;
+  if (one.serviceTaskCount !== other.serviceTaskCount) return one.serviceTaskCount < other.serviceTaskCount;
+  if (one.reservedTenths !== other.reservedTenths) return one.reservedTenths < other.reservedTenths;
+  if (one.taskCount !== other.taskCount) return one.taskCount < other.taskCount;
+  if (one.reservedShare !== other.reservedShare) return one.reservedShare < other.reservedShare;
   return one.hash < other.hash;
 }
 
+/** A part of the spread tree: the nodes that agree in the labels of all levels above it. */
 interface Branch {
-  /** Tasks of the service in it. */
+  /** How many tasks of the service its nodes have. */
   readonly count: number;
-  /** Returns undefined if no node of the branch fits. */
+  /** Assigns the task to a node of the branch, and returns that node. Undefined: none fits. */
   place(task: Task, filters: readonly Filter[]): NodeInfo | undefined;
 }
 
-function branch(candidates: readonly Candidate[], levels: readonly string[], criteria: Criteria): Branch {
+function buildBranch(candidates: readonly Candidate[], levels: readonly string[], ranking: Ranking): Branch {
   const [level, ...deeper] = levels;
-  if (level === undefined) return new Leaf(candidates, criteria);
+  if (level === undefined) return new Leaf(candidates, ranking);
   const groups = new Map<string, Candidate[]>();
   for (const one of candidates) {
     const value = spreadValue(level, one.info.node) ?? '';
@@ -273,22 +307,26 @@ function branch(candidates: readonly Candidate[], levels: readonly string[], cri
     if (group === undefined) groups.set(value, [one]);
     else group.push(one);
   }
-  const children = [...groups].map(([value, members]) => ({ value, branch: branch(members, deeper, criteria) }));
+  const children = [...groups].map(([value, members]) => ({ value, branch: buildBranch(members, deeper, ranking) }));
   return new Fork(children);
 }
 
+/** A branch of the last level. It gives each task to its best node. */
 class Leaf implements Branch {
   count: number;
   readonly #heap: Heap<Candidate>;
   readonly #serviceId: string;
 
-  constructor(candidates: readonly Candidate[], { serviceId }: Criteria) {
+  constructor(candidates: readonly Candidate[], { serviceId }: Ranking) {
     this.#serviceId = serviceId;
     // A full node counts for its branch as well; a node that is down or drained does not.
-    this.count = candidates.reduce((sum, { info, own }) => sum + (own > 0 && info.isKept ? own : 0), 0);
+    this.count = candidates.reduce(
+      (sum, { info, serviceTaskCount }) => sum + (serviceTaskCount > 0 && info.keepsTasks ? serviceTaskCount : 0),
+      0,
+    );
     this.#heap = new Heap(
-      candidates.filter((one) => one.fits),
-      better,
+      candidates.filter((one) => one.isEligible),
+      ranksBefore,
     );
   }
 
@@ -298,7 +336,7 @@ class Leaf implements Branch {
       if (best === undefined) return undefined;
       if (firstRefusal(filters, best.info) !== undefined) continue;
       best.info.take(task);
-      this.#heap.push(readAgain(best, this.#serviceId));
+      this.#heap.push(refreshSortKeys(best, this.#serviceId));
       this.count += 1;
       return best.info;
     }
@@ -310,6 +348,9 @@ interface Child {
   readonly branch: Branch;
 }
 
+/**
+ * A branch with one child for each value of a label. The child with the fewest tasks goes first.
+ */
 class Fork implements Branch {
   count: number;
   readonly #heap: Heap<Child>;

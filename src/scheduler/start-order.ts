@@ -3,21 +3,21 @@ import type { Service, Task } from '../model/objects.ts';
 import { ownLabels, type StartCondition } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import { type Hold, holdOf } from '../tasks/migration.ts';
+import { findMigrationWait, type StartWait } from '../tasks/migration.ts';
 
 /**
- * The wait for the dependency that blocks `task`; undefined: `task` may start. Only the first
- * tasks of a service wait: once it has run, a failure of a service that it depends on must not keep
- * it down. Migrations hold at every deploy (`tasks/migration.ts`).
+ * Returns the wait for the dependency that blocks the task, or undefined if it may start. Only the
+ * first tasks of a service wait: once it has run, a failure of a service that it depends on must
+ * not keep it down. Migrations are awaited at every deploy (`tasks/migration.ts`).
  */
 export function dependencyWaitOf(
   view: ClusterView,
   { serviceId, serviceLabels, spec }: Task,
   now: number,
-): Hold | undefined {
+): StartWait | undefined {
   const own = view.get('service', serviceId);
-  const hold = own && holdOf(view, own, now, spec);
-  if (hold !== undefined) return hold;
+  const migrationWait = own && findMigrationWait(view, own, now, spec);
+  if (migrationWait !== undefined) return migrationWait;
   const dependencies = ownLabels.dependsOn.read(serviceLabels);
   if (dependencies.length === 0 || someTask(view, serviceId, hasStarted)) return undefined;
   const missing = dependencies.find(({ name, condition }) => {

@@ -58,11 +58,11 @@ class Cluster {
   }
 
   counts(serviceId = 'a'): readonly number[] {
-    return [...this.index.infos()].map((info) => info.tasksOf(serviceId));
+    return [...this.index.infos()].map((info) => info.countActiveTasks(serviceId));
   }
 
   totals(): readonly number[] {
-    return [...this.index.infos()].map((info) => info.total);
+    return [...this.index.infos()].map((info) => info.taskCount);
   }
 
   on(nodeId: string): readonly Task[] {
@@ -114,7 +114,7 @@ describe('spreading', () => {
     const cluster = five();
     cluster.place('a', 21);
     cluster.place('b', 3);
-    const emptied = [...cluster.index.infos()].find((info) => info.tasksOf('b') === 0)?.node.id ?? '';
+    const emptied = [...cluster.index.infos()].find((info) => info.countActiveTasks('b') === 0)?.node.id ?? '';
     const held = cluster.on(emptied).length;
     for (const task of cluster.on(emptied)) cluster.delete(task);
     expect(held).toBeGreaterThanOrEqual(4);
@@ -350,9 +350,9 @@ describe('accounting', () => {
     cluster.put(full);
     cluster.put(full);
     cluster.index.release('n1', 'nobody');
-    expect([info?.nanoCpus, info?.memoryBytes, info?.genericInUse('gpu'), info?.total]).toEqual([1e9, 5, 2, 1]);
+    expect([info?.nanoCpus, info?.memoryBytes, info?.genericInUse('gpu'), info?.taskCount]).toEqual([1e9, 5, 2, 1]);
     cluster.delete(full);
-    expect([info?.nanoCpus, info?.memoryBytes, info?.genericInUse('gpu'), info?.total]).toEqual([0, 0, 0, 0]);
+    expect([info?.nanoCpus, info?.memoryBytes, info?.genericInUse('gpu'), info?.taskCount]).toEqual([0, 0, 0, 0]);
   });
 
   test('a handover that is reported while the index is built, and again by the build, counts once', () => {
@@ -362,9 +362,9 @@ describe('accounting', () => {
     cluster.changeTask(undefined, taskOf('t1', fields));
     cluster.changeTask(undefined, successor);
     cluster.changeTask(undefined, successor);
-    expect(cluster.get('n1')?.tasksOf('s0')).toBe(0);
+    expect(cluster.get('n1')?.countActiveTasks('s0')).toBe(0);
     cluster.changeTask(successor, { ...successor, desired: TaskState.shutdown });
-    expect(cluster.get('n1')?.tasksOf('s0')).toBe(1);
+    expect(cluster.get('n1')?.countActiveTasks('s0')).toBe(1);
   });
 
   /**
@@ -463,7 +463,7 @@ function taskOf(
 function sums(index: ClusterIndex, id: string) {
   const info = index.get(id);
   const ports = [0, 1, 2, 3, 4, 5].map((at) => info?.portInUse(`${8000 + at}/tcp`));
-  return [info?.memoryBytes, info?.total, info?.tasksOf('s0'), info?.tasksOf('s1'), ports];
+  return [info?.memoryBytes, info?.taskCount, info?.countActiveTasks('s0'), info?.countActiveTasks('s1'), ports];
 }
 
 describe('the loop', () => {

@@ -7,7 +7,7 @@ import { filtersFor, firstRefusal } from './filters.ts';
 import type { FitContext } from './node-fit.ts';
 import { refusalWords } from './node-fit.ts';
 import type { NodeInfo } from './node-info.ts';
-import { failuresFaulty, groupKey } from './node-info.ts';
+import { faultyAfterFailures, groupKey } from './node-info.ts';
 
 export function whyThere(task: Task, context: FitContext): string {
   const own = context.index.get(task.nodeId);
@@ -37,20 +37,20 @@ function compare(task: Task, own: NodeInfo, { index, now, view }: FitContext): s
 
 function advantage(task: Task, own: NodeInfo, others: readonly NodeInfo[], now: number): string {
   const failures = (info: NodeInfo) => info.failures(groupKey(task), now);
-  const faulty = others.filter((info) => failures(info) >= failuresFaulty).length;
+  const faulty = others.filter((info) => failures(info) >= faultyAfterFailures).length;
   const note = faulty === 0 ? '' : `; ${faulty} are avoided because the service failed there recently`;
-  const mine = own.tasksOf(task.serviceId);
-  const least = Math.min(...others.map((info) => info.tasksOf(task.serviceId)));
+  const mine = own.countActiveTasks(task.serviceId);
+  const least = Math.min(...others.map((info) => info.countActiveTasks(task.serviceId)));
   if (mine < least) return `this one has the fewest other tasks of the service (${mine}, the next has ${least})${note}`;
   if (mine > least)
     return `another node now has fewer tasks of the service (${least}; this one has ${mine} besides this task)${note}`;
-  const equals = others.filter((info) => info.tasksOf(task.serviceId) === least);
+  const equals = others.filter((info) => info.countActiveTasks(task.serviceId) === least);
   const tenths = Math.min(...equals.map((info) => info.reservedTenths));
   if (own.reservedTenths < tenths)
     return `of the nodes with the fewest tasks of the service, this one has the most unreserved resources${note}`;
-  const tasks = Math.min(...equals.map((info) => info.total));
-  if (own.total < tasks)
-    return `of the nodes with the fewest tasks of the service, this one has the fewest tasks in all (${own.total})${note}`;
+  const tasks = Math.min(...equals.map((info) => info.taskCount));
+  if (own.taskCount < tasks)
+    return `of the nodes with the fewest tasks of the service, this one has the fewest tasks in all (${own.taskCount})${note}`;
   return `this one is as good as the best of them${note}`;
 }
 

@@ -3,6 +3,9 @@
 import { isJobSpec } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isOutdated, isSettled } from './up-to-date.ts';
+
 /** The task that the service would create for this slot now. By default for its first one. */
 export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = isJobSpec(spec) ? 0 : 1): Task {
   return {
@@ -22,6 +25,16 @@ export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = 
     status: { state: TaskState.pending, timestamp: 0, message: '', err: '' },
     restarts: [],
   };
+}
+
+/**
+ * Imagines the task that would follow this one if it stopped now. A task outlasts a change of
+ * constraints that its node meets, but its successor gets the new ones.
+ */
+export function imagineSuccessor(view: ClusterView, task: Task, now?: number): Task {
+  const service = view.get('service', task.serviceId);
+  const isCurrent = service && (isSettled(task, service) || !isOutdated(task, service, view.get('node', task.nodeId)));
+  return { ...successorOf(task, now), spec: isCurrent ? service.spec.TaskTemplate : task.spec };
 }
 
 /** The task that would follow this one in its slot, with the same spec. */

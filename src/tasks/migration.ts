@@ -23,7 +23,8 @@ const reorderMs = 2_000;
 /** The same for a new image. Docker's client asks a registry between any two services. */
 const imageReorderMs = 30_000;
 
-export interface Hold {
+/** Why a task may not start yet: a migration or another dependency comes first. */
+export interface StartWait {
   readonly text: string;
   /** Waiting will not end it. */
   readonly hasFailed: boolean;
@@ -43,19 +44,19 @@ export function isMigration(view: ClusterView, { spec: { Name } }: Service): boo
 }
 
 /**
- * Why the service may not start a task of `spec`. Without `now`, the short wait for an update of
- * the migration is left out.
+ * Says why the service may not start a task of `spec`. Without `now`, the short wait for an update
+ * of the migration is left out.
  */
-export function holdOf(
+export function findMigrationWait(
   view: ClusterView,
   service: Service,
   now = Number.POSITIVE_INFINITY,
   spec = service.spec.TaskTemplate,
-): Hold | undefined {
+): StartWait | undefined {
   const names = migrationsOf(service.spec.Labels);
   if (names.length === 0 || isStopped(service) || hasRunBefore(view, service, spec)) return undefined;
-  const holds = names.flatMap((name) => holdBy(view, view.serviceByName(name), service, spec) ?? []);
-  if (holds.length > 0) return holds.find(({ hasFailed }) => hasFailed) ?? holds[0];
+  const waits = names.flatMap((name) => findWaitForJob(view, view.serviceByName(name), service, spec) ?? []);
+  if (waits.length > 0) return waits.find(({ hasFailed }) => hasFailed) ?? waits[0];
   // Its migration may have failed, and a later one says nothing about it.
   if (!sameCode(spec, service.spec.TaskTemplate)) return { text: 'a newer spec replaces this task', hasFailed: false };
   const until = revisedAt(service) + patienceMs(view, service);
@@ -77,7 +78,7 @@ function patienceMs(view: ClusterView, service: Service): number {
 
 /** Tells the client that has just changed `service` of a wait that it would notice. */
 export function orderNotice(view: ClusterView, service: Service, now: number): string[] {
-  const { until = now } = holdOf(view, service, now) ?? {};
+  const { until = now } = findMigrationWait(view, service, now) ?? {};
   if (until - now <= reorderMs) return [];
   const { Name, Labels } = service.spec;
   return [
@@ -85,9 +86,11 @@ export function orderNotice(view: ClusterView, service: Service, now: number): s
   ];
 }
 
-/** While the spec of a service is held: the task of its old code that a new slot copies. */
-export function heldTemplateOf(view: ClusterView, service: Service): Task | undefined {
-  if (isJob(service) || holdOf(view, service) === undefined) return undefined;
+/**
+ * Finds the task of the old code that a new slot copies while the new spec waits for a migration.
+ */
+export function findOldCodeTemplate(view: ClusterView, service: Service): Task | undefined {
+  if (isJob(service) || findMigrationWait(view, service) === undefined) return undefined;
   const { id, spec, previousSpec = spec } = service;
   // Replicas and nodes that come with the new code may not suit the old one.
   const isResized = !isScaled(previousSpec, spec) && !sameSpec(previousSpec.Mode, spec.Mode);
@@ -101,7 +104,12 @@ export function heldTemplateOf(view: ClusterView, service: Service): Task | unde
   );
 }
 
-function holdBy(view: ClusterView, job: Service | undefined, dependant: Service, spec: TaskSpec): Hold | undefined {
+function findWaitForJob(
+  view: ClusterView,
+  job: Service | undefined,
+  dependant: Service,
+  spec: TaskSpec,
+): StartWait | undefined {
   // There is no run to wait for.
   if (job === undefined || hasSchedule(job.spec.Labels) || job.spec.Mode.Replicated?.Replicas === 0) return undefined;
   const text = `service ${job.spec.Name} has to complete first`;

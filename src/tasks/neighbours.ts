@@ -10,7 +10,7 @@ import { TaskState } from '../model/task-state.ts';
 import { serviceConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { leavingSince } from './leave.ts';
-import { isLiveOn, isOnNode, isWanted } from './task.ts';
+import { isLiveOn, isOnNode, isWanted, waitOf } from './task.ts';
 
 export interface Neighbour {
   /** As the user wrote it. */
@@ -41,8 +41,8 @@ export function hasNeighbours(view: ClusterView, spec: ServiceSpec, nodeId: stri
 }
 
 /**
- * Whether a follower has to act on where its services are. It does not while one of them restarts
- * or moves, nor if they follow each other in a circle, which would never come to rest.
+ * Whether a follower has to act on where its services are. It does not while one of them restarts,
+ * moves or is restored, nor if they follow each other in a circle, which would never come to rest.
  */
 export function mayFollow(view: ClusterView, service: Service): boolean {
   if (allFollowed(view, service).has(service.id)) return false;
@@ -54,6 +54,15 @@ export function allFollowed(view: ClusterView, service: Service): ReadonlyMap<st
   const reached = new Map(namedBy(view, service).map((other) => [other.id, other]));
   for (const other of reached.values()) for (const next of namedBy(view, other)) reached.set(next.id, next);
   return reached;
+}
+
+/** Orders tasks that come to one node together, so that each finds the services that it follows. */
+export function sortFollowersLast(view: ClusterView, tasks: readonly Task[]): readonly Task[] {
+  const countFollowed = ({ serviceId }: Task): number => {
+    const service = view.get('service', serviceId);
+    return service === undefined ? 0 : allFollowed(view, service).size;
+  };
+  return [...tasks].sort((one, other) => countFollowed(one) - countFollowed(other));
 }
 
 function namedBy(view: ClusterView, { id, spec }: Service): readonly Service[] {
@@ -68,5 +77,8 @@ function isUnderWay(view: ClusterView, task: Task): boolean {
   // A wanted task that has ended is about to be restarted, unless it is a job's.
   if (state > TaskState.running) return isWanted(task) && task.jobIteration === undefined;
   if (!isLiveOn(task, node)) return false;
-  return state < TaskState.running ? task.status.err === '' : leavingSince(task) !== undefined;
+  if (state === TaskState.running) return leavingSince(task) !== undefined;
+  // These waits end by themselves.
+  const code = waitOf(task)?.code;
+  return task.status.err === '' || code === 'move' || code === 'writer';
 }

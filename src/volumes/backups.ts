@@ -2,6 +2,7 @@
  * Which copies a run saves, and which backup a slot waits for (rule 8 of `model/claim.ts`). Pure.
  */
 
+import { listed } from '../lib/listed.ts';
 import type { BackupRecord, SavedClaim } from '../model/backup.ts';
 import { volumeBackupLabel } from '../model/backup-settings.ts';
 import type { Node } from '../model/objects.ts';
@@ -13,6 +14,7 @@ import type { VolumeCopy } from './claims.ts';
 import {
   findRecordedCopy,
   hasFiles,
+  isOutOfReach,
   listClaimedCopies,
   listConsumers,
   listCopies,
@@ -21,6 +23,7 @@ import {
 import type { VolumeConsumer } from './consumers.ts';
 import { getFailoverDelayMs } from './consumers.ts';
 import { findHome } from './home.ts';
+import { compareCopies, listLatest } from './order.ts';
 
 export type BackupMode = 'true' | 'false' | 'live';
 
@@ -77,15 +80,40 @@ export function listGroupsToSave(view: ClusterView, node: Node): readonly (reado
 /** Finds where the saved files live now, or what has taken their place. Undefined: on no node. */
 export function findPresentCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
   const copies = listCopies(view, saved.volume);
-  // As on a host that has joined again. A copy that was replaced before has a lower generation.
-  const hasSavedFiles = (copy: VolumeCopy) => {
-    const { lineage, generation = 0, supersededBy } = copy.reported?.stamp ?? {};
-    return lineage === saved.lineage && generation >= saved.generation && !supersededBy && hasFiles(view, copy);
-  };
   const continuesLineage = ({ claim }: VolumeCopy) => claim?.stamp?.lineage === saved.lineage;
   // The saved slots have gone on with other files, as after an empty start.
   const servesSlots = ({ claim }: VolumeCopy) => claim?.stamp && claim.slots.some((slot) => saved.slots.includes(slot));
-  return copies.find(continuesLineage) ?? copies.find(servesSlots) ?? copies.find(hasSavedFiles);
+  return copies.find(continuesLineage) ?? copies.find(servesSlots) ?? listSuccessors(view, saved)[0];
+}
+
+/**
+ * Lists the latest copies that have gone on from the saved files, as on a host that has joined
+ * again. A copy that was replaced before has a lower generation.
+ */
+function listSuccessors(view: ClusterView, saved: SavedClaim): readonly VolumeCopy[] {
+  return listLatest(
+    listCopies(view, saved.volume).filter((copy) => {
+      const { lineage, supersededBy } = copy.reported?.stamp ?? {};
+      return lineage === saved.lineage && !supersededBy && !predatesBackup(copy, saved) && hasFiles(view, copy);
+    }),
+  );
+}
+
+/** Whether the backup has later files. It was taken before any move left a copy of its stamp. */
+export function predatesBackup({ reported }: VolumeCopy, saved: SavedClaim): boolean {
+  return compareCopies({ reported }, { reported: { stamp: saved, mark: { state: 'old', moveId: '' } } }) === 'earlier';
+}
+
+/**
+ * Finds the files that a restore may replace only by force: those that the tasks can use now, or
+ * else a living node's that may be as late as theirs.
+ */
+export function findUsableCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
+  const present = findPresentCopy(view, saved);
+  if (present === undefined || !isOutOfReach(view, present)) return present;
+  return listSuccessors(view, saved).find(
+    (copy) => !isOutOfReach(view, copy) && compareCopies(copy, present) !== 'earlier',
+  );
 }
 
 /** Lists the store's records of the volume's backups, one for each lineage. */
@@ -123,15 +151,44 @@ export function listAwaitedBackups(view: ClusterView, consumer: VolumeConsumer):
   });
 }
 
-/**
- * Formats an age, such as `5 hours ago`. It changes at most once a minute, because waiting tasks
- * store it.
- */
+/** Formats an age, such as `5 hours ago`. It changes at most once a minute. */
 export function formatAge(at: number, now: number): string {
   return `${now - at < 60_000 ? 'less than a minute' : humanDuration(now - at).toLowerCase()} ago`;
 }
 
-export function offerRestore({ volume, last }: BackupRecord, now: number): string {
+/** Lists the slots that will own the restored files. */
+export function listRestoredOwners(view: ClusterView, saved: SavedClaim): readonly VolumeConsumer[] {
+  const present = findPresentCopy(view, saved);
+  const consumers = present?.claim === undefined ? listRecordedConsumers(view, saved) : listConsumers(view, present);
+  return consumers.filter(({ own }) => own.includes(saved.volume));
+}
+
+/**
+ * Names the further volumes of the tasks that get this backup, but for those that are restored
+ * `along` with it. A database with its log on a second volume cannot use files of two moments.
+ */
+export function describeOtherVolumes(
+  view: ClusterView,
+  saved: SavedClaim,
+  runId: string | undefined,
+  along: readonly string[] = [],
+): string | undefined {
+  const isOther = (name: string) => name !== saved.volume && !along.includes(name);
+  const owners = listRestoredOwners(view, saved).filter(({ own }) => own.some(isOther));
+  if (owners.length === 0) return undefined;
+  const others = [...new Set(owners.flatMap(({ own }) => own.filter(isOther)))];
+  const uses = `the tasks of ${saved.volume} also use ${listed(others)}`;
+  if (others.every((name) => listBackupRecords(view, name).length === 0)) return `${uses}, of which there is no backup`;
+  const services = [...new Set(owners.map(({ spec }) => spec.Name))];
+  const running = services.filter((name) => view.serviceByName(name)?.stopped !== true);
+  const stop = running.length === 0 ? '' : `stop ${listed(running)} first, and `;
+  const source = runId === undefined ? 'from the same backup' : `with --at ${runId}`;
+  return `${uses}: if those files belong together, ${stop}restore each volume ${source}`;
+}
+
+export function offerRestore(view: ClusterView, record: BackupRecord, now: number): string {
+  const { volume, last } = record;
   const age = last === undefined ? '' : ` from ${formatAge(last.at, now)}`;
-  return `to restore its backup${age}: tscluster volume restore ${volume}`;
+  const others = describeOtherVolumes(view, record, last?.id);
+  return `to restore its backup${age}${others === undefined ? '' : ` (${others})`}: tscluster volume restore ${volume}`;
 }

@@ -12,7 +12,8 @@ import { isKept, mayRunOn } from '../tasks/task.ts';
 import { listMounts } from '../tasks/volumes.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { getFailoverDelayMs, imagineConsumer } from './consumers.ts';
-import { findReported, isCurrentCopy, usesAny } from './moves.ts';
+import { findReported, findWaitingTarget, usesAny } from './moves.ts';
+import { compareCopies } from './order.ts';
 
 /**
  * What one node has, or should have, under a volume's name. Either side may be absent: a claim
@@ -62,9 +63,25 @@ export function hasLapsed(view: ClusterView, node: Node, { state, volume }: Clai
   return ![...view.tasksOfNode(node.id)].some((task) => mayRunOn(task, node) && usesAny(task, [volume]));
 }
 
-/** Whether the node has files there that no move has left behind or still fills. */
-export function hasFiles(view: ClusterView, { reported }: VolumeCopy): boolean {
-  return reported !== undefined && isCurrentCopy(view, reported);
+/** Lists the other copies of this one's lineage. */
+export function listRelatives(view: ClusterView, copy: VolumeCopy): readonly VolumeCopy[] {
+  const lineage = getStamp(copy)?.lineage;
+  if (lineage === undefined) return [];
+  return listCopies(view, copy.volume).filter(
+    (other) => other.node.id !== copy.node.id && getStamp(other)?.lineage === lineage,
+  );
+}
+
+/**
+ * Whether the node has files there that no move has left behind or still fills. The source of a
+ * move is marked early, and keeps its files until the move is done or another copy is later.
+ */
+export function hasFiles(view: ClusterView, copy: VolumeCopy): boolean {
+  const mark = copy.reported?.mark;
+  if (mark === undefined) return copy.reported !== undefined;
+  const move = mark.state === 'old' ? view.get('move', mark.moveId) : undefined;
+  const isUnfinished = move === undefined ? findWaitingTarget(view, copy) !== undefined : move.phase !== 'done';
+  return isUnfinished && !listRelatives(view, copy).some((other) => compareCopies(other, copy) === 'later');
 }
 
 /** Returns the stamp of the claim, or else that on the node's disk. */
@@ -81,14 +98,13 @@ export function getMainLineage(view: ClusterView): string {
 }
 
 /** Finds the copy of the same lineage that has taken the place of this unclaimed one. */
-export function findReplacement(view: ClusterView, { volume, claim, reported }: VolumeCopy): VolumeCopy | undefined {
-  const own = reported?.stamp;
-  if (claim !== undefined || own === undefined) return undefined;
-  return listCopies(view, volume).find((other) => {
-    const stamp = getStamp(other);
-    if (stamp?.lineage !== own.lineage) return false;
-    return other.claim !== undefined || (hasFiles(view, other) && stamp.generation > own.generation);
-  });
+export function findReplacement(view: ClusterView, copy: VolumeCopy): VolumeCopy | undefined {
+  if (copy.claim !== undefined) return undefined;
+  return listRelatives(view, copy).find((other) => other.claim !== undefined || hasLaterFiles(view, other, copy));
+}
+
+function hasLaterFiles(view: ClusterView, one: VolumeCopy, other: VolumeCopy): boolean {
+  return compareCopies(one, other) === 'later' && hasFiles(view, one);
 }
 
 /**
@@ -194,27 +210,17 @@ export function findDefect(view: ClusterView, copy: VolumeCopy): CopyDefect | un
   // The node may make the folder anew if nobody insists on the files.
   if (claim.state === 'missing') return isDispensable(view, copy) ? undefined : 'missing';
   const supersededBy = reported?.stamp?.lineage === claim.stamp?.lineage ? reported?.stamp?.supersededBy : undefined;
-  const isSuperseded = (supersededBy ?? 0) > getLatestGeneration(claim.stamp) || hasLaterFilesInMove(view, claim);
-  return isSuperseded ? 'superseded' : undefined;
+  const generation = getLatestGeneration(claim.stamp);
+  if ((supersededBy ?? 0) > generation) return 'superseded';
+  if (generation === 0 || !predatesRecovery(view, claim)) return undefined;
+  // Later files get the claim once their move is undone, or a user has chosen among several.
+  const later = listRelatives(view, copy).filter((other) => !other.claim && hasLaterFiles(view, other, copy));
+  return later.length > 0 ? 'superseded' : undefined;
 }
 
-/**
- * Whether a move that a recovered store has forgotten was carrying later files. They get the claim
- * once that move is undone.
- */
-function hasLaterFilesInMove(view: ClusterView, { volume, stamp }: Claim): boolean {
-  const generation = getLatestGeneration(stamp);
-  // Generations after a recovery lie above its time.
-  if (generation === 0 || generation > (view.cluster()?.recoveredAt ?? 0)) return false;
-  const later = listCopies(view, volume).flatMap(({ claim, reported }) =>
-    claim === undefined &&
-    reported?.stamp?.lineage === stamp?.lineage &&
-    (reported?.stamp?.generation ?? 0) > generation
-      ? [reported?.mark]
-      : [],
-  );
-  const hasTarget = (moveId: string) => later.some((mark) => mark?.state === 'partial' && mark.moveId === moveId);
-  return later.some((mark) => mark === undefined || (mark.state === 'old' && hasTarget(mark.moveId)));
+/** Whether a disk may be ahead of the claim. Generations after a recovery lie above its time. */
+function predatesRecovery(view: ClusterView, claim: Claim | undefined): boolean {
+  return getLatestGeneration(claim?.stamp) <= (view.cluster()?.recoveredAt ?? 0);
 }
 
 /** Whether no task can use the copy now: its node is down, or it has a defect. */
@@ -227,8 +233,7 @@ export function isOutOfReach(view: ClusterView, copy: VolumeCopy): boolean {
  * they may have later files.
  */
 export function listAwaitedNodes(view: ClusterView, claim: Claim | undefined): readonly Node[] {
-  // Generations after a recovery lie above its time.
-  if (getLatestGeneration(claim?.stamp) > (view.cluster()?.recoveredAt ?? 0)) return [];
+  if (!predatesRecovery(view, claim)) return [];
   // A lost manager never reports, and must not keep every database from restarting.
   const needsAll = claim?.state !== 'bound' || claim.isDoubtful === true;
   return view.unreportedNodes().filter(({ status }) => needsAll || status.state !== 'down');

@@ -23,6 +23,7 @@ import {
 } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { imagineConsumer, isPinnedApart, isWritingOwner, listSharers, mayLiveOn } from './consumers.ts';
+import { isWhole, listLatest } from './order.ts';
 
 /**
  * Finds the home of each owned volume that has one. Those whose claim names the slot come first,
@@ -54,8 +55,9 @@ export function findHome(
   if (current !== undefined && !needsOneCopy && writes) return current;
 
   const joinable = rankCopies(view, listJoinableCopies(view, consumer, all));
+  const [oldCopy] = listLatest(all.filter((copy) => copy.reported?.mark !== undefined && isWhole(copy)));
   // With `x-one-node` all consumers get the same copy, whichever each has used before.
-  if (needsOneCopy) return joinable[0] ?? findNewestOldCopy(all);
+  if (needsOneCopy) return joinable[0] ?? oldCopy;
   if (!writes) {
     const written = joinable.filter((copy) => listOtherWriters(view, consumer, copy).length > 0);
     const hasWriter =
@@ -69,7 +71,7 @@ export function findHome(
     // The files that exist are not for joining: each node has its own, or they were replaced.
     if (all.some((copy) => hasFiles(view, copy))) return undefined;
     // If only an old copy is left, the task waits there for a user's decision.
-    return findNewestOldCopy(all);
+    return oldCopy;
   }
   // The slot joins a copy, unless its constraints keep it from the writers of each.
   const shareable = joinable.filter((copy) => !isPinnedApart(view, consumer, listOtherWriters(view, consumer, copy)));
@@ -155,16 +157,6 @@ function chooseNearest(
   return fitting.find(hasAll) ?? fitting[0] ?? copies[0];
 }
 
-/** Each move leaves an old copy, and the last one lacks the fewest writes. */
-function findNewestOldCopy(copies: readonly VolumeCopy[]): VolumeCopy | undefined {
-  const generationOf = (copy: VolumeCopy) => getStamp(copy)?.generation ?? 0;
-  return copies.filter(isOldCopy).sort((one, other) => generationOf(other) - generationOf(one))[0];
-}
-
-function isOldCopy({ reported }: VolumeCopy): boolean {
-  return reported?.mark?.state === 'old' || reported?.mark?.replaces !== undefined;
-}
-
 /** Finds the slot's home, or the copy that it prefers as one of several replicas. */
 export function findPreferredCopy(view: ClusterView, consumer: VolumeConsumer): VolumeCopy | undefined {
   if (consumer.own.length > 0) return findHomes(view, consumer)[0];
@@ -186,8 +178,7 @@ export function mayGiveUp(view: ClusterView, consumer: VolumeConsumer, copy: Vol
   // Jobs that have to share one copy would otherwise wait for each other.
   if (isJobSpec(consumer.spec))
     return (
-      isOneNode(view, consumer.task, copy.volume) &&
-      writesTo(consumer.task, copy.volume) &&
+      !mayPartFrom(view, consumer, copy) &&
       listSharers(view, consumer, copy.volume).every(({ spec }) => isJobSpec(spec))
     );
   if (writesTo(consumer.task, copy.volume)) return true;

@@ -37,28 +37,33 @@ export function findReported(node: Node | undefined, name: string): ReportedVolu
 }
 
 /**
- * Whether the copy has the volume's current files. The source of a move is marked before the store
- * switches, and stays current unless its move is done.
+ * Says how far the disks show that the move has taken the volume. `between`: the target still has
+ * this move's mark, so no task has written there. `elsewhere`: the files have left both nodes.
+ * Only marks count, since nodes of earlier releases keep no stamps.
  */
-export function isCurrentCopy(view: ClusterView, reported: ReportedVolume): boolean {
-  const { mark } = reported;
-  if (mark === undefined) return true;
-  const move = view.get('move', mark.moveId);
-  if (mark.state !== 'old' || move === undefined || move.phase === 'done') return false;
-  // A restored store may have given up a move that the nodes had completed.
-  return !(move.phase === 'failed' && (move.isRecovered || move.mayLeaveMark) && hasLaterCopy(view, reported));
+export function locateFiles(
+  view: ClusterView,
+  { id, from, to }: Pick<Move, 'id' | 'from' | 'to'>,
+  volume: string,
+): 'source' | 'between' | 'target' | 'elsewhere' | 'unknown' {
+  const [source, target] = [view.get('node', from), view.get('node', to)];
+  const [sent, received] = [findReported(source, volume), findReported(target, volume)];
+  if (sent !== undefined && sent.mark === undefined && source?.isUnreported !== true) return 'source';
+  if (target?.isUnreported === true) return 'unknown';
+  if (received !== undefined && received.mark === undefined) return 'target';
+  return received?.mark?.moveId === id ? 'between' : 'elsewhere';
 }
 
-/**
- * Whether another node has gone on from these marked files. The volume may have moved again since,
- * and a move back that was undone leaves the later generation here.
- */
-function hasLaterCopy(view: ClusterView, { name, stamp }: ReportedVolume): boolean {
-  return [...view.nodesWithVolume(name)].some((node) => {
-    const other = findReported(node, name);
-    if (other?.stamp === undefined || other.mark !== undefined) return false;
-    return other.stamp.lineage === stamp?.lineage && other.stamp.generation >= stamp.generation;
-  });
+/** Finds the target of the move that has marked this copy as old, if it has not taken over. */
+export function findWaitingTarget(
+  view: ClusterView,
+  { volume, node }: { readonly volume: string; readonly node: Node },
+): Node | undefined {
+  const mark = findReported(node, volume)?.mark;
+  if (mark?.state !== 'old' || view.get('move', mark.moveId)?.phase === 'done') return undefined;
+  return [...view.nodesWithVolume(volume)]
+    .filter((other) => findReported(other, volume)?.mark?.state === 'partial')
+    .find(({ id }) => locateFiles(view, { id: mark.moveId, from: node.id, to: id }, volume) === 'between');
 }
 
 /** Finds a volume of the task whose copy on this node is marked. The node would reject the task. */
@@ -99,9 +104,7 @@ export function findFailedMove(view: ClusterView, task: Task, nodeId: string): M
  * remove.
  */
 export function giveUpMove(move: Move, error: string): Move {
-  if (move.phase !== 'copying' && move.phase !== 'stopping') return { ...move, phase: 'undoing', error };
-  // After a recovery, the nodes may be further than the phase says.
-  return { ...move, phase: 'failed', error, ...(move.isRecovered && { mayLeaveMark: true }) };
+  return { ...move, phase: move.phase === 'copying' || move.phase === 'stopping' ? 'failed' : 'undoing', error };
 }
 
 export function describeMoveSpec(view: ClusterView, { volumes, from, to }: MoveSpec): string {

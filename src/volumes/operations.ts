@@ -9,8 +9,9 @@ import type { Move } from '../model/move.ts';
 import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { listHeldNodeIds, type VolumeHold } from '../model/volume-hold.ts';
-import { getHostname, hostnameOf, nodeReference } from '../tasks/name.ts';
-import { describeMove, findReported, listActiveMoves } from './moves.ts';
+import { getHostname, hostnameOf } from '../tasks/name.ts';
+import { describeRemoval } from '../tasks/node-removal.ts';
+import { describeMove, listActiveMoves, locateFiles } from './moves.ts';
 
 /** A move or a hold, in the one form that callers need. */
 export interface VolumeOperation {
@@ -76,7 +77,7 @@ function toMoveOperation(view: ClusterView, move: Move): VolumeOperation {
   const { id, volumes, from, to } = move;
   const deadNode = listNodesAwaitedByMove(view, move).find(isDead);
   const text = `${describeMove(view, move)}${deadNode === undefined ? '' : adviseOnDeadNode(view, move, deadNode)}`;
-  return { id, volumes, nodeIds: [from, to], text, move, ...defined({ deadNode }), givesWay: isHopeless(view, move) };
+  return { id, volumes, nodeIds: [from, to], text, move, ...defined({ deadNode }), givesWay: !mayDeliver(view, move) };
 }
 
 /**
@@ -93,21 +94,16 @@ function listNodesAwaitedByMove(view: ClusterView, { from, to, phase, isRecovere
 function adviseOnDeadNode(view: ClusterView, { from, to, isRecovered }: Move, dead: Node): string {
   const keepsAll = dead.id === to && !isRecovered && !isDead(view.get('node', from));
   const effect = keepsAll ? `, and node ${getHostname(view, from)} keeps all data` : '';
-  return `; node ${hostnameOf(dead)} is down: start it, or remove it with "tscluster node rm ${nodeReference(view, dead)}"${effect}`;
+  return `; node ${hostnameOf(dead)} is down: start it, or ${describeRemoval(view, dead)}${effect}`;
 }
 
-/** Whether no living node has files that the move could still deliver. */
-function isHopeless(view: ClusterView, move: Move): boolean {
-  const target = view.get('node', move.to);
-  // The source has the files, or did when the move last looked.
-  if (!isDead(view.get('node', move.from))) return false;
-  // Both nodes are gone.
-  if (isDead(target)) return true;
-  // The target's copy has been given up.
-  if (move.phase === 'undoing' && !move.isRecovered) return true;
-  // After a recovery, the target may be further than the store.
-  const isUnmarked = (name: string) => findReported(target, name) !== undefined && !findReported(target, name)?.mark;
-  return move.phase !== 'switched' && target?.isUnreported !== true && !move.volumes.some(isUnmarked);
+/** Whether a living node may have files that the move can still deliver. */
+function mayDeliver(view: ClusterView, move: Move): boolean {
+  if (!isDead(view.get('node', move.from))) return true;
+  // The target's copy is gone, or has been given up.
+  if (isDead(view.get('node', move.to)) || (move.phase === 'undoing' && !move.isRecovered)) return false;
+  const mayHaveArrived = (volume: string) => ['target', 'unknown'].includes(locateFiles(view, move, volume));
+  return move.phase === 'switched' || move.volumes.some(mayHaveArrived);
 }
 
 function isDead(node: Node | undefined): boolean {

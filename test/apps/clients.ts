@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../e2e/hosts.ts';
 import { audit, type Entry, Ledger } from './ledger.ts';
 import type { Site } from './site.ts';
-import type { StackName } from './stacks.ts';
+import type { AppName } from './stacks.ts';
 
 export interface Client {
   readonly ledgers: Readonly<Record<string, Ledger>>;
@@ -18,7 +18,7 @@ export const urls = {
   etcd: 'http://etcd.internal:2379',
 } as const;
 
-export const clients: Readonly<Record<StackName, (site: Site) => Client>> = {
+export const clients: Readonly<Record<AppName, (site: Site) => Client>> = {
   orders: ordersClient,
   blog: blogClient,
   etcd: etcdClient,

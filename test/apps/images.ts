@@ -41,7 +41,7 @@ const stageScript = `buildah build --format docker --layers --pull-never --isola
 
 /** Vitest's global set-up. With all apps, a build would take the cores from a running cluster. */
 export async function setup(): Promise<void> {
-  if (isAll) await buildImages(stackNames);
+  if (isAll) await buildImages([...stackNames, 'postgres']);
 }
 
 /** Builds those that are missing or outdated. */
@@ -98,7 +98,8 @@ function stagesOf(stack: StackName): ReadonlySet<string> {
 /** The folder of its stages. */
 function imagesOf(stack: StackName): string {
   const hash = createHash('sha256').update([...stagesOf(stack)].join());
-  for (const name of readdirSync(folderOf(stack)).toSorted())
+  const copiesFiles = /^(COPY|ADD) /m.test(readFileSync(join(folderOf(stack), 'Dockerfile'), 'utf8'));
+  for (const name of copiesFiles ? readdirSync(folderOf(stack)).toSorted() : ['Dockerfile'])
     if (name !== 'compose.yaml') hash.update(name).update(readFileSync(join(folderOf(stack), name)));
   return join(cache, `${stack}-${hash.digest('hex')}`);
 }

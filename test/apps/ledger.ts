@@ -14,6 +14,8 @@ export class Ledger {
   readonly #name: string;
   readonly #writing: Promise<void>;
   #isStopped = false;
+  #acknowledgedAt = performance.now();
+  #longestGapMs = 0;
 
   /** `write` rejects unless the app has acknowledged. */
   constructor(name: string, write: (key: string, value: string) => Promise<unknown>) {
@@ -28,6 +30,8 @@ export class Ledger {
       try {
         await write(key, value);
         this.acknowledged.set(key, value);
+        this.#longestGapMs = Math.max(this.#longestGapMs, performance.now() - this.#acknowledgedAt);
+        this.#acknowledgedAt = performance.now();
       } catch (error) {
         this.failures.push(`${key}: ${(error as Error).message}`);
       }
@@ -42,6 +46,13 @@ export class Ledger {
       if (this.acknowledged.size < wanted) throw new Error(this.failures.at(-1));
       return new Map(this.acknowledged);
     });
+  }
+
+  /** The longest time between two acknowledgements since the last call. It is for reports only. */
+  takeLongestGapMs(): number {
+    const longest = this.#longestGapMs;
+    this.#longestGapMs = 0;
+    return longest;
   }
 
   /** After a restore, the app has only what was acknowledged before its backup. */

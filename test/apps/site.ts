@@ -17,7 +17,7 @@ export interface Request {
   readonly body?: string;
   readonly limitMs?: number;
   /** By default, the reachable hosts take turns. */
-  readonly via?: Host;
+  readonly via?: Pick<Host, 'name' | 'address'>;
 }
 
 export interface SiteOptions extends Omit<HostsOptions, 'count'> {
@@ -136,15 +136,15 @@ export class Site {
     return stdout;
   }
 
-  /** Waits until all nodes are ready, and each service but a migration has its replicas. */
+  /** Waits until all nodes are ready, and each service but a job has its replicas. */
   async settled(stacks: readonly StackName[] = [...this.#files.keys()]): Promise<void> {
     await until('all services run', async () => {
       await sleep(500);
       for (const { hostname, status } of await nodeTable(this.manager))
         if (status !== 'Ready') throw new Error(`${hostname} is ${status}`);
       for (const stack of stacks) {
-        for (const [key, { deploy, restart }] of Object.entries(this.#fileOf(stack).services)) {
-          const wanted = restart === 'no' ? 0 : (deploy?.['replicas'] ?? 1);
+        for (const [key, { deploy, restart, 'x-schedule': schedule }] of Object.entries(this.#fileOf(stack).services)) {
+          const wanted = restart === 'no' || schedule ? 0 : (deploy?.['replicas'] ?? 1);
           const { length } = await running(this.manager, `${stack}_${key}`);
           if (length !== wanted) throw new Error(`${stack}_${key} has ${length} tasks`);
         }

@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { projectDir } from '../e2e/hosts.ts';
 
+/** Those with a client of their own. `postgres` only serves other stacks. */
 export const stackNames = ['orders', 'blog', 'etcd'] as const;
-export type StackName = (typeof stackNames)[number];
+export type AppName = (typeof stackNames)[number];
+export type StackName = AppName | 'postgres';
 
 export interface StackService {
   build: { target: string };

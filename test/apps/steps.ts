@@ -4,18 +4,18 @@ import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { type Client, clients } from './clients.ts';
 import { Messages } from './messages.ts';
 import { Site, type SiteOptions } from './site.ts';
-import type { StackName } from './stacks.ts';
+import type { AppName } from './stacks.ts';
 
 export interface Apps {
   site: Site;
-  readonly clients: Map<StackName, Client>;
+  readonly clients: Map<AppName, Client>;
   readonly messages: Messages;
   /** All services run and take writes. What they acknowledged is there, once, and undamaged. */
   expectWhole(): Promise<void>;
 }
 
 /** Deploys the stacks before the first step, and lets their clients write until after the last. */
-export function runApps(options: SiteOptions, stacks: readonly StackName[]): Apps {
+export function runApps(options: SiteOptions, stacks: readonly AppName[]): Apps {
   const apps = { clients: new Map(), messages: new Messages(), expectWhole } as Apps;
   const ledgers = () => [...apps.clients.values()].flatMap((client) => Object.entries(client.ledgers));
 

@@ -222,7 +222,7 @@ describe('an encrypted data path', () => {
     await expect.poll(() => onBoth(`conntrack -L -p tcp -d ${gateway}`)).toEqual(['', '']);
   });
 
-  test('the rules of 10407aa5 go after the new ones have come', async () => {
+  test('the rules of 0.2.0 go after the new ones have come', async () => {
     const ours = await sh(one.netns, 'ip rule');
     await one.kill();
     const vxlan = 'iif lo ipproto 17 dport 4789-4790';

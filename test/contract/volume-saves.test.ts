@@ -18,6 +18,7 @@ const sh = (script: string, input?: Buffer) =>
 /** For the node, a file has settled after this time. */
 const soonMs = 30;
 const clock = { ...realClock, now: () => realClock.now() + settleMs - soonMs };
+const request = { taskId: 't', slot: 'db.1', at: 0, isAnonymous: false, labels: {}, copy: false, subpath: '' };
 
 /** A task uses `data` and `log`. `before` runs as the pause begins, and `after` as it ends. */
 async function nodeWith({ before = async (_failure: AbortController) => {}, after = async () => {} } = {}) {
@@ -28,7 +29,6 @@ async function nodeWith({ before = async (_failure: AbortController) => {}, afte
     await after();
   };
   const volumes = new Volumes({ directory: join(directory, 'disk'), clock, pause });
-  const request = { taskId: 't', slot: 'db.1', at: 0, isAnonymous: false, labels: {}, copy: false, subpath: '' };
   for (const name of ['data', 'log']) await volumes.use({ ...request, name, target: `/${name}` }, async () => {});
   sh('echo nil | tee disk/data/_data/file >disk/log/_data/file');
   return volumes;
@@ -72,6 +72,48 @@ test('the volumes of a task are of one pause, which ends before the first byte i
   const volumes = await nodeWith({ before: write('two'), after: write('end') });
   expect(textsIn(await saved(volumes))).toEqual(['two\n', 'two\n']);
   expect([steps, drafts()]).toEqual([['pause t', 'resume', 'copied in a pause', 'write'], '']);
+});
+
+test('the pause includes a task that uses only the last volume of the group', async () => {
+  const volumes = await nodeWith();
+  await volumes.use({ ...request, taskId: 'shipper', slot: 'ship.1', name: 'log', target: '/log' }, async () => {});
+  await saved(volumes);
+  expect(steps[0]).toBe('pause t,shipper');
+});
+
+test.each([
+  ['nothing changes', ':', []],
+  ['a file grows', 'echo more >>big', [['data', 1]]],
+  ['a file shrinks', 'echo less >big', [['data', 1]]],
+  // Some versions of tar count the folder above it, too.
+  ['a folder is renamed', 'mv photos pictures', [['data', expect.toBeOneOf([1, 2])]]],
+])('a live backup counts the files that it may not have whole if %s', async (_, change, expected) => {
+  const volumes = await nodeWith();
+  sh('cd disk/data/_data; head -c 8M /dev/urandom >big; mkdir photos; touch photos/one');
+  const changes: unknown[] = [];
+  let writes = 0;
+  const write = async () => void (writes++ === 0 && sh(`cd disk/data/_data; ${change}`));
+  await saved(volumes, { names: ['data'], isLive: true, write, onChanged: (...told) => changes.push(told) });
+  expect(changes).toEqual(expected);
+});
+
+test.each(['backup', 'export'])('the copy for a running %s gives way when tasks need its room', async (kind) => {
+  const volumes = await nodeWith();
+  sh('head -c 4M /dev/urandom >disk/data/_data/big');
+  let upload: Promise<void> | undefined;
+  const fill = async () => {
+    sh('fallocate -l $(($(df -B1K --output=avail disk | tail -1) - 500))K disk/data/_data/more');
+    await expect.poll(drafts).toBe('');
+  };
+  const write = () => (upload ??= fill());
+  const { signal } = new AbortController();
+  const work =
+    kind === 'backup'
+      ? saved(volumes, { write })
+      : volumes.archives.export({ name: 'data', isLive: false, write, signal });
+  await expect(work).rejects.toThrow('too full');
+  await upload;
+  expect([steps[0], drafts()]).toEqual(['pause t', '']);
 });
 
 test('a mapped page that is written before, between and after the passes has its value of the pause', async () => {

@@ -1,12 +1,15 @@
 /** The copy of a backup beside a task that does what it likes, on real file systems. Needs root. */
+
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
+import { readTar } from '../../src/lib/tar.ts';
 import { settleMs } from '../../src/worker/storage/changed-files.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
@@ -47,6 +50,8 @@ async function saved({ before = nothing, after = nothing, onWrite = nothing } = 
   });
   const archive = Buffer.concat(parts);
   sh(`rm -rf back; mkdir back; tar -xC back --numeric-owner --xattrs --xattrs-include='*'`, root, archive);
+  // As `backups check` reads it.
+  for await (const _ of readTar(Readable.from([archive]), { acceptsSparse: true, needsEnd: true }));
   return archive;
 }
 
@@ -151,6 +156,20 @@ describe('on any file system', () => {
     const kinds = 'rm -r gone folder file link; touch folder; mkdir file link; echo new | tee file/f >link/file';
     await saved({ before: () => sh(`mv x z; mv y x; mv z y; ${kinds}`) });
     expect([differences(), sh('cat outside/*', root)]).toEqual(['', 'private\n']);
+  });
+
+  test('a dirty mapped page that is written again right after its file is copied has its later value', async () => {
+    sh('echo nil >file');
+    const write = mapped(join(data, 'file'));
+    await write('one');
+    aroundCopy(':', `touch ${root}/copied; until [ -e ${root}/written ]; do sleep 0.02; done`);
+    const writeAfterCopy = async () => {
+      await expect.poll(() => existsSync(join(root, 'copied'))).toBe(true);
+      await write('two');
+      sh('touch written', root);
+    };
+    await Promise.all([saved(), writeAfterCopy()]);
+    expect(back('cat file')).toBe('two\n');
   });
 
   test('folders that trade places only while they are copied keep their own files', async () => {

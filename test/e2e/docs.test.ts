@@ -22,8 +22,10 @@ function stepsOf(page: string): readonly Block[] {
   const file = `docs/${page}.md`;
   if (page === 'first-cluster') return tutorial();
   if (page !== 'maintenance') return blocksIn(file);
+  // Only two managers are left, and neither may be switched off.
+  const demotion = { kind: 'sh', text: 'host1# tscluster node demote host2' };
   // This cluster has no database for the dry run to show, and the next page still needs host2.
-  return [...blocksIn(file, 'Reboots'), ...blocksIn(file, 'Draining a node').slice(-1)];
+  return [...blocksIn(file, 'Reboots'), demotion, ...blocksIn(file, 'Draining a node').slice(-1)];
 }
 
 describe.skipIf(findProgram('docker') === undefined)('the guides', () => {

@@ -149,7 +149,7 @@ export class Guide {
   /** Replaces the names, addresses and paths of the pages by those of the test hosts. */
   #localize(text: string, host: Host): string {
     return text
-      .replace(/ssh:\/\/\w+@host1/g, `unix://${this.#hosts.host(1).socket}`) // they have no sshd
+      .replace(/ssh:\/\/\w+@(host\d)/g, (_, name) => `unix://${this.#hostNamed(name).socket}`) // they have no sshd
       .replace(/\bhost(\d)/g, 'n$1')
       .replaceAll('192.0.2.', `${this.#hosts.options.network}.`)
       .replaceAll('MANAGER_TOKEN', this.#tokens.manager)

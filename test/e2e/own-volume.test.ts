@@ -123,7 +123,7 @@ test('a move to a node that lacks a bound folder fails, and stops nothing', asyn
 test('its owner starts it empty, is warned of two copies, and returns to the old one', async () => {
   await ok(`node update --availability pause ${home.name}`);
   await ok('service update -d --force db');
-  await eventually(warnings).toContain('task move --without-data db.1');
+  await eventually(warnings).toContain(`node update --availability active ${home.name}`);
   expect(await ok('task move --without-data db.1')).toContain(`on node ${other.name}, with an empty volume`);
   expect(await rowsOn(other)).toBe('');
   await write('second');

@@ -1,4 +1,4 @@
-/** Restores in a cluster that 10407aa5 has made, while some of its managers are dead. The tests build on each other. */
+/** Restores in a cluster that 0.2.0 has made, while some of its managers are dead. The tests build on each other. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -23,7 +23,7 @@ ln sub/big hard; ln -s sub/big soft; truncate -s 5000000 holes; touch -t 2001020
 const listing = 'cd /d; stat -c "%N %a %u %g %h %s %Y" rows sub/big hard soft holes; md5sum rows sub/big holes';
 const describeFiles = () => asked.ok(['exec', 'db.1', 'sh', '-ec', listing]);
 
-describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 10407aa5', () => {
+describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 0.2.0', () => {
   beforeAll(async () => {
     const hosts = await Hosts.up({ prefix: 'tsru', network: '10.204.63', count: 4 });
     site = new BackupSite(hosts, { restic: 'this system', storage: 'a local folder' }, undefined);

@@ -9,7 +9,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
-import { execute, type Host, type Hosts, must, type Result, tscluster, until } from './hosts.ts';
+import { execute, type Host, type Hosts, hangMs, must, type Result, tscluster, until } from './hosts.ts';
 
 export const lacksSshd = ['sshd', 'sudo'].some((name) => findProgram(name) === undefined);
 /** Of the group `tscluster` on these hosts. */
@@ -80,8 +80,8 @@ export class SshHosts {
   }
 
   /** `Hosts.down` ends the servers. */
-  async start(): Promise<void> {
-    const { dir, hosts } = this.#hosts;
+  async start(hosts = this.#hosts.hosts): Promise<void> {
+    const { dir } = this.#hosts;
     await must('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(dir, 'key')]);
     writeFiles(dir, {
       'bin/ssh': `#!/bin/sh\nexec ${findProgram('ssh')} -F ${dir}/ssh_config "$@"`,
@@ -89,12 +89,16 @@ export class SshHosts {
     });
     this.configure('');
     await once(this.#systemd.listen(join(dir, 'systemd.sock')).unref(), 'listening');
-    for (const host of hosts) {
-      writeFiles(host.dir, systemFiles(host, this.#hosts));
-      const own = ['unshare', '--mount', '--uts', 'sh', '-ec', boot, 'sh', host.dir, host.name, process.execPath];
-      spawn('nsenter', [`--net=/run/netns/${host.namespace}`, ...own], { stdio: ['ignore', 'ignore', 'inherit'] });
-      await until('sshd answers', () => must(join(dir, 'bin/ssh'), [`admin@${host.name}`, 'true']));
-    }
+    for (const host of hosts) await this.serve(host);
+  }
+
+  /** Starts the host's sshd, also after a power cut. */
+  async serve(host: Host): Promise<void> {
+    const { dir } = this.#hosts;
+    writeFiles(host.dir, systemFiles(host, this.#hosts));
+    const own = ['unshare', '--mount', '--uts', 'sh', '-ec', boot, 'sh', host.dir, host.name, process.execPath];
+    spawn('nsenter', [`--net=/run/netns/${host.namespace}`, ...own], { stdio: ['ignore', 'ignore', 'inherit'] });
+    await until('sshd answers', () => must(join(dir, 'bin/ssh'), [`admin@${host.name}`, 'true']));
   }
 
   /** Puts these lines at the top of the user's configuration of ssh. */
@@ -110,10 +114,10 @@ export class SshHosts {
   }
 
   /** A line of the user's shell, in the hosts' folder. */
-  run(line: string, input = ''): Promise<Result> {
+  run(line: string, input = '', timeoutMs = hangMs): Promise<Result> {
     const { dir } = this.#hosts;
     const env = { PATH: `${dir}/bin:${process.env['PATH']}`, HOME: dir, NODE_COMPILE_CACHE: join(dir, 'cache') };
     const script = `tscluster() { exec "${process.execPath}" "${tscluster}" "$@"; }; cd; ${line}`;
-    return execute('sh', ['-c', script], { env, input });
+    return execute('sh', ['-c', script], { env, input, timeoutMs });
   }
 }

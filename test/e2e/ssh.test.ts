@@ -122,7 +122,9 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
     );
     expect(await n1.run('nft', ['delete table ip wall'])).toMatchObject({ code: 0 });
     await n1.ok(beCalm);
-    expectDone(await ssh.run(line));
+    const result = await ssh.run(line);
+    expectDone(result);
+    expect(result.stderr).toContain(`export TSCLUSTER_HOST=${[n1, n2, n3].map((host) => ssh.url(host))}\n`);
     expect(await roles(n1)).toEqual(['manager', 'manager', 'manager']);
   });
 
@@ -163,6 +165,8 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
 describe.skipIf(isSkipped)('ssh:// to a daemon of d540bd71', () => {
   const ask = (user: string) => `tscluster -H ${ssh.url(n1, user)} info --format {{.ServerVersion}}`;
   const answered = { code: 0, stdout: `${previousVersion}\n` };
+  /** On a busy machine, a login takes long enough to be announced. */
+  const quiet = expect.stringMatching(/^(Waiting for the login .*\n)?$/);
   beforeAll(() => chownSync(n1.socket, 0, groupId));
 
   test.each([
@@ -171,7 +175,7 @@ describe.skipIf(isSkipped)('ssh:// to a daemon of d540bd71', () => {
     ['forwarding, where no Node.js is found', 'plain'],
   ])('gets in by %s, whatever RemoteCommand says', async (_, user) => {
     ssh.configure('RemoteCommand bash -l\nRequestTTY force');
-    expect(await ssh.run(ask(user))).toEqual({ ...answered, stderr: '' });
+    expect(await ssh.run(ask(user))).toEqual({ ...answered, stderr: quiet });
   });
 
   test("shows the host's answer to root, and the way in to a user without rights", async () => {
@@ -195,11 +199,38 @@ describe.skipIf(isSkipped)('ssh:// to a daemon of d540bd71', () => {
     expect(await ssh.run(`${ask('admin')} 2>shown`)).toMatchObject(answered);
   });
 
+  describe('with several addresses', () => {
+    const askName = () => `tscluster -H ${[n1, n2, n3].map((host) => ssh.url(host))} info --format {{.Name}}`;
+    const silentFirst = 'Host n1\nProxyCommand sh -c "cat >/dev/null"\nHost *';
+
+    test('passes over a silent host, and leaves no login behind', async () => {
+      ssh.configure(silentFirst);
+      const { code, stderr } = await ssh.run(`export TMPDIR=$HOME; ${askName()}`);
+      expect(stderr).toMatch(/^(Waiting .*\n)?Using ssh:\S+, because ssh:..admin@n1\S+ does not answer.\n$/);
+      expect(code).toBe(0);
+      await expect.poll(() => readdirSync(hosts.dir).join()).not.toContain('tscluster-ssh-');
+    });
+
+    test.each([
+      ['the first', ''],
+      ['the next', silentFirst],
+    ])('lets only %s host ask a user who is slow to answer', async (_, lines) => {
+      writeFiles(hosts.dir, { questions: '', user: '#!/bin/sh\necho "$1" >>questions; sleep 2; echo yes' });
+      ssh.configure(`${lines}\nBatchMode no\nUserKnownHostsFile /dev/null`);
+      const { code, stdout, stderr } = await ssh.run(
+        `export SSH_ASKPASS=$HOME/user SSH_ASKPASS_REQUIRE=force; ${askName()}`,
+      );
+      expect(code, stderr).toBe(0);
+      const asked = readFileSync(join(hosts.dir, 'questions'), 'utf8').match(/(?<=authenticity of host ')[\d.]+/g);
+      expect(asked).toEqual([hosts.hosts.find(({ name }) => name === stdout.trim()).address]);
+    });
+  });
+
   test('carries megabytes into a container and back, with the end of the input', async () => {
     await n1.ok(['service', 'create', '-q', '--name', 'web', '--update-monitor', '1ms', 'nginx']);
     const exec = `tscluster -H ${ssh.url(n1)} exec -i web.1 cat`;
     const result = await ssh.run(`head -c 12M /dev/urandom >data; ${exec} <data | cmp - data`);
-    expect(result).toEqual({ code: 0, stdout: '', stderr: '' });
+    expect(result).toEqual({ code: 0, stdout: '', stderr: quiet });
   });
 });
 

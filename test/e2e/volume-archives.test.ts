@@ -6,7 +6,7 @@ import { delimiter, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { Transport } from '../../src/client/transport.ts';
+import { DaemonTransport } from '../../src/client/transport.ts';
 import { VolumesClient } from '../../src/client/volumes.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { beCalm, beQuick, formCluster, nodeTable, running } from './cluster.ts';
@@ -114,7 +114,7 @@ test('the task goes on when the client leaves, or the daemon is stopped or kille
 });
 
 test('a task that has to stop ends the export, and the client learns why', async () => {
-  const transport = new Transport({ kind: 'unix', path: hosts.host(1).socket });
+  const transport = new DaemonTransport({ kind: 'unix', path: hosts.host(1).socket });
   const archive = new VolumesClient(transport).export('data');
   await archive.next();
   await ok('service scale -d db=0');

@@ -456,16 +456,19 @@ test('after a reboot the guest runs tasks and answers ports again', async () => 
   await expectNoWarning(host1);
 });
 
-test('a guest loses its power, its tasks run on the others, and it rejoins', async () => {
+test('the first guest loses its power, the others take its tasks and commands, and it rejoins', async () => {
   await threeNodes();
-  expect(await nodesOf(host1, 'web')).toContain('host3');
+  expect(await nodesOf(host1, 'web')).toContain('host1');
   await host1.ok(['update', '--node-grace', '30s']);
   const steps = stepsOf('Lose a machine');
   await reader.follow(steps.slice(0, -1));
-  await eventually(async () => expect(await nodesOf(host1, 'web')).toHaveLength(3));
-  expect(await nodesOf(host1, 'web')).not.toContain('host3');
-  await expectNginx(two, 8080);
+  await eventually(async () => expect(await nodesOf(host2, 'web')).toHaveLength(3));
+  expect(await nodesOf(host2, 'web')).not.toContain('host1');
+  await expectNginx([host2, host3], 8080);
+  const all = three.map(({ name }) => `ssh://debian@${name}`).join();
+  const answered = { code: 0, stdout: expect.stringContaining('because ssh://debian@host1') };
+  await eventually(async () => expect(await onLaptop(`-H ${all} node ls`)).toMatchObject(answered));
   await reader.follow(steps.slice(-1));
   await allReady(three);
-  await expectNginx([host3], 8080);
+  await expectNginx([host1], 8080);
 });

@@ -1,4 +1,4 @@
-/** Follows docs/first-cluster.md on guests, word for word. `host1` types the laptop's commands. */
+/** Follows docs/first-cluster.md on guests, word for word. The first that is on is the laptop. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { DataPathMode } from '../../src/model/data-path.ts';
@@ -80,8 +80,7 @@ export class Reader {
 
   async follow(steps: readonly Step[]): Promise<void> {
     for (const step of steps) {
-      const host = step.host === 'laptop' ? 'host1' : step.host;
-      const guest = this.#guests.find(({ name }) => name === host);
+      const guest = this.#guests.find(({ name, isOn }) => (step.host === 'laptop' ? isOn : name === step.host));
       if (guest === undefined) throw new Error(`there is no ${step.host}`);
       if (step.line === 'power off') await guest.cutPower();
       else if (step.line === 'power on') await guest.powerOn();

@@ -1,6 +1,6 @@
 /**
  * Two managers with the kernel's WireGuard, one under ufw and one under firewalld. `install` upgrades
- * them from 10407aa5 under load. Then they show what the tunnel costs, and what it outlasts.
+ * them from 0.2.0 under load. Then they show what the tunnel costs, and what it outlasts.
  */
 import { existsSync } from 'node:fs';
 import { Agent } from 'node:https';

@@ -11,7 +11,7 @@ import { stackLabel } from '../../src/model/service-labels.ts';
 import type { ContainerSpec, ServiceSpec } from '../../src/model/spec.ts';
 import type { Verb } from '../../src/model/stopped.ts';
 import { TaskState } from '../../src/model/task-state.ts';
-import { holdOf } from '../../src/tasks/migration.ts';
+import { findMigrationWait } from '../../src/tasks/migration.ts';
 import { listTaskVolumes } from '../../src/tasks/volumes.ts';
 
 const File = { Name: 'pw', UID: '0', GID: '0', Mode: 292 };
@@ -182,7 +182,7 @@ describe.each([
       await update(id, image('app:2', {}, id === 'web' ? {} : never));
       await world.advance(gapMs);
     }
-    return { ...all, hold: () => holdOf(all.view, world.get('web') ?? expect.fail()) };
+    return { ...all, hold: () => findMigrationWait(all.view, world.get('web') ?? expect.fail()) };
   }
 
   test.each(['migrate web', 'web migrate'])(

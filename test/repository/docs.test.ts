@@ -12,6 +12,7 @@ import { blocksOf, commandsOf, missingLines, proseOf } from '../support/markdown
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const tree = await commandTree();
 const inDocs = [...pagesIn('docs'), ...pagesIn('docs/reference')];
+const forUsers = ['README.md', 'LIMITS.md', ...inDocs, ...pagesIn('stacks'), ...pagesIn('stacks/postgres')];
 const flagNames = new Set(['--help', ...flagsBelow(tree)]);
 
 function pagesIn(folder: string): readonly string[] {
@@ -104,7 +105,7 @@ function deadLinks(name: string, page: string): readonly string[] {
   });
 }
 
-test.each(['README.md', 'LIMITS.md', ...inDocs])('%s shows only commands, flags and links that exist', (name) => {
+test.each(forUsers)('%s shows only commands, flags and links that exist', (name) => {
   expect([...unknownWords(read(name)), ...unknownFlags(read(name)), ...deadLinks(name, read(name))]).toEqual([]);
 });
 

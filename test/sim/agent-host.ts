@@ -1,5 +1,5 @@
 /** A simulated worker: the real agent; its disk and its containers outlive it. */
-import type { Clock } from '../../src/lib/clock.ts';
+import { type Clock, sleep } from '../../src/lib/clock.ts';
 import { toClusterError } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
 import type { AssignedTask, ManagerPeer } from '../../src/model/messages/assignment.ts';
@@ -26,6 +26,7 @@ export const slowMs = [0, 90_000] as const;
  * this long after, as for its networks, had no process left to continue it.
  */
 const outlivesMs = 1_000;
+const firstProbeMs = 1_000;
 
 export class AgentHost {
   readonly name: string;
@@ -299,7 +300,11 @@ function guarded(executor: Executor, process: ProcessClock, stops: Stops, over: 
     describe: () => process.outside(() => executor.describe()),
     bootId: () => process.outside(async () => (await executor.bootId?.()) ?? ''),
     controller: (task: AssignedTask, dependencies: Dependencies) =>
-      guardedController(executor.controller(task, dependencies), process, (is) => stops.setHalted(task.id, is), over),
+      withHealthCheck(
+        guardedController(executor.controller(task, dependencies), process, (is) => stops.setHalted(task.id, is), over),
+        task,
+        process,
+      ),
     existing: () => process.outside(() => executor.existing()),
     discard: (taskId) => process.outside(() => executor.discard(taskId)),
     logs: (taskId, query, signal) => executor.logs(taskId, query, signal),
@@ -307,6 +312,15 @@ function guarded(executor: Executor, process: ProcessClock, stops: Stops, over: 
     processes: (taskId) => process.outside(() => executor.processes(taskId)),
     usage: (taskId) => process.outside(() => executor.usage(taskId)),
     connect: (taskId, port) => process.outside(() => executor.connect(taskId, port)),
+  };
+}
+
+/** A container with a health check runs, and writes, for a while before its start is reported. */
+function withHealthCheck(controller: Controller, { spec }: AssignedTask, process: ProcessClock): Controller {
+  if (spec.ContainerSpec.Healthcheck === undefined) return controller;
+  return {
+    ...controller,
+    start: (signal) => controller.start(signal).then(() => sleep(process, firstProbeMs, signal)),
   };
 }
 

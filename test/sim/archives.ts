@@ -1,16 +1,18 @@
 /** One daemon's backups and imports of volumes, by the rules of `worker/storage/archives.ts`. */
-import { text as textOf } from 'node:stream/consumers';
+
+import { buffer } from 'node:stream/consumers';
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
+import { blockBytes, padding, tarHeader } from '../../src/lib/tar.ts';
 import type { ImportTarget } from '../../src/model/messages/node-request.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../src/model/volume.ts';
-import type { VolumeArchives, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
+import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
 import type { HostVolumes } from './data.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
-/** As JSON, so a part of one cannot be read. All but `text` is there for the checks. */
+/** The one file of a tar archive, as JSON. All but `text` is there for the checks. */
 export interface Archive {
   readonly volume: string;
   readonly text: string;
@@ -24,6 +26,21 @@ export interface Archive {
 }
 
 const pauseMs = 100;
+
+function pack(archive: Archive): Buffer {
+  const json = Buffer.from(JSON.stringify(archive));
+  const plain = { type: 'file', mode: 0o600, uid: 0, gid: 0, modifiedAt: 0, target: '', major: 0, minor: 0 } as const;
+  const header = tarHeader({ ...plain, name: 'files', size: json.length });
+  return Buffer.concat([header, json, padding(json.length), Buffer.alloc(2 * blockBytes)]);
+}
+
+/** Undefined: the archive is cut off. */
+export function unpack(bytes: Buffer): Archive | undefined {
+  const end = bytes.indexOf(0, blockBytes);
+  return end < 0 || bytes.length - end < 2 * blockBytes
+    ? undefined
+    : JSON.parse(bytes.toString('utf8', blockBytes, end));
+}
 
 export class HostArchives implements VolumeArchives {
   readonly #world: World;
@@ -58,8 +75,12 @@ export class HostArchives implements VolumeArchives {
     });
   }
 
-  export(): Promise<void> {
-    throw new Error('no simulated user exports a volume');
+  export({ name, isLive, signal, write }: VolumeExport): Promise<void> {
+    return this.#alone([name], async () => {
+      await this.#pass(signal);
+      const copy = () => this.#archiveOf(name);
+      await write(pack(await (isLive ? copy() : this.#whilePaused([name], copy))));
+    });
   }
 
   save({ names, isLive, signal, write, onCopied }: VolumesSave): Promise<void> {
@@ -69,7 +90,7 @@ export class HostArchives implements VolumeArchives {
       const copy = () => Promise.all(names.map((name) => this.#archiveOf(name)));
       const archives = await (isLive ? copy() : this.#whilePaused(names, copy));
       onCopied(isLive ? 0 : pauseMs);
-      for (const bytes of archives.map((archive) => Buffer.from(JSON.stringify(archive)))) {
+      for (const bytes of archives.map(pack)) {
         await write(bytes.subarray(0, 20));
         await this.#pass(signal);
         await write(bytes.subarray(20));
@@ -112,10 +133,10 @@ export class HostArchives implements VolumeArchives {
 
   import({ name, labels, input, replaces, signal }: VolumeImport): Promise<void> {
     const fill = async () => {
-      const json = await textOf(input);
+      const archive = unpack(await buffer(input));
       await this.#pass(signal);
-      if (!json.endsWith('}')) throw new ClusterError('invalid', 'the archive is cut off');
-      const { text } = JSON.parse(json) as Archive;
+      if (archive === undefined) throw new ClusterError('invalid', 'the archive is cut off');
+      const { text } = archive;
       const { disk } = this.#host;
       const hasReplaced = (disk.contents.get(name) ?? text) !== text;
       disk.import(name, text, replaces);

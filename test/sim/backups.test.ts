@@ -6,11 +6,11 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
-import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as volumeRestore from '../../src/manager/backups/volume-restore.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
+import * as backups from '../../src/volumes/backups.ts';
 import { HostArchives } from './archives.ts';
 import { BackupRun, withBackup } from './backup-run.ts';
 import { specOf } from './run.ts';
@@ -246,7 +246,7 @@ describe('after node rm', () => {
   test('a task waits for its restore, also under another name', async () => {
     const run = await withBackup({ volumes: ['data', 'log'] });
     await run.remove('a1');
-    expect(run.waits()).toMatch(/backup from less than a minute ago: tscluster volume restore data/);
+    expect(run.waits()).toMatch(/backup from less than a minute ago \(.*\): tscluster volume restore data/);
     await removeDb(run);
     await run.put(specOf('renamed', ['data', 'log']), 10_000);
     expect((await run.restore('data')).Failures).toEqual([]);
@@ -434,7 +434,7 @@ describe('a restore', () => {
 
   test('that replaces later files without force is noticed by the checks', async () => {
     const run = await withBackup();
-    const blind = vi.spyOn(restorePlan, 'findUsableCopy').mockReturnValue(undefined);
+    const blind = vi.spyOn(backups, 'findUsableCopy').mockReturnValue(undefined);
     await expect(run.restore('data').finally(() => blind.mockRestore())).rejects.toThrow(invariants.overwrites);
   });
 

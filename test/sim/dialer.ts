@@ -32,15 +32,17 @@ function peer(world: World, caller: ProcessClock, to: string, identity: Identity
   return {
     rootCa: () => call((service) => service.rootCa()),
     issueCertificate: (request) => call((service) => service.issueCertificate(copy(request))),
-    openSession: (): Duplex<AgentMessage, ManagerMessage> =>
-      world.network.open<AgentMessage, ManagerMessage>(caller, to, (wrap) => {
+    openSession: (): Duplex<AgentMessage, ManagerMessage> => {
+      const session = world.network.open<AgentMessage, ManagerMessage>(caller, to, (wrap) => {
         const served = world.serving(to);
         served?.clock.enter(() => {
           const stream = world.stops.watch(wrap(served.clock), caller.host, served.clock);
           served.service.session(stream, identity, `${caller.host}:40000`);
         });
         return served !== undefined;
-      }),
+      });
+      return world.contacts.watch(session, caller, to);
+    },
     call: (method, request) =>
       call((service) => service.call(method, copy(request), identity) as ReturnType<Peer['call']>) as never,
     joinRaft: (request) => call((service) => service.joinRaft(copy(request), identity)),

@@ -5,20 +5,35 @@
  *
  * - a container sees the last write to its volume, unless a command gave that data up;
  * - some disk has the last write, unless a command or a fault deleted it;
- * - no container starts beside a departing writer.
+ * - no container starts beside a departing writer;
+ * - only a host that hears no manager runs or starts a container on data that was given up.
  */
 import { defined } from '../../src/lib/defined.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
 import { isTerminal } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
+import { isWanted } from '../../src/tasks/task.ts';
 import type { AgentHost } from './agent-host.ts';
 import type { World } from './world.ts';
 
 const never = Number.POSITIVE_INFINITY;
+/** How long a decision takes to reach a host in a session, over a slow link. */
+const newsMs = 1_000;
+/** The news is stored first, maybe on a slow disk, and a start may be under way by then. */
+const startMs = 1_200;
+/** A stop waits up to ten seconds for routes, then for the drain delay and the container. */
+const stopMs = 15_000;
+/** How long a host waits for a manager after its boot, before it counts as cut off. */
+const bootWaitMs = 10_000;
+/** A command that has had no effect after this long will have none. */
+const consentMs = 20_000;
 
 export const databaseFolder = '/var/lib/postgresql/data';
 
-/** What a command puts in place of a volume's data. Without `text`: whatever is there. */
+/**
+ * What a command puts in place of a volume's data. Without `text`: no files, or those with which
+ * some history has ended. That excludes a torn copy, and one that later writes have outdated.
+ */
 export interface Substitute {
   readonly text?: string;
   readonly host?: string;
@@ -46,7 +61,10 @@ interface History {
   endedAt: number;
 }
 
-/** A command that gives data up. While its outcome is unknown, both the old and the new data count. */
+/**
+ * A command that gives data up. While its outcome is unknown, both the old and the new data count.
+ * It expires if the cluster goes on with the old data.
+ */
 export interface Consent {
   refused(): void;
   /** The new files are there, and the old ones no longer count. */
@@ -83,7 +101,8 @@ export class Files {
   readonly #createdAt = new Map<string, number>();
   readonly #assignedAt = new Map<string, number>();
   readonly #startsFirst = new Set<string>();
-  #writes = 0;
+  /** The history of each write, in their order. */
+  readonly #writes: History[] = [];
 
   constructor(world: World) {
     this.#world = world;
@@ -122,6 +141,13 @@ export class Files {
   /** Whether a container that starts now may find this. */
   isLatest(volume: string, found: string): boolean {
     return this.#of(volume).some(({ endedAt, text = found }) => endedAt === never && text === found);
+  }
+
+  /** Whether both texts are writes to the volume's present data, and `one` came after `other`. */
+  isLater(volume: string, one: string, other: string): boolean {
+    const last = this.#of(volume).findLast(({ isReal }) => isReal);
+    const numbers = [one, other].map((text) => Number(/^write (\d+)/.exec(text)?.[1]));
+    return numbers[0] > numbers[1] && numbers.every((number) => this.#writes[number - 1] === last);
   }
 
   /** The time of the first write to the present data. */
@@ -195,13 +221,20 @@ export class Files {
           this.#world.fail(`${nameOf(use)} starts beside the departing writer ${nameOf(other)} of "${use.volume}"`);
       this.#uses.add(use);
       ended.addEventListener('abort', () => this.#uses.delete(use));
-      this.#access(use, this.#since(use));
+      const history = this.#access(use, this.#since(use));
+      if (history !== undefined) this.#checkStart(use, history);
     }
   }
 
   /** After every step. */
   step(): void {
-    for (const use of this.#uses) this.#access(use, this.#since(use));
+    for (const use of this.#uses) {
+      const history = this.#access(use, this.#since(use));
+      if (history === undefined) continue;
+      if (this.#getInformedMs(use, history) > stopMs)
+        this.#world.violate({ invariant: 'lingers', text: `${nameOf(use)} on "${use.volume}"` });
+      this.#expireConsents(use, history);
+    }
     for (const [volume, histories] of this.#histories) {
       const last = histories.findLast(({ endedAt }) => endedAt === never);
       if (last?.isReal === true && !last.isDeleted && this.hostsWith(volume)?.length === 0)
@@ -222,6 +255,42 @@ export class Files {
     return this.#assignedAt.get(task.id) ?? this.#now;
   }
 
+  /** Returns for how long the host has been hearing that the history has ended. */
+  #getInformedMs({ host }: Use, { endedAt }: History): number {
+    return Math.min(this.#world.contacts.getHeardMs(host.name), this.#now - endedAt - newsMs);
+  }
+
+  #checkStart(use: Use, history: History): void {
+    if (history.endedAt === never) return;
+    const object = (why: string) =>
+      this.#world.violate({ invariant: 'revives', text: `${nameOf(use)} on "${use.volume}", ${why}` });
+    const waitedMs = this.#world.contacts.getWaitAfterBootMs(use.host.name) ?? never;
+    if (waitedMs < bootWaitMs) object(`${waitedMs} ms after a boot`);
+    if (this.#getInformedMs(use, history) > startMs) object('although its host hears the leader');
+  }
+
+  /** Ends the old consents to give this history up, if the leader still wants it written. */
+  #expireConsents({ task, host, volume, writes }: Use, history: History): void {
+    if (!writes || !history.isReal || history.endedAt !== never) return;
+    const unused = this.#of(volume).filter(
+      ({ isReal, endedAt, beganAt }) => !isReal && endedAt === never && beganAt + consentMs < this.#now,
+    );
+    if (unused.length === 0 || this.#world.contacts.getHeardMs(host.name) < newsMs) return;
+    const stored = this.#world.leader()?.process?.store.view.get('task', task.id);
+    if (stored === undefined || !isWanted(stored) || stored.leave !== undefined) return;
+    this.#world.trace(`the consent to give "${volume}" up expires`);
+    for (const consent of unused) consent.endedAt = -1;
+  }
+
+  /** Whether the consent allows the files that the container finds. */
+  #permits({ text, host, hostText }: History, use: Use): boolean {
+    const found = textOf(use);
+    if (text !== undefined) return text === found;
+    if (hostText === found) return true;
+    if (host !== undefined && host !== use.host.name) return false;
+    return found === '' ? hostText === undefined : this.#of(use.volume).some((one) => one.text === found);
+  }
+
   #mustWaitFor(use: Use, other: Use): boolean {
     if (!other.writes || other.host !== use.host || other.volume !== use.volume) return false;
     // An older task shares the folder, and may have got its node just as the command came.
@@ -230,12 +299,12 @@ export class Files {
     return use.isDatabase || ![use, other].some(({ task }) => this.#startsFirst.has(task.id));
   }
 
-  #access(use: Use, since: number): void {
+  /** Reads and writes the folder, and returns its history, unless that is in doubt. */
+  #access(use: Use, since: number): History | undefined {
     const { volume, host } = use;
     const found = textOf(use);
     const open = this.#of(volume).filter(({ endedAt }) => endedAt >= since);
-    const isChosen = (one: History) => (one.host ?? host.name) === host.name || one.hostText === found;
-    const permitted = open.filter((one) => !one.isReal && (one.text ?? found) === found && isChosen(one));
+    const permitted = open.filter((one) => !one.isReal && this.#permits(one, use));
     // A restore may unpack the very text that another host still has.
     const equal = open.filter(({ isReal, text }) => isReal && text === found);
     const isHere = ({ lastHost }: History) => lastHost === host.name;
@@ -247,14 +316,20 @@ export class Files {
       permitted[0];
     if (history === undefined) {
       const last = open.findLast(({ isReal }) => isReal)?.text;
-      return this.#world.fail(`${nameOf(use)} sees ${found || 'nothing'} in "${volume}" instead of ${last}`);
+      this.#world.fail(`${nameOf(use)} sees ${found || 'nothing'} in "${volume}" instead of ${last}`);
+      return undefined;
     }
-    if (!use.writes || host.volumes.paused.has(volume)) return;
+    // A user may return to files that were given up, while their container still runs.
+    const isAllowedAgain =
+      history.endedAt !== never && [...equal, ...permitted].some(({ endedAt }) => endedAt === never);
+    const result = isAllowedAgain ? undefined : history;
+    if (!use.writes || host.volumes.paused.has(volume)) return result;
     this.#realize(volume, history);
-    history.text = `write ${++this.#writes} on ${host.name}`;
+    history.text = `write ${this.#writes.push(history)} on ${host.name}`;
     history.lastHost = host.name;
     history.isDeleted = false;
     host.volumes.disk.contents.set(volume, history.text);
+    return result;
   }
 
   #realize(volume: string, history: History): void {

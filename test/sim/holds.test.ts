@@ -262,7 +262,7 @@ describe('a hold', () => {
   });
 });
 
-test('a new leader starts the services that a restore of 10407aa5 had stopped', async () => {
+test('a new leader starts the services that a restore of 0.2.0 had stopped', async () => {
   const run = await withBackup();
   const stop = run.world.leader().process.store.transact((tx) => {
     const [cluster, db] = [tx.cluster(), tx.serviceByName('db')];

@@ -1,15 +1,21 @@
 /**
  * `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. `--operator` runs
  * only the seeds that have one. `--jobs` is the number of processes, by default one for each core.
+ * With `--strict`, as on CI's fixed seeds, poor advice after a recovery fails instead of being
+ * counted. `--overlaps` lists the seeds on which each pair of operations has met.
  * Exit code 1: at least one seed failed.
  */
-import { fork } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { groupBy } from '../../src/lib/group-by.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { optionsOf, play, type Result } from './seeds.ts';
+
+/** Node.js keeps signals of `AbortSignal.any` that have a listener, and with them each world. */
+const seedsPerProcess = 100;
 
 const { values } = parseArgs({
   options: {
@@ -17,11 +23,13 @@ const { values } = parseArgs({
     seeds: { type: 'string' },
     jobs: { type: 'string', default: String(availableParallelism()) },
     trace: { type: 'boolean', default: false },
+    strict: { type: 'boolean', default: false },
+    overlaps: { type: 'boolean', default: false },
     operator: { type: 'boolean', default: false },
   },
 });
 const print = (line: string) => void process.stdout.write(`${line}\n`);
-const options = values.trace ? { onTrace: print } : {};
+const options = { isStrict: values.strict, ...(values.trace && { onTrace: print }) };
 
 if (process.send === undefined) await playAll();
 else process.on('message', (seed: number) => void play(seed, options).then((result) => process.send?.(result)));
@@ -34,32 +42,56 @@ async function playAll(): Promise<void> {
   // The lines of two traces would mix.
   const jobs = values.trace ? 1 : Math.min(Number(values.jobs), seeds.length);
   const began = realClock.monotonic();
-  const results: Result[] = [];
-  const work = async (run: (seed: number) => Promise<Result>) => {
-    for (let seed = seeds.shift(); seed !== undefined; seed = seeds.shift()) {
-      const result = await run(seed);
-      results.push(result);
-      if (result.failure !== undefined) print(result.failure);
-    }
+  const results = new Map<number, Result>();
+  const note = (seed: number, result: Result) => {
+    results.set(seed, result);
+    for (const { family, text } of result.poorAdvice)
+      print(`seed ${seed} gets poor advice [${family}] ${text.replaceAll('\n', '; ')}`);
+    if (result.failure !== undefined) print(result.failure);
   };
-  if (jobs === 1) await work((seed) => play(seed, options));
-  else await Promise.all(Array.from({ length: jobs }, () => inChild(work)));
-  const passed = results.filter(({ failure }) => failure === undefined).length;
-  const perMinute = Math.round((results.length * 60_000) / (realClock.monotonic() - began));
-  print(`${passed} of ${results.length} seeds passed; ${perMinute} seeds per minute`);
-  process.exitCode = passed < results.length ? 1 : 0;
+  if (jobs === 1 && seeds.length <= seedsPerProcess) for (const seed of seeds) note(seed, await play(seed, options));
+  else await Promise.all(Array.from({ length: jobs }, () => playInChildren(seeds, note)));
+  printFamilies(results);
+  const passed = [...results.values()].filter(({ failure }) => failure === undefined).length;
+  const perMinute = Math.round((results.size * 60_000) / (realClock.monotonic() - began));
+  print(`${passed} of ${results.size} seeds passed; ${perMinute} seeds per minute`);
+  process.exitCode = passed < results.size ? 1 : 0;
 }
 
-async function inChild(work: (run: (seed: number) => Promise<Result>) => Promise<void>): Promise<void> {
-  const child = fork(fileURLToPath(import.meta.url), process.argv.slice(2));
-  const ended = new AbortController();
-  child.once('exit', () => ended.abort(new Error('a process of the simulator has ended early')));
-  await work(async (seed) => {
-    child.send(seed);
-    const [result] = await once(child, 'message', { signal: ended.signal });
-    return result;
+function printFamilies(results: ReadonlyMap<number, Result>): void {
+  const findings = [...results].flatMap(([seed, { kind, poorAdvice, overlaps }]) => {
+    const titles = new Set(poorAdvice.map(({ family }) => `poor advice [${family}]`));
+    if (kind !== undefined) titles.add(`failed [${kind}]`);
+    if (values.overlaps) for (const pair of overlaps) titles.add(`overlap [${pair}]`);
+    return [...titles].map((title) => ({ title, seed }));
   });
-  child.disconnect();
+  for (const [title, members] of groupBy(findings, (one) => one.title))
+    print(`${title}: ${members.length} (${members.map(({ seed }) => seed).join(', ')})`);
+}
+
+/** Takes seeds off the list until it is empty, with one process after the other. */
+async function playInChildren(seeds: number[], note: (seed: number, result: Result) => void): Promise<void> {
+  while (seeds.length > 0) {
+    const child = fork(fileURLToPath(import.meta.url), process.argv.slice(2));
+    for (let count = 0; count < seedsPerProcess && child.connected; count++) {
+      const seed = seeds.shift();
+      if (seed === undefined) break;
+      note(seed, await playIn(child, seed));
+    }
+    if (child.connected) child.disconnect();
+  }
+}
+
+/** Has the child play the seed. If the child dies, only that seed fails. */
+async function playIn(child: ChildProcess, seed: number): Promise<Result> {
+  const answered = new AbortController();
+  child.send(seed);
+  const [result] = await Promise.race(
+    ['message', 'disconnect'].map((event) => once(child, event, { signal: answered.signal })),
+  );
+  answered.abort();
+  const failure = `seed ${seed} failed [crash]: its process has ended`;
+  return result ?? { failure, kind: 'crash', poorAdvice: [], overlaps: [] };
 }
 
 function range(text: string): number[] {

@@ -383,7 +383,7 @@ test('after a recovery, an old copy is not offered while a node that may have th
   run.host('a2').powerOff();
   await restore();
   await run.world.pass(45_000);
-  expect(run.waits()).toContain('the later files may be on node a2: start it');
+  expect(run.waits()).toContain('the later files may be on node a2; start node a2');
   expect(run.waits()).not.toContain('mark.json');
 });
 
@@ -398,7 +398,7 @@ test('no task starts on the old copy, even when the real one is gone', async () 
   await run.world.pass(20_000);
   expect(run.at()).toBeUndefined();
   expect(run.waits()).toMatch(
-    /only as a copy that a move left\); to use that copy, .* worker\/volumes\/data\/mark.json/,
+    /only as a copy that a move left\); to use the old copy on node a1, .* worker\/volumes\/data\/mark.json/,
   );
 });
 

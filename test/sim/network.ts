@@ -1,4 +1,8 @@
-/** The simulated network: partitions and latency, and the streams and calls subject to them. */
+/**
+ * The simulated network: partitions and latency, and the streams and calls subject to them. They
+ * fail as those of `src/rpc` do: only `unavailable` says that a request never left, and a server
+ * cannot rely on an error to tell it that its client has failed.
+ */
 import type { Clock } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
@@ -34,6 +38,8 @@ export class SimNetwork {
   readonly #slow = new Set<string>();
   #connections: Connection[] = [];
   readonly #calls = new Set<Call>();
+  readonly #bootedAt = new Map<string, number>();
+  #failedClients = 0;
 
   /** The maximum one-way latency. */
   readonly #latencyMaxMs: number;
@@ -90,8 +96,12 @@ export class SimNetwork {
 
   /** Power is back, or was never off. */
   boot(host: string): void {
-    this.#down.delete(host);
+    if (this.#down.delete(host)) this.#bootedAt.set(host, this.#clock.monotonic());
     this.#update();
+  }
+
+  getBootTime(host: string): number {
+    return this.#bootedAt.get(host) ?? 0;
   }
 
   healAll(): void {
@@ -121,12 +131,19 @@ export class SimNetwork {
     };
     const near = new GuardedDuplex(pair.left, caller, closed);
     this.#clock.timer(this.delay(from, to), () => {
-      if (this.reaches(from, to) && accept((server) => new GuardedDuplex(pair.right, server, closed))) return;
+      const wrap = (server: ProcessClock) =>
+        new GuardedDuplex(pair.right, server, closed, () => this.#blurFailure(from));
+      if (this.reaches(from, to) && accept(wrap)) return;
       pair.cut(new ClusterError('unavailable', `${to} cannot be reached`));
       connection.openEnds = 1;
       closed();
     });
     return near;
+  }
+
+  /** Returns what a server sees of a client that has died or cancelled: mostly a clean end. */
+  #blurFailure(client: string): Error | undefined {
+    return ++this.#failedClients % 3 === 0 ? new ClusterError('unavailable', `${client} closed the stream`) : undefined;
   }
 
   /**
@@ -171,8 +188,7 @@ export class SimNetwork {
     }
     for (const call of [...this.#calls]) {
       if (call.from === host) this.#calls.delete(call);
-      else if (call.to === host && this.reaches(call.from, host))
-        call.fail(new ClusterError('unavailable', `${host} closed the connection`));
+      else if (call.to === host && this.reaches(call.from, host)) call.fail(makeGoneError(host));
     }
     this.#update();
   }
@@ -186,11 +202,15 @@ export class SimNetwork {
   #update(): void {
     for (const { from, to, pair, dead } of this.#connections) {
       const open = this.reaches(from, to);
-      if (open && dead) pair.cut();
+      if (open && dead) pair.cut(makeGoneError(to));
       else pair.stall(!open);
     }
     this.#connections = this.#connections.filter(({ from, to, dead }) => !(dead && this.reaches(from, to)));
   }
+}
+
+function makeGoneError(server: string): ClusterError {
+  return new ClusterError('deadline', `${server} went away before it answered`);
 }
 
 /** Messages are serialised, so the two ends share no objects. */
@@ -205,13 +225,20 @@ class GuardedDuplex<Out, In> implements Duplex<Out, In> {
   readonly #process: ProcessClock;
   #outcome: { readonly error: Error | undefined } | undefined;
   #handle: ((error: Error | undefined) => void) | undefined;
+  #ownError: Error | undefined;
 
-  constructor(inner: Duplex<Out, In>, process: ProcessClock, closed: () => void) {
+  /** `perceive` returns what this end sees of an error that is not its own. */
+  constructor(
+    inner: Duplex<Out, In>,
+    process: ProcessClock,
+    closed: () => void,
+    perceive = (error: Error): Error | undefined => error,
+  ) {
     this.#inner = inner;
     this.#process = process;
     inner.onClose((error) => {
       closed();
-      this.#outcome = { error };
+      this.#outcome = { error: error === undefined || error === this.#ownError ? error : perceive(error) };
       this.#process.enter(() => this.#tell());
     });
   }
@@ -230,6 +257,7 @@ class GuardedDuplex<Out, In> implements Duplex<Out, In> {
   }
 
   close(error?: Error): void {
+    this.#ownError ??= error;
     if (this.#process.alive) this.#inner.close(error);
   }
 

@@ -3,6 +3,7 @@
  * cluster.
  */
 import { describe, expect, test } from 'vitest';
+import { Run, specOf } from './run.ts';
 import { World } from './world.ts';
 
 const seeds = [1, 2, 3, 4, 5, 6];
@@ -121,4 +122,23 @@ describe('a cluster that has lost all managers', () => {
     world.checkers.final();
     expect(new Set(world.managers.map(({ group }) => group)).size).toBe(1);
   });
+});
+
+test('a restored task runs again whose node has stopped it in mid-boot, and then lost its records', async () => {
+  const run = new Run(2);
+  const host = run.host('a1');
+  await run.world.setUp();
+  await run.put(specOf('web', [], ['node.hostname==a1']), 3_000);
+  const [task] = run.view.tasksOfService(run.view.serviceByName('web').id);
+  const restore = await run.backUp();
+  host.powerOff();
+  // An agent prepares the task after the boot, and hears of its replacement before the start.
+  const controller = host.executor.controller(task, {});
+  run.world.run(controller.prepare(new AbortController().signal).then(() => controller.shutdown()));
+  await run.world.pass(1_000);
+  host.loseDisk();
+  await restore();
+  host.start();
+  await run.world.until(() => run.world.wrongService(), 30_000);
+  expect(host.executor.running()).toContain(task.id);
 });

@@ -13,7 +13,7 @@ import { ClusterError } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
 import { parseRuns, type Run } from '../../src/manager/backups/catalogue.ts';
 import type { Repository, Snapshot } from '../../src/manager/backups/repository.ts';
-import type { Archive } from './archives.ts';
+import { type Archive, unpack } from './archives.ts';
 import { clusterId } from './dialer.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
@@ -110,8 +110,8 @@ export class SimRepository {
     };
   }
 
-  #archiveIn(id: string): Archive {
-    return JSON.parse(String(this.#bytes.get(id)));
+  #archiveIn(id: string): Archive | undefined {
+    return unpack(this.#bytes.get(id));
   }
 
   #checkRun(manifest: Snapshot, process: ProcessClock): void {
@@ -122,8 +122,8 @@ export class SimRepository {
     this.#beganAt.set(run.id, beganAt - this.#world.clock.now() + this.#world.clock.monotonic());
     const moments = new Map<string, number>();
     for (const { volume, snapshot, slots, hostname } of run.volumes) {
-      if (!String(this.#bytes.get(snapshot.id)).endsWith('}')) return fail(`offers a cut archive of ${volume}`);
       const archive = this.#archiveIn(snapshot.id);
+      if (archive === undefined) return fail(`offers a cut archive of ${volume}`);
       if (archive.volume !== volume) fail(`offers ${archive.volume} as ${volume}`);
       if (!archive.wasLatest || archive.copiedAt < beganAt) fail(`offers old files of ${volume}: ${archive.text}`);
       moments.set(`${hostname} ${slots.join()} ${volume}`, archive.copiedAt);

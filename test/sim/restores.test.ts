@@ -1,5 +1,6 @@
 /** The disks are further than a restored store. `Files` checks what each container finds. */
 import { expect, test } from 'vitest';
+import { withBackup } from './backup-run.ts';
 import { Run, specOf, withDb } from './run.ts';
 
 async function emptyCluster(): Promise<Run> {
@@ -160,5 +161,17 @@ test.each(['copying', 'stopping', 'verifying', 'switched'] as const)(
     await restore();
     await run.world.pass(45_000);
     expect(run.world.wrongService()).toBeUndefined();
+  },
+);
+
+test.each(['volume restore', 'task move'])(
+  '%s is not refused for a constraint that the service has dropped',
+  async (verb) => {
+    const run = await withBackup();
+    if (verb === 'task move') {
+      run.world.files.giveUp('data', { text: '' });
+      expect(await run.call('task.move', { task: 'db.1', node: 'a2', withoutData: true })).toBe('');
+    } else expect((await run.restore('data', { force: true, node: 'a2' })).Failures).toEqual([]);
+    await run.until('db runs on a2', () => run.at() === 'a2');
   },
 );

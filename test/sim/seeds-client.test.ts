@@ -22,6 +22,7 @@ if (isAll)
     const args = ['-C', 'source', '--import', 'tsx', main, '--seeds', range];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], signal });
     const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
-    const lines = output.split('\n').filter((line) => line !== '' && !line.includes('meets a known fault'));
+    process.stdout.write(output);
+    const lines = output.split('\n').filter((line) => line !== '' && !line.includes('poor advice ['));
     expect([lines, code]).toEqual([[expect.stringContaining(`${newCount} of ${newCount} seeds passed`)], 0]);
   });

@@ -1,9 +1,13 @@
 /** What a seed stands for, and how it is played. */
-import { SimulationFailure, World, type WorldOptions } from './world.ts';
+import { type PoorAdvice, SimulationFailure } from './violations.ts';
+import { World, type WorldOptions } from './world.ts';
 
 export interface Result {
   /** With the command that repeats it. */
   readonly failure: string | undefined;
+  /** Of the invariant that has failed. */
+  readonly kind: string | undefined;
+  readonly poorAdvice: readonly PoorAdvice[];
   /** The pairs of operations that have overlapped. */
   readonly overlaps: readonly string[];
 }
@@ -24,15 +28,23 @@ export function firstSeeds(count: number, hasOperator: boolean): readonly number
   return seeds;
 }
 
-export async function play(seed: number, options: WorldOptions = {}): Promise<Result> {
-  const world = new World(seed, { ...optionsOf(seed), ...options });
-  const failure = await world.simulate().then(
-    () => undefined,
-    (error: unknown) => {
-      const reason = error instanceof SimulationFailure ? error.message : error instanceof Error ? error.stack : error;
-      return `seed ${seed} failed ${String(reason)}\n  replay: npm run sim -- --seed ${seed} --trace`;
-    },
-  );
+interface PlayOptions extends WorldOptions {
+  /** False: poor advice after a recovery of the cluster is only counted. */
+  readonly isStrict?: boolean;
+}
+
+export async function play(seed: number, { isStrict = true, ...options }: PlayOptions = {}): Promise<Result> {
+  const poorAdvice: PoorAdvice[] = [];
+  const onPoorAdvice = (advice: PoorAdvice) => void poorAdvice.push(advice);
+  const world = new World(seed, { ...optionsOf(seed), ...options, ...(!isStrict && { onPoorAdvice }) });
+  const error = await world.simulate().then(() => undefined, toFailure);
+  const replay = `npm run sim -- --seed ${seed}${isStrict ? ' --strict' : ''} --trace`;
+  const failure = error && `seed ${seed} failed [${error.kind}] ${error.message}\n  replay: ${replay}`;
   const overlaps = [...(world.operator?.overlaps.seen ?? [])].map((pair) => pair.join(' and '));
-  return { failure, overlaps };
+  return { failure, kind: error?.kind, poorAdvice, overlaps };
+}
+
+function toFailure(error: unknown): SimulationFailure {
+  if (error instanceof SimulationFailure) return error;
+  return new SimulationFailure(String(error instanceof Error ? error.stack : error), 'exception');
 }

@@ -3,7 +3,10 @@ import type { World } from './world.ts';
 
 export const invariants = {
   stops: 'a command on a volume stops a task that does not mount it',
-  respecs: 'a command on a volume changes the spec that runs',
+  respecs: 'a fault or a command on a volume changes the spec that runs',
+  breaks: 'a release that cannot be pulled stops the task before it',
+  revives: 'a container starts on files that were given up',
+  lingers: 'a container stays on files that were given up',
   hides: 'a command that fails has changed files, and does not say so',
   overwrites: 'a restore without --force replaces files that are in reach',
   drops: 'a node drops the packets of another',
@@ -16,6 +19,25 @@ export const invariants = {
 export interface Violation {
   readonly invariant: keyof typeof invariants;
   readonly text: string;
+}
+
+/** Advice that has not got its service running, and has done no other harm. */
+export interface PoorAdvice {
+  readonly family: string;
+  readonly text: string;
+}
+
+export class SimulationFailure extends Error {
+  override readonly name = 'SimulationFailure';
+  /** The name of the invariant or, if it has none, of the file that checks it. */
+  readonly kind: string;
+
+  constructor(message: string, kind?: string) {
+    super(message);
+    // The first frame is that of `World.fail`.
+    const [, caller] = (this.stack ?? '').replace(message, '').matchAll(/([\w-]+)(?:\/index)?\.ts:\d+/g);
+    this.kind = kind ?? caller?.[1] ?? 'other';
+  }
 }
 
 /** A command has failed with `said`, after it changed the files of `volume` on `host`. */

@@ -25,6 +25,7 @@ import type { NetworkStateDriver } from '../../src/worker/network/network-driver
 import { AgentHost } from './agent-host.ts';
 import { Checkers } from './checkers.ts';
 import { Client } from './client.ts';
+import { Contacts } from './contacts.ts';
 import { Owners } from './data.ts';
 import { DataPaths } from './data-path.ts';
 import { Faults } from './faults.ts';
@@ -37,12 +38,8 @@ import type { ProcessClock } from './process-clock.ts';
 import { Restores } from './restores.ts';
 import { downLimitMs, Silence } from './silence.ts';
 import { Stops } from './stops.ts';
-import { invariants, type Violation } from './violations.ts';
+import { invariants, type PoorAdvice, SimulationFailure, type Violation } from './violations.ts';
 import { Workload } from './workload.ts';
-
-export class SimulationFailure extends Error {
-  override readonly name = 'SimulationFailure';
-}
 
 /** Broken on purpose, to prove that the checkers see it. */
 export interface Sabotage {
@@ -53,6 +50,8 @@ export interface Sabotage {
 }
 
 export interface WorldOptions {
+  /** Fewer hosts make a run without faults cheaper. */
+  readonly size?: { readonly managers: number; readonly agents: number };
   readonly sabotage?: Sabotage;
   /** Gets every line of the event log. */
   readonly onTrace?: (line: string) => void;
@@ -66,6 +65,8 @@ export interface WorldOptions {
   readonly staysAway?: boolean;
   /** One of those other users turns the tunnel on and off. */
   readonly changesDataPath?: boolean;
+  /** Gets the poor advice after a recovery of the cluster, which otherwise fails the run. */
+  readonly onPoorAdvice?: (advice: PoorAdvice) => void;
 }
 
 const stepMs = 20;
@@ -95,6 +96,8 @@ export class World {
   readonly client: Client;
   readonly faults: Faults;
   readonly dataPaths: DataPaths;
+  readonly onPoorAdvice: WorldOptions['onPoorAdvice'];
+  readonly contacts = new Contacts(this);
   readonly files = new Files(this);
   readonly restores = new Restores(this);
   readonly silence = new Silence(this);
@@ -115,18 +118,21 @@ export class World {
   #failure: SimulationFailure | undefined;
 
   constructor(seed: number, options: WorldOptions = {}) {
-    onBrokenInvariant((error) => this.fail(error.stack ?? error.message));
+    onBrokenInvariant((error) => this.fail(error.stack ?? error.message, 'assertion'));
     this.#onTrace = options.onTrace;
+    this.onPoorAdvice = options.onPoorAdvice;
     this.sabotage = options.sabotage ?? {};
     this.root = options.root;
     this.#awayMs = options.staysAway === true ? downLimitMs + 10_000 : 0;
     this.random = seededRandom(seed * 8 + 1);
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
     this.stops = new Stops(this);
-    this.managers = [1, 2, 3].map((number) => new ManagerHost(this, number));
+    const { managers, agents } = options.size ?? { managers: 3, agents: 5 };
+    const countTo = (length: number) => Array.from({ length }, (_, at) => at + 1);
+    this.managers = countTo(managers).map((number) => new ManagerHost(this, number));
     const shared = options.hasAgentOnManager === true ? this.managers[0] : undefined;
-    this.agents = [1, 2, 3, 4, 5].map((number) =>
-      number === 5 && shared !== undefined ? new ManagerAgent(this, number, shared) : new AgentHost(this, number),
+    this.agents = countTo(agents).map((number) =>
+      number === agents && shared !== undefined ? new ManagerAgent(this, number, shared) : new AgentHost(this, number),
     );
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
@@ -260,14 +266,14 @@ export class World {
   }
 
   /** The run has failed: it ends after the step under way. */
-  fail(reason: string): void {
+  fail(reason: string, kind?: string): void {
     if (this.#failure !== undefined) return;
     this.trace(`FAILED: ${reason}`);
-    this.#failure = new SimulationFailure(`at ${this.clock.monotonic()} ms: ${reason}`);
+    this.#failure = new SimulationFailure(`at ${this.clock.monotonic()} ms: ${reason}`, kind);
   }
 
   violate({ invariant, text }: Violation): void {
-    this.fail(`${invariants[invariant]}: ${text}`);
+    this.fail(`${invariants[invariant]}: ${text}`, invariant);
   }
 
   trace(line: string): void {
@@ -284,7 +290,7 @@ export class World {
       debug: write('debug'),
       info: write('info'),
       warn: write('warn'),
-      error: (message, fields) => this.fail(`[${part}] ${message} ${show(fields)}`),
+      error: (message, fields) => this.fail(`[${part}] ${message} ${show(fields)}`, 'logged error'),
       part: (inner) => this.logOf(`${part} ${inner}`),
     };
   }
@@ -292,7 +298,7 @@ export class World {
   /** Runs `work` in the background. A rejection fails the run. */
   run(work: Promise<void>): void {
     work.catch((error: unknown) =>
-      this.fail(error instanceof Error ? (error.stack ?? error.message) : messageOf(error)),
+      this.fail(error instanceof Error ? (error.stack ?? error.message) : messageOf(error), 'exception'),
     );
   }
 
@@ -450,7 +456,7 @@ export class World {
     const voters = () => this.leader()?.process?.raft.status().conf.voters.length;
     await this.until(
       () =>
-        voters() === 3 && this.managers.every((host) => host.process !== undefined)
+        voters() === this.managers.length && this.managers.every((host) => host.process !== undefined)
           ? undefined
           : 'managers have not joined',
       setUpLimitMs,
@@ -529,13 +535,14 @@ export class World {
   async until(why: () => string | undefined, limitMs: number): Promise<void> {
     const end = this.clock.monotonic() + limitMs;
     for (let missing = why(); missing !== undefined; missing = why()) {
-      if (this.clock.monotonic() >= end) this.fail(`not after ${limitMs} ms: ${missing}`);
+      if (this.clock.monotonic() >= end) this.fail(`not after ${limitMs} ms: ${missing}`, 'convergence');
       await this.#step();
     }
   }
 
   async #step(): Promise<void> {
     await this.clock.advance(stepMs);
+    this.contacts.step();
     this.checkers.step();
     this.silence.step();
     this.#throwIfFailed();

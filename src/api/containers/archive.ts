@@ -1,10 +1,11 @@
 /** `docker cp`. The container's node does the work, see `worker/containerd/copies.ts`. */
+
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid, isKind, messageOf } from '../../lib/errors.ts';
-import type { CopyRequest, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
+import type { CopyRequest, FromNode, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
 import { noSuchFile } from '../../model/messages/node-stream.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
@@ -95,10 +96,15 @@ async function transferOf(open: () => Promise<NodeStream>, request: CopyRequest)
   }
 }
 
-export async function* exchange(stream: NodeStream, input: Readable | undefined): AsyncGenerator<Buffer> {
+export async function* exchange(
+  stream: NodeStream,
+  input: Readable | undefined,
+  onMessage?: (message: FromNode) => void,
+): AsyncGenerator<Buffer> {
   let isDone = false;
-  stream.onMessage(({ kind }) => {
-    isDone ||= kind === 'exit';
+  stream.onMessage((message) => {
+    isDone ||= message.kind === 'exit';
+    onMessage?.(message);
   });
   if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));
   for await (const { bytes } of stream.chunks()) yield Buffer.from(bytes);

@@ -2,8 +2,10 @@
  * Backup, restore and recovery routes. Recovery itself is `POST /swarm/init` with
  * `ForceNewCluster`.
  */
+
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import type { AddressRequest, RecoveryReport } from '../../model/messages/control.ts';
 import { time } from '../common.ts';
@@ -44,8 +46,13 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
       refuseMember(context);
       if (!Buffer.isBuffer(request.body)) throw invalid("restic's variables are missing");
       const asked = { text: request.body.toString(), at: param(request, 'at'), ...addressesOf(request) };
-      const { nodeId, run } = await node[method](asked);
-      return respond.json(reply, { NodeID: nodeId, BackupID: run.id, CreatedAt: time(run.at) });
+      const { nodeId, run, warnings: Warnings = [] } = await node[method](asked);
+      return respond.json(reply, {
+        NodeID: nodeId,
+        BackupID: run.id,
+        CreatedAt: time(run.at),
+        ...nonEmpty({ Warnings }),
+      });
     });
 }
 

@@ -16,7 +16,7 @@ import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countTasks } from '../../tasks/count.ts';
-import { holdOf } from '../../tasks/migration.ts';
+import { findMigrationWait } from '../../tasks/migration.ts';
 import { serviceOutcome } from '../../tasks/outcome.ts';
 import { head, time } from '../common.ts';
 import { scheduleFields } from './schedule.ts';
@@ -145,7 +145,7 @@ export function serviceStatus(
   problems: readonly Problem[],
 ): ApiService['ServiceStatus'] {
   const { running, desired, completed } = countTasks(view, service);
-  const hold = holdOf(view, service);
+  const migrationWait = findMigrationWait(view, service);
   const texts = (...codes: string[]) => problems.flatMap(({ code, text }) => (codes.includes(code) ? text : []));
   const [DataWaits, DataCopies] = [texts('volume-unavailable', 'volume-moving', 'volume-held'), texts('second-copy')];
   return {
@@ -153,7 +153,7 @@ export function serviceStatus(
     DesiredTasks: desired,
     CompletedTasks: completed,
     Outcome: serviceOutcome(view, service),
-    ...(hold !== undefined && { Held: { Message: hold.text, HasFailed: hold.hasFailed } }),
+    ...(migrationWait !== undefined && { Held: { Message: migrationWait.text, HasFailed: migrationWait.hasFailed } }),
     ...nonEmpty({ Problems: problems }),
     ...defined({ Crowded: texts('crowded')[0], RouteProblem: texts('route-fault')[0] }),
     ...(DataWaits.length + DataCopies.length > 0 && { TsCluster: { DataWaits, DataCopies } }),

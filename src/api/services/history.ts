@@ -8,7 +8,7 @@ import type { ApiRevision } from '../../model/messages/api-types.ts';
 import type { Service } from '../../model/objects.ts';
 import { currentRevision, findBuild, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { holdOf } from '../../tasks/migration.ts';
+import { findMigrationWait } from '../../tasks/migration.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -39,7 +39,10 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
 
 /** The current spec, then earlier ones, newest first. */
 function history(view: ClusterView, service: Service): readonly ApiRevision[] {
-  const current = { ...currentRevision(service), ...(holdOf(view, service) && { outcome: 'held by a migration' }) };
+  const current = {
+    ...currentRevision(service),
+    ...(findMigrationWait(view, service) && { outcome: 'held by a migration' }),
+  };
   return [current, ...revisionsOf(view, service.id).toReversed()].map((revision) => ({
     Revision: revision.number,
     Since: time(revision.since),

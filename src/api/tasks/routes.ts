@@ -1,12 +1,13 @@
 import type { FastifyInstance } from 'fastify';
 import { exitReasonOf } from '../../legacy/reports.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
 import { type Rebalancing } from '../../model/rebalancing.ts';
 import { stateName, stateOf } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { explainTask } from '../../problems/explain.ts';
+import { explainError, type MoveContext, prepareAdvice } from '../../scheduler/index.ts';
 import { taskName } from '../../tasks/name.ts';
 import { outputField } from '../../tasks/output.ts';
 import { isRemnant } from '../../tasks/task.ts';
@@ -23,7 +24,10 @@ const knownJson = memoJson((task: Task) => convertTask(task));
 /** Caches the JSON of tasks on down nodes, which clients read often. */
 const unknownJson = new WeakMap<Task, { readonly node: Node; readonly json: string }>();
 
-function taskJson(view: ClusterView, task: Task, withOutput: boolean): string {
+function taskJson(reading: MoveContext, stored: Task, withOutput: boolean): string {
+  const { view } = reading;
+  const err = explainError(reading, stored);
+  const task = err === stored.status.err ? stored : { ...stored, status: { ...stored.status, err } };
   if (!withOutput || task.output === undefined) return withAttachments(view, task, ownJson(view, task));
   const plain = convertTask(task);
   const isNeverHealthy = task.runningSince === undefined && exitReasonOf(task.status) === 'unhealthy container';
@@ -54,9 +58,12 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
     const view = freshView(context);
     const text = param(request, 'filters');
     const withOutput = flag(request, 'output');
+    const now = context.clock.now();
+    // Advice names the age of a backup.
+    const key = `tasks ${Math.floor(now / 60_000)} ${withOutput} ${text}`;
     return respond.buffer(
       reply,
-      cache.get(view, `tasks ${withOutput} ${text}`, () => listTasks(view, text, withOutput)),
+      cache.get(view, key, () => listTasks(prepareAdvice(view, now), text, withOutput)),
     );
   });
 
@@ -67,8 +74,11 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.post('/tscluster/tasks/:id/move', async (request, reply) => {
     const to = { withoutData: flag(request, 'withoutData'), ...defined({ node: param(request, 'node') || undefined }) };
-    const { hostname } = await controlOf(context, request).call('task.move', { task: pathId(request), ...to });
-    return respond.json(reply, { Hostname: hostname });
+    const { hostname, warnings = [] } = await controlOf(context, request).call('task.move', {
+      task: pathId(request),
+      ...to,
+    });
+    return respond.json(reply, { Hostname: hostname, ...nonEmpty({ Warnings: warnings }) });
   });
 
   app.get('/tscluster/rebalance', (_, reply) => {
@@ -88,11 +98,13 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.get('/tasks/:id', (request, reply) => {
     const view = freshView(context);
-    return respond.buffer(reply, Buffer.from(taskJson(view, lookup(view, 'task', pathId(request)), true)));
+    const reading = prepareAdvice(view, context.clock.now());
+    return respond.buffer(reply, Buffer.from(taskJson(reading, lookup(view, 'task', pathId(request)), true)));
   });
 }
 
-function listTasks(view: ClusterView, text: string, withOutput: boolean): string {
+function listTasks(reading: MoveContext, text: string, withOutput: boolean): string {
+  const { view } = reading;
   const filters = parseFilters(text, filterKeys);
   const services = resolve(view, filters, 'service');
   const nodes = resolve(view, filters, 'node');
@@ -102,7 +114,7 @@ function listTasks(view: ClusterView, text: string, withOutput: boolean): string
     if (services !== undefined && !services.has(task.serviceId)) continue;
     if (nodes !== undefined && !nodes.has(task.nodeId)) continue;
     if (!isDesired(stateName(task.desired))) continue;
-    if (!isRemnant(task) && matches(view, task, filters)) items.push(taskJson(view, task, withOutput));
+    if (!isRemnant(task) && matches(view, task, filters)) items.push(taskJson(reading, task, withOutput));
   }
   return jsonArray(items);
 }

@@ -1,4 +1,5 @@
 /** `volume export` and `volume import`. This manager chooses the node, and passes the bytes on. */
+
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -8,7 +9,7 @@ import { claimsKind } from '../../model/claim.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
 import { errorTrailer, type VolumeImported } from '../../model/messages/api-types.ts';
-import type { ArchiveRequest } from '../../model/messages/node-stream.ts';
+import { type ArchiveRequest, describeChanges } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -21,6 +22,7 @@ import { begun, exchange } from '../containers/archive.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
+import { toWarningsHeader } from '../warnings.ts';
 
 export function volumeArchiveRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/tscluster/volumes/:id/archive', { exposeHeadRoute: false }, async (request, reply) => {
@@ -113,7 +115,10 @@ async function* relay(context: ApiContext, reply: FastifyReply, node: Node, aske
     if (reply.raw.destroyed) stream.close();
     reply.raw.once('close', () => stream.close());
     stream.send(asked);
-    yield* exchange(stream, input);
+    yield* exchange(stream, input, (message) => {
+      if (message.kind === 'working' && message.changed !== undefined)
+        reply.raw.addTrailers(toWarningsHeader([describeChanges(message.changed)]));
+    });
   } catch (cause) {
     const { kind, message } = toClusterError(cause);
     throw new ClusterError(kind, `cannot ${action} volume "${asked.name}" on node ${host}: ${message}`, { cause });

@@ -3,6 +3,7 @@ import { memoryDescription } from '../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
 import { assignedTask } from '../../worker/testing/tasks.ts';
 import { filters, TestApi, web } from '../testing/fake-node.ts';
+import { listPrunableCopies } from './routes.ts';
 
 const nfs = { type: 'nfs', device: 'nas:/srv', o: 'nfsvers=4,password=hush' };
 let api: TestApi;
@@ -159,4 +160,14 @@ describe('a volume that was created', () => {
   ])('is refused: %j', async (more, status, message) => {
     expect(await api.post('/volumes/create', { Name: 'bad', ...more })).toMatchObject({ status, body: { message } });
   });
+});
+
+test.each([
+  [1, 1],
+  [2, 1],
+  [3, 0],
+])('beside an unmarked copy of generation 2, a prune finds of generation %i this many old ones: %i', (old, count) => {
+  const copy = (generation: number) => ({ name: 'data', createdAt: 1, stamp: { lineage: 'main', generation } });
+  const volumes = [copy(2), { ...copy(old), mark: { state: 'old', moveId: 'm' } }];
+  expect(listPrunableCopies({ volumes, silent: [] }, 'data')).toHaveLength(count);
 });

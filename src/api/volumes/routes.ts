@@ -11,12 +11,14 @@ import type { VolumeOnNode } from '../../model/volume.ts';
 import { anonymousLabel, type VolumeList } from '../../model/volume.ts';
 import { parseSlot } from '../../tasks/name.ts';
 import { describeMove, listActiveMoves, toMoveDocument } from '../../volumes/moves.ts';
+import { compareCopies } from '../../volumes/order.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
+import { toWarningsHeader } from '../warnings.ts';
 import { volumeArchiveRoutes } from './archive.ts';
 import { toVolumeDocument, toVolumeDocuments, type VolumeDocument } from './convert.ts';
 import { describeSparedCopies } from './spared.ts';
@@ -67,12 +69,12 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
   app.delete('/volumes/:id', async (request, reply) => {
     const node = param(request, 'node');
     const only = node === '' ? {} : { node };
-    await controlOf(context, request).call('volume.remove', {
+    const { warnings } = await controlOf(context, request).call('volume.remove', {
       name: pathId(request),
       force: flag(request, 'force'),
       ...only,
     });
-    return respond.empty(reply, 204);
+    return respond.empty(reply.headers(toWarningsHeader(warnings)), 204);
   });
 
   app.post('/volumes/prune', async (request, reply) => {
@@ -171,10 +173,17 @@ export function listPrunableCopies({ volumes, silent }: VolumeList, name: string
   const atHand = volumes.filter((one) => !silent.includes(one.hostname) && one.claim?.state !== 'missing');
   return atHand
     .filter((one) => one.name === name)
-    .flatMap(({ mark, createdAt, hostname, nodeId, sizeBytes: bytes = 0 }) => {
+    .flatMap((reported) => {
+      const { mark, stamp, createdAt, hostname, nodeId, sizeBytes: bytes = 0 } = reported;
+      // After a recovery, the unmarked copy may be the earlier one.
+      const isLater = (real: VolumeOnNode) =>
+        real.stamp?.lineage !== stamp?.lineage ||
+        compareCopies({ claim: real.claim, reported: real }, { reported }) === 'later';
       const isCurrent = (real: VolumeOnNode) =>
         real.mark === undefined &&
-        (mark?.of === undefined ? real.name === name && real.createdAt === createdAt : real.name === mark.of);
+        (mark?.of === undefined
+          ? real.name === name && real.createdAt === createdAt && isLater(real)
+          : real.name === mark.of);
       if (mark === undefined || !atHand.some(isCurrent)) return [];
       const which = { name, node: nodeId, moveId: mark.moveId };
       return [{ shown: `${name} (${mark.state} copy on ${hostname})`, bytes, which }];

@@ -39,12 +39,12 @@ test('the name of an old copy tells when it was replaced, in the form of every r
   ]);
 });
 
-test("a plain prune keeps each volume's newest replaced files for seven days, and names them", async () => {
-  const { api, names, left } = await withCopies({ data: [2, 1, 3], logs: [6.9], cache: [7] });
+test('a plain prune keeps all replaced files for seven days, and names them', async () => {
+  const { api, names, left } = await withCopies({ data: [2, 1, 8], logs: [6.9], cache: [7] });
   const { body } = await api.post('/volumes/prune');
-  const kept = [names[1], names[3]];
+  const kept = [names[0], names[1], names[3]];
   expect(await left()).toEqual(kept);
-  expect(body['VolumesDeleted']).toHaveLength(3);
+  expect(body['VolumesDeleted']).toHaveLength(2);
   expect(body['Warnings']).toEqual(kept.map((name) => expect.stringContaining(`kept ${name} on host-n2 until `)));
 });
 

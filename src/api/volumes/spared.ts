@@ -1,25 +1,18 @@
 /** The old copies that a plain `volume prune` leaves: each may be the only copy of a day. Pure. */
 
-import { groupBy } from '../../lib/group-by.ts';
 import { readReplacedAt, replacedKeepDays } from '../../model/replaced-copy.ts';
 import type { VolumeOnNode } from '../../model/volume.ts';
 
 const keepMs = replacedKeepDays * 24 * 3_600_000;
 
-/**
- * Returns a sentence for each spared copy, by its name. Each node has its own files of a volume, so
- * its own newest.
- */
+/** Returns a sentence for each spared copy, by its name. */
 export function describeSparedCopies(volumes: readonly VolumeOnNode[], now: number): ReadonlyMap<string, string> {
-  const recent = volumes.flatMap(({ name, mark, nodeId, hostname }) => {
+  const recent = volumes.flatMap(({ name, mark, hostname }) => {
     const at = readReplacedAt(name);
     if (mark?.of === undefined || at === undefined || now >= at + keepMs) return [];
     const until = new Date(at + keepMs).toISOString().replace(/\.\d+/, '');
     const text = `kept ${name} on ${hostname} until ${until}: it has the files that a restore or import replaced in volume "${mark.of}". To delete it now: tscluster volume rm ${name}`;
-    return { name, at, text, folder: `${nodeId} ${mark.of}` };
+    return { name, text };
   });
-  const newest = [...groupBy(recent, ({ folder }) => folder).values()].map((copies) =>
-    copies.reduce((one, other) => (other.at > one.at ? other : one)),
-  );
-  return new Map(newest.map(({ name, text }) => [name, text]));
+  return new Map(recent.map(({ name, text }) => [name, text]));
 }

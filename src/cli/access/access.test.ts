@@ -22,6 +22,8 @@ test('create writes a file for its owner alone, and sends no key', async () => {
   expect(readFileSync(file, 'utf8')).toContain('PRIVATE KEY');
   const body = { Name: 'laptop', ReadOnly: true, SigningRequest: expect.stringContaining('CERTIFICATE REQUEST') };
   expect(daemon.posts().map((request) => request.body)).toEqual([body]);
+  expect(readFileSync(file, 'utf8')).toContain('"Host":"tcp://10.0.0.1:2376"');
+  expect((await endpointsOf(['--context', file])).asked).toMatchObject([{ host: `${host},tcp://10.0.0.2:2376` }]);
   expect(JSON.stringify(daemon.posts())).not.toContain('PRIVATE KEY');
 });
 
@@ -44,8 +46,8 @@ function writeTls(folder: string): void {
 /** Runs `info`, and gives what the client was made for. */
 async function endpointsOf(flags: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const asked: Endpoint[] = [];
-  const createClient = async ({ onLoginOutput: _, ...endpoint }) => {
-    asked.push(endpoint);
+  const createClient = async ({ host, tls }: Endpoint) => {
+    asked.push({ host, tls });
     throw new Error('enough');
   };
   const all = { DOCKER_CONFIG: daemon.dir, TSCLUSTER_HOST: 'unix:///elsewhere', ...env };

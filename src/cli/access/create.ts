@@ -33,16 +33,18 @@ async function createAccess(ctx: Context, name: string, readOnly: boolean): Prom
     const key = generateKey();
     const body = { Name: name, ReadOnly: readOnly, SigningRequest: createRequest(key) };
     const { Hosts, CA: ca, Certificate: cert } = await client.access.create(body);
-    const [host = '', ...rest] = Hosts;
-    others = rest;
-    await archive.writeFile(contextArchive(name, host, { ca, cert, key }));
+    others = Hosts.slice(1);
+    await archive.writeFile(contextArchive(name, Hosts.join(','), { ca, cert, key }));
   } catch (error) {
     await rm(path);
     throw error;
   } finally {
     await archive.close();
   }
-  const also = others.length === 0 ? '' : `The same certificate opens ${others.join(' and ')}.\n`;
+  const also =
+    others.length === 0
+      ? ''
+      : `The file also opens ${others.join(' and ')}. Unlike Docker's client, tscluster goes there if the first manager fails.\n`;
   ctx.stdout.write(`Anyone who has ${file} has access to this cluster${readOnly ? ', read-only' : ''}. On another machine:
 
     tscluster --context ./${file} service ls

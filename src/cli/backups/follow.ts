@@ -20,12 +20,15 @@ export async function followJob(ctx: Context, { ID }: BackupJob, ifCutOff?: stri
   const redraws = ctx.stderr.isTTY === true;
   const erase = () => redraws && ctx.stderr.write(Buffer.from('\r\u001B[K'));
   const lines: string[] = [];
+  let warningCount = 0;
   let shownAt = ctx.clock.monotonic();
   const job = await waitUntil(ctx, { see: 'tscluster backups ls' }, async () => {
     const next = await backups.job(ID, lines.length);
     erase();
     for (const line of next.Lines) ctx.stdout.write(`${printable(line)}\n`);
     lines.push(...next.Lines);
+    printWarnings(ctx, { Warnings: next.Warnings.slice(warningCount) });
+    warningCount = next.Warnings.length;
     if (next.Step !== undefined && (redraws || ctx.clock.monotonic() - shownAt >= loggedEveryMs)) {
       const text = formatStep(next.Step);
       ctx.stderr.write(redraws ? text.slice(0, (ctx.terminal.size()?.width || 80) - 1) : `${text}\n`);
@@ -41,7 +44,6 @@ export async function followJob(ctx: Context, { ID }: BackupJob, ifCutOff?: stri
       throw new CliError([`Error: ${cause}`, ifCutOff].filter(Boolean).join('\n'));
     })
     .finally(erase);
-  printWarnings(ctx, job);
   if (job.Failures.length > 0) throw new CliError(job.Failures.map((text) => `Error: ${printable(text)}`).join('\n'));
   return { ...job, Lines: lines };
 }

@@ -6,7 +6,7 @@ import { followJob } from '../backups/follow.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
-import { printFirstWarnings } from '../output/warnings.ts';
+import { printFirstWarnings, printWarnings } from '../output/warnings.ts';
 import { readData } from '../read-data.ts';
 import { readBackup, secretPrompt } from './backup.ts';
 import { withDaemon } from './ensure-daemon.ts';
@@ -84,7 +84,11 @@ async function readEnv(ctx: Context, file: string, { at }: Options): Promise<Buf
 async function startRehearsal(ctx: Context, file: string, options: Options): Promise<void> {
   const env = await readEnv(ctx, file, options);
   const client = await ctx.client();
-  const { BackupID, CreatedAt } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
+  const {
+    BackupID,
+    CreatedAt,
+    Warnings = [],
+  } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
     client.swarm.rehearse(env, { ...addressesOf(options), at: options.at }),
   );
   ctx.stdout.write(`This node now runs a rehearsal of backup ${BackupID} from ${CreatedAt}.\n`);
@@ -93,13 +97,14 @@ async function startRehearsal(ctx: Context, file: string, options: Options): Pro
     await followJob(ctx, await client.backups.restore({ images: true, at: BackupID }));
   } finally {
     ctx.stdout.write(`
-Its services are stopped, and those with shared storage cannot start. Restore volumes, and start what you need:
+Its services are stopped, and those with a volume on shared storage cannot start. Restore volumes, and start what you need:
 
     tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
     tscluster service start SERVICE
 
 To end it, run "tscluster leave --force", stop the daemon, and delete its data directory.
 `);
+    printWarnings(ctx, { Warnings });
     printFirstWarnings(ctx, await client.info());
   }
 }

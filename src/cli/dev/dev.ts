@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { ConnectionError } from '../../client/errors.ts';
-import { Transport } from '../../client/transport.ts';
+import { DaemonTransport } from '../../client/transport.ts';
 import type { DevCluster } from '../../dev/cluster.ts';
 import { controlSocket } from '../../dev/home.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -43,7 +43,7 @@ async function act(ctx: Context, action: string, node: string | undefined): Prom
   const effect = Object.hasOwn(effects, action) ? effects[action] : undefined;
   if (effect === undefined) throw new CliError(`Error: unknown action "${action}": use stop, start, cut or heal`);
   if (node === undefined) throw new CliError(`Error: which node? For example: tscluster dev ${action} n2`);
-  const transport = new Transport({ kind: 'unix', path: controlSocket });
+  const transport = new DaemonTransport({ kind: 'unix', path: controlSocket });
   try {
     await transport.send('POST', `/${encodeURIComponent(node)}/${action}`);
   } catch (error) {

@@ -5,7 +5,7 @@
  */
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { formatAddress, parseAddress, type SshAddress } from '../../client/address.ts';
+import { type Address, formatAddress, parseAddress, type SshAddress } from '../../client/address.ts';
 import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { invalid } from '../../lib/errors.ts';
@@ -65,7 +65,8 @@ The pools and --data-path-port are only for a new cluster.`,
         const manager = await new Rollout(ctx, goal, found).run();
         await patiently(ctx.clock, () => listOthers(ctx, manager, hosts));
         await patiently(ctx.clock, () => compareFlags(ctx, manager, goal));
-        await endWith(ctx, nextShellAdvice(manager.address), examine(ctx, manager));
+        const managers = await patiently(ctx.clock, () => listManagers(manager, hosts));
+        await endWith(ctx, nextShellAdvice(managers), examine(ctx, manager));
       } finally {
         for (const { client } of hosts) client.close();
       }
@@ -85,7 +86,17 @@ async function givenManager(ctx: Context, command: Command, hosts: readonly Host
   if (!(host ?? context ?? ctx.env['TSCLUSTER_HOST'])) return undefined;
   const client = await ctx.client();
   // One of the named hosts may have no daemon yet.
-  return hosts.some(({ address }) => formatAddress(address) === formatAddress(client.address)) ? undefined : client;
+  const named = hosts.map(({ address }) => formatAddress(address));
+  return client.addresses.every((address) => named.includes(formatAddress(address))) ? undefined : client;
+}
+
+/** Returns the addresses that led to the cluster, and those of the named managers. */
+async function listManagers(manager: Client, hosts: readonly Host[]): Promise<readonly Address[]> {
+  const ids = (await manager.nodes.list({ role: ['manager'] })).map(({ ID }) => ID);
+  const named = await Promise.all(
+    hosts.map(async ({ client, address }) => (ids.includes((await client.info()).Swarm.NodeID) ? [address] : [])),
+  );
+  return [...manager.addresses, ...named.flat()];
 }
 
 async function listOthers(ctx: Context, manager: Client, hosts: readonly Host[]): Promise<void> {

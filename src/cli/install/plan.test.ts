@@ -100,11 +100,12 @@ test.each([
 });
 
 test.each([
+  ['ssh://a,ssh://b,ssh://a', 'export TSCLUSTER_HOST=ssh://a,ssh://b'],
   ['ssh://admin@host1:2222', 'export TSCLUSTER_HOST=ssh://admin@host1:2222'],
   ['ssh://admin@[2001:db8::1]', "export TSCLUSTER_HOST='ssh://admin@[2001:db8::1]'"],
   ['tcp://host1:2376', undefined],
 ])('the last line for the manager %s is %s', (url, line) => {
-  expect(nextShellAdvice(parseAddress(url))?.split('\n').at(-1)).toBe(line);
+  expect(nextShellAdvice(url.split(',').map(parseAddress))?.split('\n').at(-1)).toBe(line);
 });
 
 test.each([

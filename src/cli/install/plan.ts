@@ -210,9 +210,9 @@ export function upgradeRank({ info }: Seen, nodes: readonly ApiNode[]): number {
 }
 
 /** Undefined: the user has reached the manager in another way than ssh, and knows that way. */
-export function nextShellAdvice(manager: Address): string | undefined {
-  if (manager.kind !== 'ssh') return undefined;
-  const url = formatAddress(manager);
+export function nextShellAdvice(managers: readonly Address[]): string | undefined {
+  if (managers.some(({ kind }) => kind !== 'ssh')) return undefined;
+  const url = [...new Set(managers.map(formatAddress))].join(',');
   return `
 For later commands to find the cluster, run this line, and add it to your shell's profile:
 export TSCLUSTER_HOST=${url.includes('[') ? shellWord(url) : url}`;

@@ -1,9 +1,14 @@
-import type { Client } from '../../client/index.ts';
+import { type Client, formatAddress } from '../../client/index.ts';
+import { invalid } from '../../lib/errors.ts';
 
-/** `self` stands for the node that the daemon runs on. */
+/** `self` stands for the node of the first address. */
 export async function resolveNode(client: Client, name: string): Promise<string> {
   if (name !== 'self') return name;
   const id = (await client.info()).Swarm.NodeID;
+  if (client.address !== client.addresses[0])
+    throw invalid(
+      `"self" is the node of the first address, but ${formatAddress(client.address)} has answered: use the node's name`,
+    );
   // Outside a cluster this request fails with the right explanation.
   if (id === '') await client.nodes.list();
   return id;

@@ -7,11 +7,15 @@ import type { Context } from '../context.ts';
 import { collect, collectLabel, labelMap } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { followDrain } from '../volume/follow.ts';
+import { timeoutOption } from '../waiting.ts';
+import { awaitDrain } from './await-drain.ts';
 import { changeNode, warnOfChange } from './change.ts';
 import { resolveNode } from './self.ts';
 
 interface Options {
   readonly availability?: string;
+  readonly detach?: boolean;
+  readonly timeout?: number;
   readonly dryRun?: true;
   readonly labelAdd?: string[];
   readonly labelRm?: string[];
@@ -23,11 +27,18 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] NODE')
     .argument('<node>')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
+    .option('-d, --detach', 'Do not wait; with --detach=false, a drain waits until the host may be switched off')
     .option('--dry-run', 'Show what would become of its tasks and their data, and change nothing')
     .option('--label-add <label>', 'Add or update a node label (key=value)', collectLabel)
     .option('--label-rm <key>', 'Remove a node label if exists', collect)
     .option('--role <role>', 'Role of the node ("worker", "manager")')
+    .addOption(timeoutOption('10 minutes without progress'))
     .action(async (name: string, options: Options) => {
+      const { detach, timeout } = options;
+      if (detach === false && options.availability !== 'drain')
+        throw invalid('--detach=false waits only for a drain: add --availability drain, or leave it out');
+      if (detach !== false && timeout !== undefined)
+        throw invalid('--timeout limits the wait, and a drain waits only with --detach=false');
       const client = await ctx.client();
       const id = await resolveNode(client, name);
       const preview = async () => client.nodes.dryRun(id, changed((await client.nodes.inspect(id)).Spec, options));
@@ -39,7 +50,8 @@ export function define(command: Command, ctx: Context): void {
       await changeNode(client, id, (spec) => changed(spec, options));
       ctx.stdout.write(`${name}\n`);
       warnOfChange(ctx, name, forecast);
-      if (moving.length === 0) return;
+      if (detach === false) return awaitDrain(ctx, id, { timeout, earlier });
+      if (detach === true || moving.length === 0) return;
       // Scripts expect the command to return at once, as Docker's does.
       if (ctx.stderr.isTTY === true) await followDrain(ctx, moving, earlier);
     });

@@ -11,6 +11,7 @@ export class Display {
   readonly #redraws: boolean;
   #last = new Map<string, string>();
   #drawn = 0;
+  #notices: number | undefined;
 
   constructor(ctx: Context, quiet: boolean) {
     this.#ctx = ctx;
@@ -37,6 +38,9 @@ export class Display {
   }
 
   #redraw(lines: readonly string[]): void {
+    const notices = this.#ctx.countNotices?.();
+    if (notices !== this.#notices) this.#drawn = 0;
+    this.#notices = notices;
     const up = this.#drawn === 0 ? '' : `\u001B[${this.#drawn}A\u001B[J`;
     this.#ctx.stderr.write(Buffer.from(`${up}${lines.map((line) => `${printableText(line)}\n`).join('')}`));
     this.#drawn = lines.length;

@@ -47,12 +47,16 @@ interface Current extends TaskFacts {
 const slotsShownMax = 20;
 const errorWidth = 75;
 
-/** `mustComplete`: a service that runs once counts as a job. */
+/**
+ * `mustComplete`: a service that runs once counts as a job. `slotCount`: `tasks` are those of only
+ * so many slots.
+ */
 export function progressOf(
   service: ApiService,
   tasks: readonly ApiTask[],
   nodes: readonly ApiNode[],
   mustComplete = false,
+  slotCount?: number,
 ): Progress {
   const { Spec, UpdateStatus } = service;
   const job = isJobSpec(Spec);
@@ -67,7 +71,8 @@ export function progressOf(
   // Only an update waits for ports.
   const awaited = UpdateStatus?.State?.startsWith('rollback') ? [] : current.filter(({ isClosed }) => isClosed);
   const running = count(current, TaskState.running) - awaited.length;
-  const { done, total } = serviceProgress(Spec, { running, completed, desired: current.length - completed });
+  const { done, total: size } = serviceProgress(Spec, { running, completed, desired: current.length - completed });
+  const total = slotCount ?? size;
   const isEmpty = isGlobal({ spec: Spec }) && total === 0;
   const action = UpdateStatus?.State === 'rollback_started' ? 'rolling back update: ' : '';
   const header = job
@@ -78,7 +83,7 @@ export function progressOf(
   const isGivenUp = hasGivenUp(service, last);
   return {
     header,
-    slots: show(current, total, job ? 0 : 1),
+    slots: show(current, size, job ? 0 : 1),
     converged: done === total && !isEmpty && !isWorking && !isGivenUp,
     job: ends,
     done,

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
+import type { LogOptions } from '../../client/client.ts';
 import { type Client, type LogFrame, lineFrames } from '../../client/index.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
-import type { Cancel } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
-import { SerialQueue } from '../../lib/serial-queue.ts';
+import { Semaphore } from '../../lib/semaphore.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
@@ -13,6 +13,7 @@ import { secondsOf } from '../moment.ts';
 import { nodeName } from '../output/tasks.ts';
 import { shortId } from '../output/text.ts';
 import { readTask } from '../read-task.ts';
+import { type LogLine, LogOrder } from './log-order.ts';
 import { nameHint } from './name-hint.ts';
 
 export interface Options {
@@ -27,6 +28,11 @@ export interface Options {
   readonly timestamps?: boolean;
   readonly trunc: boolean;
 }
+
+/** Logs that are read at a time, unless they are followed. A node serves 200 readers. */
+const readersMax = 8;
+/** How long `--follow` waits to hear where the present logs end. */
+const lastTimesLimitMs = 10_000;
 
 export function define(command: Command, ctx: Context): void {
   addLogOptions(command)
@@ -48,57 +54,121 @@ export function addLogOptions(command: Command): Command {
     .option('-t, --timestamps', 'Show timestamps');
 }
 
-export function showLogs(ctx: Context, name: string, options: Options): Promise<void> {
-  return withLogPrinter(ctx, options, async (print) => print(await findTarget(await ctx.client(), name)));
+export async function showLogs(ctx: Context, name: string, options: Options): Promise<void> {
+  const query = readQuery(ctx, options);
+  const targets = [await findTarget(await ctx.client(), name)];
+  await printLogs(ctx, { targets, query, options }, (error) => Promise.reject(error));
 }
 
-/** `work` may print several logs at a time. Ctrl-C ends them all. */
-export async function withLogPrinter(
+export function readQuery({ clock }: Context, { follow = false, tail, since }: Options): LogOptions {
+  checkTail(tail);
+  const seconds = since === undefined ? undefined : secondsOf(since, { flag: 'since', now: clock.now() });
+  return { follow, ...defined({ tail, since: seconds }) };
+}
+
+interface Reading<T extends Target> {
+  readonly targets: readonly T[];
+  readonly query: LogOptions;
+  readonly options: Options;
+}
+
+/**
+ * Prints the present lines of all targets in the order of their times, and new ones as they come,
+ * until Ctrl-C. `onError` gets the failure of one target after those present lines.
+ */
+export async function printLogs<T extends Target>(
   ctx: Context,
-  options: Options,
-  work: (print: (target: Target) => Promise<void>) => Promise<void>,
+  { targets, query, options }: Reading<T>,
+  onError: (error: unknown, target: T) => unknown,
 ): Promise<void> {
-  checkTail(options.tail);
   const client = await ctx.client();
-  const query = {
-    follow: options.follow === true,
-    timestamps: options.timestamps === true,
-    details: options.raw !== true,
-    ...defined({ tail: options.tail }),
-    ...(options.since === undefined
-      ? {}
-      : { since: secondsOf(options.since, { flag: 'since', now: ctx.clock.now() }) }),
+  const ended = new AbortController();
+  const { signal } = ended;
+  const order = new LogOrder(ctx, createPrinter(ctx, client, options), signal);
+  // A terminal's bytes have no frames, so times cannot be taken out of them again.
+  const isVerbatim = ({ tty }: Target) => tty && options.raw === true;
+  const read = async (target: Target) => {
+    const call = [
+      target.kind,
+      target.id,
+      { ...query, timestamps: options.timestamps === true },
+      AbortSignal.any([signal]),
+    ] as const;
+    if (isVerbatim(target)) for await (const chunk of client.rawLogs(...call)) await writeTo(ctx.stdout, chunk);
+    else for await (const line of readLines(client, target, query, signal)) await order.add(line);
   };
+  const forget = ctx.onInterrupt(() => ended.abort());
+  try {
+    const readers = new Semaphore(query.follow ? Infinity : targets.some(isVerbatim) ? 1 : readersMax);
+    const reads = targets.map((target) => ({ target, done: readers.run(() => read(target)) }));
+    const allRead = Promise.allSettled(reads.map(({ done }) => done));
+    const sorted = targets.filter((target) => target.kind === 'services' && !isVerbatim(target));
+    const caughtUp = async () => order.awaitLines(await readLastTimes(ctx, { targets: sorted, query }, signal));
+    if (sorted.length > 0 && query.tail !== '0') await (query.follow ? Promise.race([allRead, caughtUp()]) : allRead);
+    await order.release();
+    await Promise.all(reads.map(({ target, done }) => done.catch((error) => signal.aborted || onError(error, target))));
+  } finally {
+    forget();
+    ended.abort();
+  }
+}
+
+/** Asks for the time of each task's last line, since a followed log does not mark the present. */
+async function readLastTimes(
+  ctx: Context,
+  { targets, query }: Pick<Reading<Target>, 'targets' | 'query'>,
+  ended: AbortSignal,
+): Promise<ReadonlyMap<string, string>> {
+  const client = await ctx.client();
+  const times = new Map<string, string>();
+  const late = new AbortController();
+  const cancel = ctx.clock.timer(lastTimesLimitMs, () => late.abort());
+  const read = async (target: Target) => {
+    const lines = readLines(
+      client,
+      target,
+      { ...query, follow: false, tail: '1' },
+      AbortSignal.any([ended, late.signal]),
+    );
+    for await (const { task, time } of lines) times.set(task, time);
+  };
+  const readers = new Semaphore(readersMax);
+  await Promise.allSettled(targets.map((target) => readers.run(() => read(target))));
+  cancel();
+  return times;
+}
+
+/** Takes each `TIME k=v,k=v TEXT` apart. */
+async function* readLines(
+  client: Client,
+  { kind, id, tty }: Target,
+  query: LogOptions,
+  signal: AbortSignal,
+): AsyncGenerator<LogLine> {
+  const call = [kind, id, { ...query, timestamps: true, details: true }, AbortSignal.any([signal])] as const;
+  for await (const { stream, payload } of tty ? lineFrames(client.rawLogs(...call)) : client.logs(...call)) {
+    const whole = payload.toString('utf8');
+    const [head, time = '', details = '', task = ''] = /^(\S*) (\S*swarm\.task\.id=([^ ,]*)\S*) /.exec(whole) ?? [];
+    // A terminal's stream has no frame for errors: the daemon ends it with a plain line.
+    if (head === undefined) throw new ClusterError('internal', `error from daemon in stream: ${whole.trim()}`);
+    yield { stream, time, details, task, text: whole.slice(head.length) };
+  }
+}
+
+function createPrinter(ctx: Context, client: Client, options: Options): (line: LogLine) => Promise<void> {
   const names = new TaskNames(client, options);
   /** By stream: the task whose line has not ended. */
   const open = new Map<LogFrame['stream'], string>();
-  const printFrame = async (frame: LogFrame) => {
-    const out = frame.stream === 'stdout' ? ctx.stdout : ctx.stderr;
-    if (options.raw === true) return writeTo(out, frame.payload);
-    const { task, head, message } = await readFrame(frame, names, options);
-    const before = open.get(frame.stream);
-    if (message.endsWith('\n')) open.delete(frame.stream);
-    else open.set(frame.stream, task);
-    return writeTo(out, before === task ? message : `${before === undefined ? '' : '\n'}${head}${message}`);
+  return async (line) => {
+    const { stream, task, text } = line;
+    const time = options.timestamps === true ? `${line.time} ` : '';
+    if (options.raw === true) return writeTo(ctx[stream], `${time}${text}`);
+    const before = open.get(stream);
+    if (text.endsWith('\n')) open.delete(stream);
+    else open.set(stream, task);
+    const head = `${before === undefined ? '' : '\n'}${time}${await formatHead(line, names, options)}`;
+    return writeTo(ctx[stream], before === task ? text : `${head}${text}`);
   };
-  const turns = new SerialQueue();
-  const abort = new AbortController();
-  let cancelInterrupt: Cancel | undefined;
-  const print = async ({ kind, id, tty }: Target) => {
-    cancelInterrupt ??= ctx.onInterrupt(() => abort.abort());
-    const call = [kind, id, query, AbortSignal.any([abort.signal])] as const;
-    try {
-      if (tty && options.raw === true) {
-        for await (const chunk of client.rawLogs(...call)) await turns.run(() => writeTo(ctx.stdout, chunk));
-        return;
-      }
-      for await (const frame of tty ? lineFrames(client.rawLogs(...call)) : client.logs(...call))
-        await turns.run(() => printFrame(frame));
-    } catch (error) {
-      if (!abort.signal.aborted) throw error;
-    }
-  };
-  await work(print).finally(() => cancelInterrupt?.());
 }
 
 export function checkTail(tail = 'all'): void {
@@ -129,36 +199,16 @@ async function findTarget(client: Client, name: string): Promise<Target> {
   }
 }
 
-/** `[timestamp ]k=v,k=v message`. Its head becomes `web.1.ik2gw0gkkjfg@host    | `. */
-async function readFrame(frame: LogFrame, names: TaskNames, options: Options) {
-  const text = frame.payload.toString('utf8');
-  const parts = options.timestamps === true ? 3 : 2;
-  const [head, message] = splitHead(text, parts - 1);
-  const details = parseDetails(head.at(-1) ?? '');
-  const task = details.get('com.docker.swarm.task.id');
-  const node = details.get('com.docker.swarm.node.id');
-  const service = details.get('com.docker.swarm.service.id');
-  if (task === undefined || node === undefined || service === undefined) {
-    // A terminal's stream has no frame for errors: the daemon ends it with a plain line.
-    throw new ClusterError('internal', `error from daemon in stream: ${text.trim()}`);
-  }
-  const prefix = await names.prefix({ task, node, service });
+/** `web.1.ik2gw0gkkjfg@host    | ` */
+async function formatHead(line: LogLine, names: TaskNames, options: Options): Promise<string> {
+  const details = parseDetails(line.details);
+  const [node = '', service = ''] = ['node', 'service'].map((kind) => details.get(`com.docker.swarm.${kind}.id`));
+  const prefix = await names.prefix({ task: line.task, node, service });
   const extra = [...details]
     .filter(([key]) => !key.startsWith('com.docker.swarm.'))
     .map(([key, value]) => `${key}=${value}`);
   const shown = options.details === true && extra.length > 0 ? `${extra.join(',')} ` : '';
-  return { task, head: `${options.timestamps === true ? `${head[0]} ` : ''}${prefix}    | ${shown}`, message };
-}
-
-function splitHead(text: string, count: number): [string[], string] {
-  const head: string[] = [];
-  let rest = text;
-  for (let index = 0; index < count; index++) {
-    const at = rest.indexOf(' ');
-    head.push(at < 0 ? rest : rest.slice(0, at));
-    rest = at < 0 ? '' : rest.slice(at + 1);
-  }
-  return [head, rest];
+  return `${prefix}    | ${shown}`;
 }
 
 function parseDetails(text: string): Map<string, string> {

@@ -24,6 +24,8 @@ export interface Target {
   readonly isUnchanged?: boolean;
   /** Its update was paused or held before and stays so. Tasks of any version count. */
   readonly staysPaused?: boolean;
+  /** Only these replicas have to run. */
+  readonly slots?: readonly number[];
 }
 
 /** Whether its update is paused, or held by a migration that has failed. */
@@ -90,7 +92,9 @@ export class Outcome {
   }
 
   /** Returns what is new, for the progress display. */
-  see(look: Look): readonly string[] {
+  see(whole: Look): readonly string[] {
+    const { slots } = this.target;
+    const look = slots === undefined ? whole : narrowToSlots(whole, slots);
     const { service, tasks, nodes } = look;
     const isFirst = this.service === undefined;
     this.service = service;
@@ -99,9 +103,9 @@ export class Outcome {
       this.name,
       this.#all.map(({ asked }) => asked?.Labels),
     );
-    const progress = progressOf(service, tasks, nodes, mustComplete);
+    const progress = progressOf(service, tasks, nodes, mustComplete, slots?.length);
     this.progress = progress;
-    const isOther = !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
+    const isOther = slots === undefined && !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
     const news = this.#noteRollback(service, isOther);
     const failure = this.#failure(look, progress, isOther);
     if (failure !== undefined) this.fail(failure);
@@ -122,6 +126,7 @@ export class Outcome {
     const crashed = tasks.findLast(
       (task) =>
         task.Status.State === 'failed' &&
+        this.target.slots?.includes(task.Slot ?? 0) !== false &&
         !sound.has(slotOf(task)) &&
         !(Date.parse(task.CreatedAt) < before) &&
         isOfThisRun(task, service),
@@ -260,6 +265,12 @@ export class Outcome {
     const wanted = ownLabels.dependsOn.read(this.asked?.Labels);
     return wanted.flatMap(({ name }) => this.#all.find((other) => other.name === name) ?? []);
   }
+}
+
+/** Leaves out the other slots, and the update and status of the service, which depend on them. */
+function narrowToSlots(look: Look, slots: readonly number[]): Look {
+  const { UpdateStatus: _update, ServiceStatus: _status, ...service } = look.service;
+  return { ...look, service, tasks: look.tasks.filter(({ Slot = 0 }) => slots.includes(Slot)) };
 }
 
 function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {

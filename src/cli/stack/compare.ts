@@ -6,17 +6,17 @@ import { groupBy } from '../../lib/group-by.ts';
 import { printable } from '../../lib/text.ts';
 import { packedLabel } from '../../model/packed-files.ts';
 import { PathError } from '../../stack/location.ts';
-import { type ClusterFacts, mountLine } from '../../stack/mounts/choose.ts';
 import {
+  describeSource,
   findUncovered,
-  holdingText,
+  formatMountToKeep,
   isData,
-  lineToKeep,
+  listMountChanges,
+  type MountChange,
   mayHaveFiles,
-  type Succession,
-  successions,
-  type Uncovering,
-} from '../../stack/mounts/holdings.ts';
+  type UncoveredMount,
+} from '../../stack/mounts/changes.ts';
+import { type ClusterFacts, mountLine } from '../../stack/mounts/choose.ts';
 import type { Settled } from '../../stack/mounts/replace.ts';
 import type { MountSource } from '../../stack/mounts/sources.ts';
 import { cleanTarget } from '../../stack/names.ts';
@@ -27,65 +27,70 @@ import type { StackSource } from './plan.ts';
 export interface Mounts {
   readonly cluster: ClusterFacts;
   readonly sources: readonly MountSource[];
-  /** Without those that are refused. */
+  /** What each source becomes. Those that are refused already are absent. */
   readonly settled: ReadonlyMap<MountSource, Settled>;
 }
 
 export interface Comparison {
+  /** The sources that stop the deploy, each with the text of its refusal. */
   readonly stops: ReadonlyMap<MountSource, string>;
   readonly notices: readonly Notice[];
 }
 
-interface Stop extends Succession {
+interface RefusedChange extends MountChange {
   readonly source: MountSource;
 }
 
-/** What the user has chosen gets a warning, and what merely follows from a path a stop. */
+/**
+ * Finds the mounts whose source changes. It warns if the user chose the new source, and refuses the
+ * deploy if a relative path would hide files, or if a covered mount would come to the top.
+ */
 export async function compareMounts(client: Client, stack: StackSource, mounts: Mounts): Promise<Comparison> {
-  const stops: Stop[] = [];
+  const refused: RefusedChange[] = [];
   const notices: Notice[] = [];
-  const keeping = (one: Succession) => lineToKeep(one, stack.stack, stack.loaded.file);
+  const formatLineToKeep = (change: MountChange) => formatMountToKeep(change, stack.stack, stack.loaded.file);
   const uncovered = findUncovered(stack.plan.services, mounts.cluster);
-  for (const one of uncovered) stack.loaded.refuse(explainUncovering(one, keeping(one)));
-  for (const one of successions(stack.plan.services, mounts.cluster)) {
-    const { key, now, next } = one;
+  for (const change of uncovered) stack.loaded.refuse(explainUncovering(change, formatLineToKeep(change)));
+  for (const change of listMountChanges(stack.plan.services, mounts.cluster)) {
+    const { key, current, next } = change;
     if (uncovered.some((other) => other.key === key && other.next.Target === next.Target)) continue;
-    const source = unchosenSource(one, mounts.sources);
-    if (source !== undefined && (await bringsNothing(client, one, mounts.settled.get(source), mounts.cluster)))
-      stops.push({ ...one, source });
-    else if (isData(now)) {
-      const text = `services.${key}: ${next.Target} gets ${holdingText(next)} in place of ${holdingText(now)}, whose files stay there unused. To go back, write:`;
-      notices.push({ kind: 'other-data', text: printable(text) + keeping(one), services: [key] });
+    const source = findImplicitSource(change, mounts.sources);
+    if (source !== undefined && (await wouldHideFiles(client, change, mounts.settled.get(source), mounts.cluster)))
+      refused.push({ ...change, source });
+    else if (isData(current)) {
+      const text = `services.${key}: ${next.Target} gets ${describeSource(next)} in place of ${describeSource(current)}, whose files stay there unused. To go back, write:`;
+      notices.push({ kind: 'other-data', text: printable(text) + formatLineToKeep(change), services: [key] });
     }
   }
-  const texts = [...groupBy(stops, ({ source }) => source.path).values()].flatMap((all) =>
-    all.slice(0, 1).map(({ now, source }) => {
+  // Several services may mount one path. It gets one refusal, with a line for each of them.
+  const texts = [...groupBy(refused, ({ source }) => source.path).values()].flatMap((all) =>
+    all.slice(0, 1).map(({ current, source }) => {
       const settled = mounts.settled.get(source);
-      const onward = `\n    - ${mountLine(source.uses[0], settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
-      const kept = all.filter((one) => one.now.Type !== 'files').map(keeping);
+      const lineToGoOn = `\n    - ${mountLine(source.uses[0], settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
+      const linesToKeep = all.filter((one) => one.current.Type !== 'files').map(formatLineToKeep);
       const remedy = settled?.submodules?.length ? 'Run "git submodule update --init"' : 'Restore them';
       const text =
-        now.Type === 'files'
-          ? refusals.replacesUpload(remedy, onward)
-          : refusals.replacesData(holdingText(now), kept.join('') + onward);
+        current.Type === 'files'
+          ? refusals.replacesUpload(remedy, lineToGoOn)
+          : refusals.replacesData(describeSource(current), linesToKeep.join('') + lineToGoOn);
       return [source, text] as const;
     }),
   );
   return { stops: new Map(texts), notices };
 }
 
-function explainUncovering({ key, service, now, next, others }: Uncovering, keeping: string): PathError {
+function explainUncovering({ key, service, current, next, others }: UncoveredMount, lineToKeep: string): PathError {
   const flags = others.map(({ Type, Source = '', Target }) =>
     Type === 'files' ? `--secret-rm ${shellWord(Source)}` : `--mount-rm ${shellWord(Target)}`,
   );
   const command = printable(`tscluster service update ${flags.join(' ')} ${service}`);
-  const line = now.Source && now.Type !== 'files' ? keeping : '';
-  const text = refusals.uncovers(holdingText(now), holdingText(next), command, line);
+  const line = current.Source && current.Type !== 'files' ? lineToKeep : '';
+  const text = refusals.uncovers(describeSource(current), describeSource(next), command, line);
   return new PathError(['services', key, 'volumes'], `: ${next.Target} ${text}`);
 }
 
-/** The relative mount of that target, unless `x-mount` says what it is. */
-function unchosenSource({ key, next }: Succession, sources: readonly MountSource[]): MountSource | undefined {
+/** Finds the relative path that is mounted at this target, unless `x-mount` says what it is. */
+function findImplicitSource({ key, next }: MountChange, sources: readonly MountSource[]): MountSource | undefined {
   return sources.find(
     ({ uses, isRelative }) =>
       isRelative &&
@@ -94,21 +99,22 @@ function unchosenSource({ key, next }: Succession, sources: readonly MountSource
   );
 }
 
-async function bringsNothing(
+/** Whether the new source would be empty, where the current one may have files. */
+async function wouldHideFiles(
   client: Client,
-  { now, next }: Succession,
+  { current, next }: MountChange,
   settled: Settled | undefined,
   cluster: ClusterFacts,
 ): Promise<boolean> {
   // It is refused anyway, but the lines of that refusal would all leave the data behind.
-  if (settled === undefined) return now.Type !== 'files';
+  if (settled === undefined) return current.Type !== 'files';
   if (settled.kind === 'volume') return !cluster.volumes.has(settled.source.name);
-  if (settled.kind === 'bind') return isData(now) && !mayHaveFiles(next, cluster);
+  if (settled.kind === 'bind') return isData(current) && !mayHaveFiles(next, cluster);
   if (settled.content !== 'empty folder' || settled.archive === undefined) return false;
-  if (now.Type !== 'files') return true;
+  if (current.Type !== 'files') return true;
   // Only the leader knows whether the stored upload is just as empty.
   const Data = settled.archive.toString('base64');
-  const secret = { Name: now.Source ?? '', Labels: { [packedLabel]: settled.source.relative }, Data };
+  const secret = { Name: current.Source ?? '', Labels: { [packedLabel]: settled.source.relative }, Data };
   const { outdated = [] } = await client.checkPlan({ secrets: [secret] });
   return outdated.length > 0;
 }

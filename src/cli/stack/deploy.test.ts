@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
 import { DaemonError } from '../../client/errors.ts';
 import { createClient } from '../../client/index.ts';
-import { Transport } from '../../client/transport.ts';
+import { DaemonTransport } from '../../client/transport.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { neededVersions } from '../../model/file-versions.ts';
 import { clusterRoutes, secretText } from '../../model/routing.ts';
@@ -154,8 +154,11 @@ test('a deploy of 20 changed services takes under 45 round trips before its wait
   expect(await deploy('x:1')).toMatchObject({ code: 0 });
   // A request comes one round trip after the latest that was answered when it left.
   let roundTrips = 0;
-  const send = Reflect.get(Transport.prototype, 'send');
-  const spy = vi.spyOn(Transport.prototype, 'send').mockImplementation(function (this: Transport, ...request) {
+  const send = Reflect.get(DaemonTransport.prototype, 'send');
+  const spy = vi.spyOn(DaemonTransport.prototype, 'send').mockImplementation(function (
+    this: DaemonTransport,
+    ...request
+  ) {
     const place = roundTrips + 1;
     return send.apply(this, request).finally(() => {
       roundTrips = Math.max(roundTrips, place);

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { Client, formatAddress } from '../../client/index.ts';
+import { formatAddress } from '../../client/index.ts';
 import { readAssets } from '../../dashboard/assets.ts';
 import { linkLifetimeMs } from '../../dashboard/guard.ts';
 import { messageOf } from '../../lib/errors.ts';
@@ -21,7 +21,7 @@ async function serve(ctx: Context, port: number): Promise<void> {
   const client = await ctx.client();
   await client.nodes.list({ role: ['manager'] }); // fails at once where no manager answers
   const { Dashboard } = await import('../../dashboard/server.ts');
-  const connect = () => new Client(client.address);
+  const connect = () => client.fork();
   const dashboard = new Dashboard({ connect, clock: ctx.clock, random: realRandom, assets: await readAssets() });
   const stop = new AbortController();
   try {

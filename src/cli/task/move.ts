@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { printable } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
+import { printWarnings } from '../output/warnings.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -9,8 +10,9 @@ export function define(command: Command, ctx: Context): void {
     .option('--node <node>', 'Run it on this node, with the copy of its volume that is there')
     .option('--without-data', 'Start it with an empty volume; the old files stay on their node')
     .action(async (task: string, { node, withoutData }: { node?: string; withoutData?: true }) => {
-      const { Hostname } = await (await ctx.client()).tasks.move(task, { node, withoutData });
+      const moved = await (await ctx.client()).tasks.move(task, { node, withoutData });
+      printWarnings(ctx, moved);
       const how = withoutData ? 'an empty volume' : 'the copy of its volume that is there';
-      ctx.stdout.write(`${printable(`${task} continues on node ${Hostname}, with ${how}`)}\n`);
+      ctx.stdout.write(`${printable(`${task} continues on node ${moved.Hostname}, with ${how}`)}\n`);
     });
 }

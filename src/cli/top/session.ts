@@ -35,6 +35,7 @@ class Session {
   #usageReader = new AbortController();
   #notice = '';
   #drawn: readonly string[] = [];
+  #notices: number | undefined;
   /** Set while the full screen is shown. */
   #leaveScreen: Cancel | undefined;
   /** Set while an action has the terminal. */
@@ -152,6 +153,8 @@ class Session {
     const size = terminal.size() ?? { width: 80, height: 24 };
     const options = { ...size, hasColour: !env['NO_COLOR'], notice: this.#notice || this.#usageError };
     this.#drawn = screenOf(this.#view, this.#data(), options);
-    stdout.write(redraw(shown, this.#drawn));
+    const notices = this.#ctx.countNotices?.();
+    stdout.write(redraw(notices === this.#notices ? shown : [], this.#drawn));
+    this.#notices = notices;
   }
 }

@@ -33,14 +33,17 @@ function cluster() {
   });
   const createExec = () => Promise.reject(new Error('No such container'));
   const logs = async function* () {
-    yield { stream: 'stdout', payload: Buffer.from(`${esc}[31mred\t${esc}]0;title\u202e\r\n`) };
+    yield {
+      stream: 'stdout',
+      payload: Buffer.from(`2026 com.docker.swarm.task.id=a ${esc}[31mred\t${esc}]0;title\u202e\r\n`),
+    };
   };
   Object.assign(source.services, { inspect: async () => apiService('web', 1, 1) });
   const client = Object.assign(source, {
     usage,
     logs,
     containers: { createExec },
-    address: { kind: 'unix' },
+    addresses: [{ kind: 'unix' }],
     close: () => {},
   });
   return { source, createClient: async () => client as unknown as Client };

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { Context } from '../context.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { writeData } from '../write-data.ts';
 
 interface Options {
@@ -17,6 +18,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-o, --output <file>', 'Write to a file instead of standard output')
     .action(async (name: string, { output = '-', ...options }: Options) => {
       const { volumes } = await ctx.client();
-      await writeData(ctx, output, 'an archive', (signal) => volumes.export(name, { ...options, signal }));
+      const onWarnings = (Warnings: readonly string[]) => printWarnings(ctx, { Warnings });
+      await writeData(ctx, output, 'an archive', (signal) => volumes.export(name, { ...options, signal, onWarnings }));
     });
 }

@@ -1,4 +1,6 @@
 import type { Command } from 'commander';
+import { replicasOf } from '../../model/defaults.ts';
+import { parseSlot } from '../../tasks/name.ts';
 import { followJob } from '../backups/follow.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
@@ -46,8 +48,8 @@ async function restore(ctx: Context, volume: string | undefined, options: Option
   }
   if (job.Lines.length === 0 && all) ctx.stdout.write('No volume is left to restore.\n');
   if (options.detach === true) return;
-  const targets = await Promise.all(job.Services.map((name) => readWaitTarget(ctx, name)));
-  for (const { ref } of targets.filter(({ staysPaused }) => staysPaused))
+  const targets = await Promise.all(job.Services.map((name) => readWaitTarget(ctx, name, job.Slots)));
+  for (const { ref } of targets.filter(({ staysPaused, slots }) => staysPaused && slots === undefined))
     ctx.stderr.write(
       `The restore is complete. The update of ${ref} had stalled before, so not all of its tasks may run: Ctrl-C ends the wait for them.\n`,
     );
@@ -56,9 +58,12 @@ async function restore(ctx: Context, volume: string | undefined, options: Option
 
 /**
  * Returns the state of the service to wait for. The tasks return with the spec that they ran, so an
- * update that failed before is no failure.
+ * update that failed before is no failure. Nor is another replica, which may need a restore too.
  */
-async function readWaitTarget(ctx: Context, name: string): Promise<Target> {
+async function readWaitTarget(ctx: Context, name: string, restored: readonly string[] | undefined): Promise<Target> {
   const before = await withStatus(await ctx.client(), name).catch(() => undefined);
-  return before === undefined ? { ref: name } : { ref: name, before, staysPaused: isStalled(before) };
+  if (before === undefined) return { ref: name };
+  const slots = restored?.map(parseSlot).flatMap(({ service, number }) => (service === name ? number : []));
+  if (slots !== undefined && slots.length < replicasOf(before.Spec)) return { ref: name, slots, staysPaused: true };
+  return { ref: name, before, staysPaused: isStalled(before) };
 }

@@ -5,6 +5,7 @@ import { claimText, formatSize } from '../../live/volumes.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
+import { printWarnings } from '../output/warnings.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -17,8 +18,9 @@ export function define(command: Command, ctx: Context): void {
       const losses =
         node !== undefined && !force && isInteractive(ctx) ? await describeLosses(client, node, names) : [];
       if (losses.length > 0) await confirm(ctx, losses, 'Delete these files?');
+      const onWarnings = (Warnings: readonly string[]) => printWarnings(ctx, { Warnings });
       await forEach(ctx, names, async (name) => {
-        await client.volumes.remove(name, { force, ...defined({ node }) });
+        await client.volumes.remove(name, { force, onWarnings, ...defined({ node }) });
         ctx.stdout.write(`${name}\n`);
       });
     });

@@ -33,7 +33,7 @@ export function keyOf({ table, id }: Pick<Decision, 'table' | 'id'>): string {
   return `${table}/${id}`;
 }
 
-/** The task waits for the allocator. */
+/** Whether the task waits for the allocator. */
 export function isWaiting(task: Task): boolean {
   return task.status.state === TaskState.new && isWanted(task);
 }
@@ -57,8 +57,8 @@ export function isSettled(view: ClusterView, { table, id }: Pick<Decision, 'tabl
 }
 
 /**
- * Returns false if the object is already allocated or already has this error. Throws a conflict if
- * the decision is stale.
+ * Stores an allocation, or its error. Returns false if the object is already allocated or already
+ * has this error. Throws a conflict if the decision is stale.
  */
 export function write(tx: Transaction, decision: Decision): boolean {
   if (isSettled(tx, decision)) return false;

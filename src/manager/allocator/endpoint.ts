@@ -35,7 +35,7 @@ function vipNetworks(spec: ServiceSpec, network: LookUp): readonly string[] {
   return networksOf(spec.TaskTemplate).filter((id) => (network(id)?.spec.Driver ?? 'overlay') === 'overlay');
 }
 
-/** True when the service has exactly what its spec asks for. */
+/** Whether the service has exactly the endpoint that its spec asks for. */
 export function isAllocated(service: Service, network: LookUp): boolean {
   if (!needsEndpoint(service, network)) return service.endpoint === undefined && service.endpointError === undefined;
   const { endpoint } = service;
@@ -46,7 +46,7 @@ export function isAllocated(service: Service, network: LookUp): boolean {
   );
 }
 
-/** True when `endpoint` is what the spec asks for. */
+/** Whether `endpoint` has the virtual IPs and ports that the spec asks for. */
 export function fits({ spec }: Pick<Service, 'spec'>, endpoint: ServiceEndpoint, network: LookUp): boolean {
   const wanted = vipNetworks(spec, network);
   if (
@@ -98,7 +98,7 @@ function decideVip(
   return { err: `no virtual IP for service ${Name}: ${pools.addresses.shortage(networkId)}`, networkId };
 }
 
-/** Undefined: the network has a subnet to allocate from. */
+/** Says why the network gives no addresses. Undefined: it has a subnet to allocate from. */
 export function networkFailure(
   networkId: string,
   { addresses, network: lookUp }: Pick<EndpointPools, 'addresses' | 'network'>,

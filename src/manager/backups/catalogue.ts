@@ -34,7 +34,7 @@ export interface VolumeNote extends SavedClaim {
   /** When its folder was made. A move keeps that, and an empty start or an import does not. */
   readonly createdAt: number;
   readonly hostname: string;
-  /** Absent: it has none, or 10407aa5 has saved it. */
+  /** Absent: it has none, or 0.2.0 has saved it. */
   readonly labels?: Labels;
 }
 
@@ -83,8 +83,8 @@ export class RunWriter {
   }
 
   manifest(parts: readonly PartNote[], failed: number): Header {
-    const holds = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
-    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds });
+    const contents = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
+    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds: contents });
   }
 
   #header(path: string, own: Tags): Header {

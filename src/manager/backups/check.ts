@@ -1,6 +1,7 @@
 /** Reads a run back. restic compares each piece with its hash. */
 
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { readTar } from '../../lib/tar.ts';
 import { humanSize, plural } from '../../lib/text.ts';
 import { openBackup } from '../../pki/backup.ts';
 import { formatAge } from '../../volumes/backups.ts';
@@ -24,7 +25,7 @@ export async function check(context: BackupContext, run: Run | undefined): Promi
   const readPart = (what: string, { snapshot, bytes }: Part) =>
     attempt(what, async () => {
       progress.begin(`reading ${what}`, bytes);
-      for await (const _ of progress.count(repository.read(snapshot, signal)));
+      await readToEnd(progress.count(repository.read(snapshot, signal)));
       if (progress.bytes !== bytes)
         throw new ClusterError('invalid', `it has ${progress.bytes} bytes instead of ${bytes}`);
       return `: ${humanSize(bytes)}`;
@@ -41,4 +42,16 @@ export async function check(context: BackupContext, run: Run | undefined): Promi
     progress.failures.push(`the repository has lost ${plural(run.removed, 'snapshot')} of this backup`);
   if (run.failed > 0) progress.failures.push(`its run could not save ${plural(run.failed, 'volume')}, or the images`);
   if (progress.failures.length === 0) progress.lines.push(`backup ${run.id} is whole`);
+}
+
+/**
+ * Reads an archive entry by entry. One that was cut on its way to restic has the right hashes and
+ * length, and may even end with a file's zeros.
+ */
+async function readToEnd(archive: AsyncGenerator<Uint8Array>): Promise<void> {
+  try {
+    for await (const _ of readTar(archive, { acceptsSparse: true, needsEnd: true }));
+  } finally {
+    await archive.return(undefined);
+  }
 }

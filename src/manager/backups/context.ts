@@ -60,6 +60,7 @@ export class Progress {
   readonly warnings: string[] = [];
   readonly failures: string[] = [];
   readonly services = new Set<string>();
+  readonly slots = new Set<string>();
   refusal: string | undefined;
   isOver = false;
   #step: { Text: string; Bytes: number; Total?: number } | undefined;
@@ -71,6 +72,11 @@ export class Progress {
   /** Returns the bytes of the present step. */
   get bytes(): number {
     return this.#step?.Bytes ?? 0;
+  }
+
+  /** Adds a warning, unless an earlier volume has given the same. */
+  warn(text: string): void {
+    if (!this.warnings.includes(text)) this.warnings.push(text);
   }
 
   begin(text: string, totalBytes?: number): void {
@@ -95,6 +101,7 @@ export class Progress {
       Warnings: [...this.warnings],
       Failures: [...this.failures],
       Services: [...this.services],
+      Slots: [...this.slots],
       ...defined({ Step: this.isOver || !this.#step ? undefined : { ...this.#step }, Refusal: this.refusal }),
     };
   }

@@ -7,6 +7,7 @@ import { sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
+import { archiveOf } from '../../lib/tar.ts';
 import { claimsKind } from '../../model/claim.ts';
 import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { MovePhase } from '../../model/move.ts';
@@ -52,8 +53,11 @@ function memoryRepository() {
   return repository;
 }
 
+/** Its one file ends with zeros, as the archive does. */
+const archive = await buffer(archiveOf([{ name: 'rows', size: 2048, content: [Buffer.alloc(2048)] }]));
+
 /** It saves or imports whatever it is asked to. `node.copy` returns the length of the pause. */
-function willingStream(asked: string[], requests: object[], node: { copy(): Promise<number> }) {
+function willingStream(asked: string[], requests: object[], node: { copy(): Promise<number>; sends: Buffer[] }) {
   return {
     ended: new AbortController().signal,
     send: (request: { kind: string }) => (asked.push(request.kind), requests.push(request)),
@@ -63,7 +67,7 @@ function willingStream(asked: string[], requests: object[], node: { copy(): Prom
         : { kind: 'exit', exitCode: 0 };
     },
     async *chunks() {
-      yield* [{ bytes: Buffer.from('files') }, { bytes: Buffer.of() }];
+      yield* node.sends.map((bytes) => ({ bytes }));
     },
     write: async () => {},
     widen: () => {},
@@ -103,7 +107,7 @@ async function withBackup() {
   const leader = { isDeposed: false };
   const asked: string[] = [];
   const requests: object[] = [];
-  const node = { isAway: false, copy: async () => 0 };
+  const node = { isAway: false, copy: async () => 0, sends: [archive, Buffer.of()] };
   const options = {
     store,
     clock,
@@ -182,11 +186,28 @@ test('a backup that has lost the snapshot of a volume is not called whole', asyn
   expect(Lines.join()).not.toContain('is whole');
 });
 
+test('a stream that ends without an error in the middle of an archive gives no backup of the volume', async () => {
+  const { node, work, savedVolumes } = await withBackup();
+  // So gRPC ends the stream of a node that has died.
+  node.sends = [archive.subarray(0, 1024)];
+  expect((await work({ kind: 'run' })).Failures).toEqual([expect.stringContaining('the connection to the node broke')]);
+  expect(savedVolumes()).toEqual([['data'], []]);
+});
+
+test.each([100, 2048, 2560, 3072])('a check notices an archive that was saved with only %i bytes', async (length) => {
+  const { node, work } = await withBackup();
+  node.sends = [archive.subarray(0, length), Buffer.of()];
+  await work({ kind: 'run' });
+  expect((await work({ kind: 'check' })).Failures).toEqual([
+    expect.stringMatching(/^cannot read data: .*(ends in the middle|is cut off)/),
+  ]);
+});
+
 test('a restored volume has the labels that it was saved with, and those of its mounts', async () => {
   const { world, repository, requests, folder, work } = await withBackup();
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', VolumeOptions: { Labels: { stack: 'shop' } } }];
   await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } } });
-  // As 10407aa5 has written it.
+  // As 0.2.0 has written it.
   expect(repository.stored.flatMap(({ tags }) => tags).join()).not.toContain('label');
   await work(forcedRestore);
   expect(requests.at(-1).labels).toEqual({ stack: 'shop' });

@@ -11,13 +11,20 @@ import type { Labels } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHeldNodeIds, type VolumeHold } from '../../model/volume-hold.ts';
-import { chooseRestoreTarget, findRestoreRefusal, listRestoredOwners } from '../../scheduler/index.ts';
+import { chooseRestoreTarget, findRestoreRefusal } from '../../scheduler/index.ts';
 import { imaginedTask } from '../../tasks/imagined.ts';
 import { isMigration } from '../../tasks/migration.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { findDefinition, isRemote, listMounts } from '../../tasks/volumes.ts';
-import { findBackupRecord, findPresentCopy, listAwaitedBackups, listBackupRecords } from '../../volumes/backups.ts';
+import {
+  findBackupRecord,
+  findPresentCopy,
+  findUsableCopy,
+  listAwaitedBackups,
+  listBackupRecords,
+  listRestoredOwners,
+} from '../../volumes/backups.ts';
 import { isOutOfReach, listClaimedCopies, listOwners, type VolumeCopy } from '../../volumes/claims.ts';
 import { mayLiveOn } from '../../volumes/consumers.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';
@@ -33,15 +40,6 @@ export interface RestorePlan {
   /** A sentence for each volume that is left as it is. */
   readonly skipped: readonly string[];
   readonly failures: readonly string[];
-}
-
-/**
- * Finds the copy that the saved volume's tasks can use now. Undefined: there is none, its node is
- * down, or it has a defect.
- */
-export function findUsableCopy(view: ClusterView, saved: SavedClaim): VolumeCopy | undefined {
-  const present = findPresentCopy(view, saved);
-  return present === undefined || isOutOfReach(view, present) ? undefined : present;
 }
 
 /**
@@ -61,7 +59,7 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
     if (operation?.deadNode !== undefined)
       plan.failures.push(`cannot restore ${volume}: the cluster is ${operation.text}`);
     else if (operation !== undefined) plan.skipped.push(`skipped ${volume}: the cluster is ${operation.text}`);
-    else if (usable !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(usable.node)} has it`);
+    else if (usable !== undefined) plan.skipped.push(describeSkipped(view, record, usable));
     else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: ${lacks}`);
     else plan.volumes.push({ ...saved, ...record });
   }
@@ -72,6 +70,12 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
   for (const { volume, node } of unsaved)
     plan.skipped.push(`skipped ${volume}: it has no backup, and its tasks wait for node ${hostnameOf(node)}`);
   return { ...plan, volumes: sortNewestFirst(plan.volumes, runs) };
+}
+
+function describeSkipped(view: ClusterView, saved: SavedClaim, { node }: VolumeCopy): string {
+  const text = `skipped ${saved.volume}: node ${hostnameOf(node)} has it`;
+  const isInUse = findPresentCopy(view, saved)?.node.id === node.id;
+  return isInUse ? text : `${text}, but its tasks wait for another copy: see "tscluster service ls"`;
 }
 
 /**
@@ -174,7 +178,7 @@ export function isStartedJob(view: ClusterView, { desired, serviceId, serviceLab
 }
 
 /**
- * Returns the labels for the restored volume. A backup of 10407aa5 has none, so they include those
+ * Returns the labels for the restored volume. A backup of 0.2.0 has none, so they include those
  * of its mounts.
  */
 export function collectLabels(view: ClusterView, saved: SavedVolume): Labels {

@@ -11,22 +11,14 @@ import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { Node } from '../../model/objects.ts';
 import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listRestoredOwners } from '../../scheduler/index.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
-import { formatAge } from '../../volumes/backups.ts';
-import type { VolumeConsumer } from '../../volumes/consumers.ts';
+import { describeOtherVolumes, findUsableCopy, formatAge, listRestoredOwners } from '../../volumes/backups.ts';
+import { listOwningSlots } from '../../volumes/data-notes.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { abandonHolds } from '../volumes/holds.ts';
 import { lookUpRun, type Run, type SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
-import {
-  chooseAll,
-  chooseOne,
-  findUsableCopy,
-  listMissingVolumes,
-  listTasksInTheWay,
-  resolveTarget,
-} from './restore-plan.ts';
+import { chooseAll, chooseOne, listMissingVolumes, listTasksInTheWay, resolveTarget } from './restore-plan.ts';
 import { refuseUnfitTarget } from './target-check.ts';
 import { VolumeRestore } from './volume-restore.ts';
 
@@ -70,12 +62,12 @@ export async function restore(
         return;
       }
       await refuseUnfitTarget(context, saved, node);
+      warnOfOtherVolumes(context, saved, plan.volumes);
       await stopSaving();
       progress.lines.push(
         `restoring ${saved.volume} on node ${hostnameOf(node)}: ${backup}, ${humanSize(saved.bytes)}`,
       );
       await new VolumeRestore(context, saved, node, request.force === true).run();
-      if (hasUsableCopy) warnOfOtherVolumes(context, saved);
     } catch (error) {
       signal.throwIfAborted();
       progress.failures.push(`cannot restore ${saved.volume}: ${messageOf(error)}`);
@@ -104,34 +96,21 @@ function describeEffects(view: ClusterView, saved: SavedVolume, target: Node, ba
   const tasks = listTasksInTheWay(view, { volume, to: target.id, from: from.id });
   const names = [...new Set(tasks.map((task) => displayName(task, view.get('node', task.nodeId))))];
   const stops = names.length === 0 ? '' : ` stops ${listed(names)} meanwhile, and`;
-  const others = listOtherVolumes(saved, listRestoredOwners(view, saved));
-  const advice = others.length === 0 ? '' : ` Its tasks also use ${listed(others)}: ${adviseRestoringTogether(saved)}.`;
+  const others = describeOtherVolumes(view, saved, saved.run.id);
+  const advice = others === undefined ? '' : ` Note that ${others}.`;
   const kept = from.id === target.id ? 'as an old copy' : 'on that node, until you remove them';
   return `node ${hostnameOf(from)} has the files of volume "${volume}". A restore${stops} replaces them by the ${backup}. The present files stay ${kept}.${advice}`;
 }
 
-/**
- * Warns if the owners have further volumes, which keep their present files. A database with its log
- * on a second volume does not survive files of two moments.
- */
-function warnOfOtherVolumes({ store: { view }, progress }: BackupContext, saved: SavedVolume): void {
-  // For a stopped service, the user may restore the others before it starts.
-  const starting = listRestoredOwners(view, saved).filter(
-    ({ spec }) => view.serviceByName(spec.Name)?.stopped !== true,
-  );
-  const others = listOtherVolumes(saved, starting);
-  if (others.length === 0) return;
-  progress.warnings.push(
-    `the tasks of ${saved.volume} also use ${listed(others)}, which this command has not restored: ${adviseRestoringTogether(saved)}`,
-  );
-}
-
-function listOtherVolumes({ volume }: SavedVolume, consumers: readonly VolumeConsumer[]): readonly string[] {
-  return [...new Set(consumers.flatMap(({ own }) => own.filter((name) => name !== volume)))];
-}
-
-function adviseRestoringTogether({ run }: SavedVolume): string {
-  return `if those files belong together, stop the services, and restore each volume with --at ${run.id}`;
+/** Warns of the owners' other volumes, while a user can still stop them from starting on a mix. */
+function warnOfOtherVolumes(
+  { store: { view }, progress }: BackupContext,
+  saved: SavedVolume,
+  planned: readonly SavedVolume[],
+): void {
+  const along = planned.filter(({ run }) => run.id === saved.run.id).map(({ volume }) => volume);
+  const others = describeOtherVolumes(view, saved, saved.run.id, along);
+  if (others !== undefined) progress.warn(others);
 }
 
 async function restoreImages(
@@ -160,16 +139,19 @@ async function restoreImages(
 }
 
 /**
- * Notes the services that now have all their volumes, for the command to wait for, and warns of the
- * others.
+ * Notes the services that now have all their volumes, with the restored slots for the command to
+ * wait for, and warns of the others.
  */
 function noteServices({ store: { view }, progress }: BackupContext, volumes: readonly SavedVolume[]): void {
-  for (const consumer of volumes.flatMap((saved) => listRestoredOwners(view, saved))) {
-    const service = view.serviceByName(consumer.spec.Name);
-    const missing = service === undefined ? [] : listMissingVolumes(view, service);
-    const warning = `${consumer.spec.Name} still waits for volume ${listed(missing)}: see "tscluster service ls"`;
-    if (missing.length > 0 && !progress.warnings.includes(warning)) progress.warnings.push(warning);
-    if (missing.length === 0 && service !== undefined && !isStopped(service) && !isJobSpec(service.spec))
-      progress.services.add(service.spec.Name);
+  const owners = volumes.flatMap((saved) => listRestoredOwners(view, saved));
+  for (const service of new Set(owners.flatMap(({ spec }) => view.serviceByName(spec.Name) ?? []))) {
+    const { Name } = service.spec;
+    const missing = listMissingVolumes(view, service);
+    if (missing.length > 0)
+      progress.warn(`${Name} still waits for volume ${listed(missing)}: see "tscluster service ls"`);
+    if (missing.length > 0 || isStopped(service) || isJobSpec(service.spec)) continue;
+    progress.services.add(Name);
+    for (const { slot, own } of listOwningSlots(view, service))
+      if (volumes.some(({ volume }) => own.includes(volume))) progress.slots.add(slot);
   }
 }

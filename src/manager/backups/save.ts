@@ -7,7 +7,7 @@ import { unlessStalled } from '../../lib/stall.ts';
 import { humanSize, plural } from '../../lib/text.ts';
 import type { Pause } from '../../model/backup.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
-import type { NodeStream } from '../../model/messages/node-stream.ts';
+import { describeChanges, type NodeStream } from '../../model/messages/node-stream.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { findPresentCopy, getBackupMode, toSavedClaim } from '../../volumes/backups.ts';
@@ -150,7 +150,7 @@ export class BackupSaver {
 
   /** Has the node copy the volumes, and uploads the archive of each. */
   async #fetch(nodeId: string, { notes, isLive, isOutdated }: Description): Promise<readonly SavedPart[]> {
-    const { store, clock, progress } = this.#context;
+    const { store, clock, progress, log } = this.#context;
     const pauseLimitMs = backupSettings.backupPause.read(store.view.cluster()?.spec.Labels);
     let wasAsked = false;
     return withNodeStream(this.#context, nodeId, async (stream) => {
@@ -158,6 +158,12 @@ export class BackupSaver {
       stream.send({ kind: 'saveVolumes', names: notes.map(({ volume }) => volume), isLive, pauseLimitMs });
       wasAsked = true;
       const pausedMs = await this.#watchRepositoryDuring(this.#waitForCopy(stream));
+      stream.onMessage((message) => {
+        if (message.kind !== 'working' || message.changed === undefined) return;
+        progress.warn(describeChanges(message.changed));
+        // Nobody follows a scheduled run.
+        log.warn('a live backup may lack files', { reason: describeChanges(message.changed) });
+      });
       // Retention would take the new files for the old folder, and remove the last backup of that.
       if (isOutdated()) throw new TemporaryFailure('its files may have been replaced meanwhile', 'busy', true);
       const chunks = stream.chunks();
@@ -236,11 +242,8 @@ export class BackupSaver {
   #waitForCopy(stream: NodeStream): Promise<number> {
     return unlessStalled(this.#context.clock, 'the copy', async (onProgress) => {
       for await (const message of stream.messages()) {
-        if (message.kind !== 'copied') onProgress();
-        else {
-          stream.onMessage(() => {});
-          return message.pausedMs;
-        }
+        if (message.kind === 'copied') return message.pausedMs;
+        onProgress();
       }
       throw makeStreamError();
     });
@@ -249,12 +252,12 @@ export class BackupSaver {
   async #saveImages(images: NonNullable<BackupContext['images']>, ids: readonly string[]): Promise<void> {
     const { progress, store } = this.#context;
     const lacking = (await images.lacking()).filter((id) => ids.includes(id));
-    const held = ids.filter((id) => !lacking.includes(id));
+    const present = ids.filter((id) => !lacking.includes(id));
     const part = ++this.#begunParts;
     progress.begin('saving the pushed images');
-    await this.#upload(this.#writer.images(part), images.pack(held));
+    await this.#upload(this.#writer.images(part), images.pack(present));
     this.#parts.push({ part, bytes: progress.bytes, pausedMs: 0 });
-    progress.lines.push(`saved ${plural(held.length, 'pushed image')}: ${humanSize(progress.bytes)}`);
+    progress.lines.push(`saved ${plural(present.length, 'pushed image')}: ${humanSize(progress.bytes)}`);
     const names = lacking.flatMap((id) => store.view.get('image', id)?.repository ?? []);
     if (names.length > 0) throw refused(`the leader has no copy of ${listed(names)}: see "tscluster image ls"`);
   }

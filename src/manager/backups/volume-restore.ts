@@ -32,6 +32,8 @@ import { findRestartRefusal } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isWanted } from '../../tasks/task.ts';
+import { findPresentCopy, findUsableCopy } from '../../volumes/backups.ts';
+import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { askToLeave } from '../store/leave.ts';
@@ -41,7 +43,8 @@ import { abandonHolds, beginHold, endHold } from '../volumes/holds.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { makeStreamError, withNodeStream } from './node-stream.ts';
-import { collectLabels, findUsableCopy, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
+import { collectLabels, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
+import { describeWayBack } from './way-back.ts';
 
 const stopLimitMs = 15 * 60_000;
 const listedLimitMs = 30_000;
@@ -59,6 +62,7 @@ export class VolumeRestore {
   /** `unknown`: the node has the whole archive, and has not said what became of it. */
   #files: 'unchanged' | 'unknown' | 'restored' = 'unchanged';
   #hadFiles = false;
+  #oldCopy: string | undefined;
 
   constructor(context: BackupContext, saved: SavedVolume, node: Node, isForced: boolean) {
     this.#context = context;
@@ -75,26 +79,30 @@ export class VolumeRestore {
   async run(): Promise<void> {
     const { store, progress } = this.#context;
     const { volume } = this.#saved;
-    const usable = findUsableCopy(store.view, this.#saved);
+    const home = findUsableCopy(store.view, this.#saved)?.node;
+    const stopped = listTasksInTheWay(store.view, this.#hold);
     try {
       await this.#waitForJobs();
       await store.transact((tx) => this.#begin(tx));
       await this.#sendWhenFree();
       await waitUntil(this.#context, listedLimitMs, () => this.#isListed(store.view));
-      await store.transact((tx) => this.#adopt(tx));
+      for (const warning of await store.transact((tx) => this.#adopt(tx))) progress.warn(warning);
     } catch (cause) {
       await this.#abandon();
       const { kind, message } = toClusterError(cause);
       throw new ClusterError(kind, `${message}; ${this.#describeFiles()}`, { cause });
     }
-    const host = hostnameOf(this.#node);
-    progress.lines.push(`restored ${volume} on node ${host}`);
-    if (this.#hadFiles)
-      progress.lines.push(`the files that it had on node ${host} stay as an old copy: see "tscluster volume ls"`);
-    if (usable === undefined || usable.node.id === this.#node.id) return;
-    const other = hostnameOf(usable.node);
+    const replacement = {
+      volume,
+      target: this.#node,
+      home,
+      hadFolder: this.#hadFiles,
+      oldCopy: this.#oldCopy,
+      stopped,
+    };
     progress.lines.push(
-      `its earlier files stay on node ${other}, until "tscluster volume rm --node ${other} ${volume}"`,
+      `restored ${volume} on node ${hostnameOf(this.#node)}`,
+      ...describeWayBack(store.view, replacement),
     );
   }
 
@@ -195,7 +203,9 @@ export class VolumeRestore {
         await stream.write(channels.input, new Uint8Array());
       };
       feed().catch((error: unknown) => stream.close(error));
-      if ((await answer).value?.kind !== 'exit') throw makeStreamError();
+      const end = await answer;
+      if (end.done === true || end.value.kind !== 'exit') throw makeStreamError();
+      this.#oldCopy = end.value.oldCopy;
     });
     this.#files = 'restored';
   }
@@ -205,8 +215,8 @@ export class VolumeRestore {
     return findReported(view.get('node', this.#node.id), this.#saved.volume) !== undefined;
   }
 
-  /** Gives the restored files the claim, and ends the hold. */
-  #adopt(tx: Transaction): void {
+  /** Gives the restored files the claim, and ends the hold. Returns warnings. */
+  #adopt(tx: Transaction): readonly string[] {
     const { volume } = this.#saved;
     const target = tx.get('node', this.#node.id);
     if (target === undefined) throw refused('the node was removed meanwhile');
@@ -214,8 +224,10 @@ export class VolumeRestore {
     refuseDuring(listBlockingOperations(tx, volume, this.#hold.id));
     const left = `, or delete the restored copy with "tscluster volume rm --node ${hostnameOf(target)} ${volume}"`;
     if (findUsableCopy(tx, this.#saved)?.node.id !== target.id) this.#refuseReturned(tx, left);
+    const givenUp = findPresentCopy(tx, this.#saved);
     adoptRestored(tx, this.#saved, target);
     endHold(tx, this.#hold.id);
+    return givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp]);
   }
 
   /**

@@ -200,7 +200,7 @@ function dayOf(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }
 
-/** A node as it is before it has reported anything. */
+/** Returns a node as it is before it has reported anything. */
 export function newNode(id: string, role: NodeRole, availability: Availability, now: number): Draft<'node'> {
   return {
     id,
@@ -210,7 +210,7 @@ export function newNode(id: string, role: NodeRole, availability: Availability, 
   } satisfies Omit<Node, 'meta'>;
 }
 
-/** The `--availability` of init and join; empty = active. Errors: `invalid`. */
+/** Parses the `--availability` of init and join, where empty means active. Errors: `invalid`. */
 export function availabilityOf(text: string): Availability {
   if (text === '' || text === 'active') return 'active';
   if (text === 'pause' || text === 'drain') return text;

@@ -12,12 +12,14 @@ import { issuerOfRoot } from '../../pki/facts.ts';
 import type { Authority } from '../../pki/issue.ts';
 import { areAlike, createAuthority, crossSign, readAuthority, readKey, readRoot } from '../../pki/root.ts';
 
-/** The root whose key signs now, and the cross certificate that goes with its certificates. */
+/**
+ * Returns the root whose key signs now, and the cross certificate that goes with its certificates.
+ */
 export function signerOf({ rotation, certPem, keyPem }: RootCa): Authority & { readonly crossPem: string } {
   return rotation ?? { certPem, keyPem, crossPem: '' };
 }
 
-/** The issuer and trust roots that every node should have. */
+/** Returns the issuer and trust roots that every node should have. */
 export function desiredCertificate(root: RootCa): DesiredCertificate {
   const { issuerKey } = issuerOfRoot(signerOf(root).certPem);
   return { issuerKey, trustRoot: root.certPem + (root.rotation?.certPem ?? '') };
@@ -57,7 +59,10 @@ function rotated(root: RootCa, next: Authority): RootCa {
   return { ...root, rotation: { ...next, crossPem: crossSign(root, next.certPem) } };
 }
 
-/** Nodes that have not shown a certificate of the next root yet: they keep the rotation open. */
+/**
+ * Lists the nodes that have not shown a certificate of the next root yet: they keep the rotation
+ * open.
+ */
 export function nodesBehind(nodes: Iterable<Node>, { rotation }: RootCa): readonly Node[] {
   if (rotation === undefined) return [];
   const { issuerName, issuerKey } = issuerOfRoot(rotation.certPem);

@@ -207,7 +207,7 @@ function waiting(answer: WebAnswer, problem?: unknown): Progress {
   return { retryAfter: answer.header('retry-after'), reason };
 }
 
-/** RFC 7638. */
+/** Returns the thumbprint of an account's key (RFC 7638), which answers to challenges include. */
 export function thumbprintOf(keyPem: string): string {
   return createHash('sha256')
     .update(JSON.stringify(jwkOf(keyPem)))

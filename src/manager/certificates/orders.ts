@@ -216,7 +216,10 @@ export class Orders {
     });
   }
 
-  /** A write whose outcome was unknown may have arrived during the step. Then that one holds. */
+  /**
+   * Saves the changes, unless an earlier write whose outcome was unknown has been committed during
+   * the step.
+   */
   async #write({ record: { id, order, issued } }: Site, changes: Patch): Promise<0> {
     this.#options.signal.throwIfAborted();
     await this.#options.store.transact((tx) => {

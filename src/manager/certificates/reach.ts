@@ -7,7 +7,10 @@ import type { Internet } from '../internet.ts';
 const token = 'tscluster-checks-this-host-before-it-orders';
 const shownMax = 8;
 
-/** Undefined: a proxy of this cluster answered. Otherwise what was found instead. */
+/**
+ * Asks the host for a trial challenge, and says what was found in place of this cluster. Undefined:
+ * one of its proxies answered.
+ */
 export async function whyUnreached(
   internet: Internet,
   host: string,

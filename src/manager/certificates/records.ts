@@ -27,7 +27,10 @@ export interface RecordChange {
   readonly write: (tx: Transaction) => void;
 }
 
-/** `sites` has one route with TLS for each host. */
+/**
+ * Yields the changes of certificate records that the routes call for, each with its time. `sites`
+ * has one route with TLS for each host.
+ */
 export function* dueChanges(
   view: ClusterView,
   sites: ReadonlyMap<string, Route>,

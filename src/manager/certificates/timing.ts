@@ -23,7 +23,7 @@ function lifeAt({ notBefore, notAfter }: Issued, share: number): number {
 export const usualRenewal = (issued: Issued) => lifeAt(issued, 2 / 3);
 export const latestRenewal = (issued: Issued) => lifeAt(issued, 5 / 6);
 
-/** The header has seconds or a date. 0 without it. */
+/** Converts a `Retry-After`, which has seconds or a date, to a bounded wait. It is 0 if absent. */
 export function retryAfterMs(header: string | undefined, now: number): number {
   const ms = /^\d+$/.test(header ?? '') ? Number(header) * 1000 : Date.parse(header ?? '') - now;
   return clamp(ms || 0, 0, waitMaxMs);
@@ -47,7 +47,7 @@ export function nextRetry({ retry }: Certificate, failure: Failure, settings: st
   };
 }
 
-/** The schedule of a new certificate. */
+/** Returns when a new certificate is to be renewed, and when to ask the CA for advice on that. */
 export function firstSchedule(issued: Issued, settings: string, now: number) {
   const lifeMs = issued.notAfter - issued.notBefore;
   const renewAt = usualRenewal(issued);
@@ -57,7 +57,10 @@ export function firstSchedule(issued: Issued, settings: string, now: number) {
   return { renewAt, retry, advice: { askAt: now + Math.min(hourMs, lifeMs / 10) } };
 }
 
-/** A time is drawn once for each window: drawing at every answer would favour early ones. */
+/**
+ * Applies the CA's renewal window: returns when to renew, and when to ask again. A time is drawn
+ * once for each window: drawing at every answer would favour early ones.
+ */
 export function advised(
   { issued, advice }: Certificate,
   { start, end, retryAfter }: Partial<RenewalWindow>,
@@ -71,7 +74,7 @@ export function advised(
   return { advice: { start, end, askAt }, renewAt: Math.min(between(random, start, end), latestRenewal(issued)) };
 }
 
-/** Asks often at first, when a user waits. */
+/** Returns the pause before the next poll. It is short at first, when a user waits. */
 export function pollMs(waitedMs: number): number {
   return clamp(waitedMs / 4, 1000, 30_000);
 }

@@ -66,8 +66,8 @@ export const showUnlockKey: Handler<'cluster.unlockKey'> = async ({ store }) => 
 });
 
 /**
- * The longest lifetime of any certificate so far. The first node's certificate always has the
- * default lifetime.
+ * Returns the longest lifetime of any certificate so far. The first node's certificate always has
+ * the default lifetime.
  */
 export function longestCertExpiry({ spec, longestCertExpiry: before = 0 }: Cluster): number {
   return Math.max(before, spec.CAConfig.NodeCertExpiry, defaultClusterSpec.CAConfig.NodeCertExpiry);

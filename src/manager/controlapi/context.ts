@@ -64,9 +64,9 @@ export type Handler<M extends ControlMethod> = (
 ) => Promise<ControlResponse<M>>;
 
 /**
- * Optimistic concurrency: a write names the version that it has read. The write is accepted while
- * the spec is unchanged. Update progress and heartbeats also write the object, and must not make a
- * user's command fail.
+ * Refuses a write if the spec has changed since the version that the client has read. Only the spec
+ * counts: update progress and heartbeats also write the object, and must not make a user's command
+ * fail.
  */
 export function checkVersion({ meta }: { readonly meta: Meta }, version: number): void {
   const since = meta.specIndex ?? meta.version;

@@ -14,7 +14,7 @@ const surnames =
     ' ',
   );
 
-/** A name for a service that was given none. */
+/** Invents an unused name for a service that was given none. */
 export function inventName(random: Random, isTaken: (name: string) => boolean): string {
   for (let suffix = 0; ; suffix++) {
     const name = `${pick(random, adjectives)}_${pick(random, surnames)}${suffix < 3 ? '' : suffix}`;

@@ -71,7 +71,7 @@ function checkApart(blocks: readonly Block[], others: readonly Block[], owner: s
 const known = new WeakMap<object, readonly Block[]>();
 
 /**
- * The allocated subnets, or those in the spec until then. Cached, because each new network is
+ * Lists the allocated subnets, or those in the spec until then. Cached, because each new network is
  * compared with all others.
  */
 export function subnetsOf({ spec, allocation }: Network): readonly Block[] {

@@ -9,6 +9,7 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { forecastNodeRemoval, forecastNodeUpdate } from '../../scheduler/index.ts';
 import { nodeReference } from '../../tasks/name.ts';
+import { needsDemotion } from '../../tasks/node-removal.ts';
 import type { Transaction } from '../store/port.ts';
 import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { loseClaims } from '../volumes/claims.ts';
@@ -90,7 +91,7 @@ export const readmitNode: Handler<'node.readmit'> = async ({ store }, request) =
 export const removeNode: Handler<'node.remove'> = async ({ store }, request) => {
   await store.transact((tx) => {
     const node = lookup(tx, 'node', request.id);
-    if (node.manager !== undefined || node.role === 'manager') {
+    if (needsDemotion(node)) {
       throw new ClusterError(
         'failed_precondition',
         `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal: tscluster node demote ${nodeReference(tx, node)}`,

@@ -11,7 +11,10 @@ interface Change {
   readonly step?: DeployStep;
 }
 
-/** `before` is absent for a new service. */
+/**
+ * Returns the draft with the author of its revision and the deploy that wrote it. `before` is
+ * absent for a new service.
+ */
 export function recorded(draft: Draft, before: Service | undefined, { by, step }: Change, now: number): Draft {
   const After = pointOf(draft);
   const isRevised = before === undefined || before.revision !== draft.revision;

@@ -25,9 +25,10 @@ import { checkSettingSecretUpdate, secretNamed, settingsWith } from './secret-se
 type Content = Pick<Secret, 'spec'>;
 
 /**
- * Only what is new is checked, so an expired certificate blocks no other change. A step of a deploy
- * may take an address that another service of its stack still has, so that no request finds it
- * missing. `checkRoutesHandedOver` has seen the deploy's end.
+ * Refuses a spec whose routes conflict with other routes or ports, or cannot be served. Only what
+ * is new is checked, so an expired certificate blocks no other change. A step of a deploy may take
+ * an address that another service of its stack still has, so that no request finds it missing.
+ * `checkRoutesHandedOver` has seen the deploy's end.
  */
 export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', isStep = false): void {
   const routes = routesOf(spec);
@@ -67,7 +68,7 @@ function checkProxies(view: ClusterView, routes: readonly Route[]): void {
   );
 }
 
-/** The new routes of a service conflict with none that are left after a whole plan. */
+/** Refuses a service's new routes if they conflict with any that are left after a whole plan. */
 export function checkRoutesHandedOver(before: ClusterView, after: ClusterView, name: string): void {
   const routesIn = (view: ClusterView) => routesOf(view.serviceByName(name)?.spec ?? { Labels: {} });
   const added = newAmong(routesIn(after), routesIn(before));
@@ -121,7 +122,10 @@ function checkPassword(secret: Content): void {
     throw invalid(`secret ${Name} has a hash, as htpasswd writes it: give the password itself`);
 }
 
-/** A certificate may have other names now: a deploy changes the secret before the routes. */
+/**
+ * Refuses new content for a secret if a route or setting that names it could not use it. A
+ * certificate may have other names now: a deploy changes the secret before the routes.
+ */
 export function checkRouteSecretUpdate(tx: Transaction, next: Content): void {
   const { Name } = next.spec;
   const routes = [...tx.list('service')].flatMap(({ spec }) => routesOf(spec));

@@ -27,7 +27,7 @@ const settings = [
 
 type Setting = (typeof settings)[number];
 
-/** `labels`: the cluster's next ones. */
+/** Refuses the cluster's next `labels` if a setting changes to a missing or unusable secret. */
 export function checkSecretSettings(view: ClusterView, labels: Labels): void {
   for (const setting of settings) {
     const name = labels[setting.label.name] ?? '';

@@ -13,7 +13,10 @@ import { subnetsOf } from './network.ts';
 const networksMax = 32;
 const aliasesMax = 100;
 
-/** Clients send a network's id or, like `docker stack deploy`, its name. The store keeps ids. */
+/**
+ * Checks the spec's networks, and returns them by id. Clients send a network's id or, like
+ * `docker stack deploy`, its name. The store keeps ids.
+ */
 export function resolveNetworks(view: ClusterView, spec: ServiceSpec): readonly NetworkAttachmentConfig[] | undefined {
   const wanted = spec.TaskTemplate.Networks;
   if (wanted === undefined) return undefined;
@@ -79,7 +82,9 @@ function checkExclusive(name: string, count: number, { EndpointSpec: endpoint }:
   }
 }
 
-/** `serviceId` is absent for a new service. */
+/**
+ * Refuses a spec that publishes a port which is in use. `serviceId` is absent for a new service.
+ */
 export function checkPortsFree(view: ClusterView, spec: ServiceSpec, serviceId?: string): void {
   const conflict = portConflict(view, spec, serviceId);
   if (conflict !== undefined) throw invalid(conflict, { code: 'port_in_use' });

@@ -179,7 +179,7 @@ function revisionOf(tx: Transaction, service: Service, number: number): ServiceS
   throw new ClusterError('not_found', `service ${Name} has no revision ${number}: ${rest}`);
 }
 
-/** Warnings about settings that have no effect, or not the expected one. */
+/** Lists the warnings about settings that have no effect, or not the expected one. */
 export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
   const { UpdateConfig, EndpointSpec, TaskTemplate, Mode } = spec;
   const { Placement: placement } = TaskTemplate;

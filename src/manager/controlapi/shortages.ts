@@ -14,7 +14,10 @@ import { addressAt, parseBlock } from '../../model/values/ip.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 
-/** Warnings, not errors: tasks wait for addresses, and start when some are free. */
+/**
+ * Lists warnings about the addresses and ports that the service will lack. They are no errors,
+ * since tasks wait for addresses, and start when some are free.
+ */
 export function shortages(view: ClusterView, spec: ServiceSpec): string[] {
   const networks = networksOf(spec.TaskTemplate).flatMap((id) => view.get('network', id) ?? []);
   const found = [...networks.map((network) => addressShortage(view, network, spec)), portShortage(view, spec)];

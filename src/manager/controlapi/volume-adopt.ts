@@ -17,6 +17,7 @@ import {
   listOwners,
   rankCopies,
 } from '../../volumes/claims.ts';
+import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { listBlockingOperations, refuseDuring } from '../../volumes/operations.ts';
 import { forgetLostClaims, transferClaim } from '../volumes/claims.ts';
 import { abandonHolds, beginHold, endHold } from '../volumes/holds.ts';
@@ -44,7 +45,8 @@ export const adoptVolume: Handler<'volume.adopt'> = ({ store }, { name, node, dr
     forgetLostClaims(tx, ({ volume }) => volume === name);
     if (holdId !== undefined) endHold(tx, holdId);
     const copies = others.filter((copy) => hasFiles(tx, copy));
-    return { warnings: copies.map((copy) => `node ${hostnameOf(copy.node)} has another copy of volume "${name}"`) };
+    const warnings = copies.map((copy) => `node ${hostnameOf(copy.node)} has another copy of volume "${name}"`);
+    return { warnings: [...warnings, ...warnOfCutOffTasks(tx, [source])] };
   });
 
 interface ImportPlan {

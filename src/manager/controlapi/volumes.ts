@@ -3,7 +3,7 @@
  * conflicting definitions are rejected.
  */
 
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import type { ErrorDetails } from '../../lib/error-details.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
@@ -36,6 +36,7 @@ import {
   type VolumeDefinition,
 } from '../../tasks/volumes.ts';
 import { listCopies } from '../../volumes/claims.ts';
+import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listOperations, refuseDuring } from '../../volumes/operations.ts';
 import type { Transaction } from '../store/port.ts';
@@ -193,6 +194,7 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   const nodes = only === undefined ? [...view.list('node')] : [only];
   const { removed, cleared, failures, isInUse, silent } = await removeFiles(options, name, nodes);
   const hasBackup = only === undefined && view.get('backup', name) !== undefined;
+  const unreached = listCopies(view, name).filter(({ node }) => silent.some(({ id }) => id === node.id));
   const claims = await store.transact((tx) => {
     const givenUp = force ? silent : [];
     // The user wants the files gone, so nothing waits for their restore. The repository keeps them.
@@ -219,7 +221,7 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
     );
   }
   if (isKnown) await store.transact((tx) => (refuseUsed(tx, name), tx.remove('volume', name)));
-  return {};
+  return nonEmpty({ warnings: warnOfCutOffTasks(view, unreached) });
 };
 
 /** Ends the volume's claims on these nodes, and returns how many there were. */

@@ -6,8 +6,9 @@ import type { ClusterView } from '../../model/view.ts';
 import { knownObstacles, refusalText, reportedObstacles, silences } from './obstacles.ts';
 
 /**
- * Undefined: nothing changes now. Only a trial is ever taken back. After it, traffic has begun to
- * move, and the change waits for every node: one that is behind would be cut off by the next step.
+ * Decides the next step of turning the tunnel on or off. Undefined: nothing changes now. Only a
+ * trial is ever taken back. After it, traffic has begun to move, and the change waits for every
+ * node: one that is behind would be cut off by the next step.
  */
 export function decideDataPath(view: ClusterView, isOverdue: boolean): DataPath | undefined {
   const order = dataPathOf(view.cluster());

@@ -10,7 +10,7 @@ import { isOnNode } from '../../tasks/task.ts';
 
 const shownMax = 5;
 
-/** What the store tells without a trial, each with its remedy. */
+/** Lists the obstacles to a mode that the store shows without a trial, each with its remedy. */
 export function knownObstacles(view: ClusterView, wanted: DataPathMode): readonly string[] {
   return membersOf(view).flatMap((node) => {
     const name = hostnameOf(node);
@@ -29,7 +29,7 @@ function lacksIpsec(view: ClusterView, { id, description }: Node): boolean {
   return [...view.tasksOfNode(id)].some((task) => task.encrypted === true && isOnNode(task));
 }
 
-/** What nodes have found on their own hosts during this trial. */
+/** Lists the obstacles that nodes have found on their own hosts during this trial. */
 export function reportedObstacles(view: ClusterView, order: DataPathOrder): readonly string[] {
   const needed = order.wanted === 'encrypted' ? ['tunnel'] : ['overlay', 'encrypted'];
   return membersOf(view).flatMap((node) => {
@@ -40,7 +40,9 @@ export function reportedObstacles(view: ClusterView, order: DataPathOrder): read
   });
 }
 
-/** Why a trial has not passed in its time. The node that misses the most others comes first. */
+/**
+ * Says why a trial has not passed in its time. The node that misses the most others comes first.
+ */
 export function silences(view: ClusterView, order: DataPathOrder, dataPathPort: number): readonly string[] {
   const late = lateNodes(view, order);
   const mute = late.filter((node) => !hasCarriedOut(node, order));

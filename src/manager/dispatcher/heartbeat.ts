@@ -59,8 +59,8 @@ const recoveryWindowMinMs = 30_000;
 const recoveryWindowPerNodeMs = 200;
 
 /**
- * How much longer workers have to register after a recovery or restore; 0 once that time is over.
- * They may not know the leader's address until it calls them, and it calls ten per second.
+ * Returns how much longer workers have to register after a recovery or restore; 0 once that time is
+ * over. They may not know the leader's address until it calls them, and it calls ten per second.
  */
 export function recoveryWindowMs(view: ClusterView, now: number): number {
   const recoveredAt = view.cluster()?.recoveredAt;
@@ -69,7 +69,9 @@ export function recoveryWindowMs(view: ClusterView, now: number): number {
   return Math.max(0, windowMs - Math.max(0, now - recoveredAt));
 }
 
-/** Sessions end with their leader. This is how long each node has to register with a new one. */
+/**
+ * Yields how long each node has to register with a new leader, since sessions end with the old one.
+ */
 export function* registrationWindows(
   view: ClusterView,
   now: number,

@@ -45,7 +45,7 @@ export class Leases implements LeaderLoop {
     const { store } = this.#options;
     for (const task of store.view.list('task')) {
       const mayRun = isOnNode(task) || task.status.state === TaskState.orphaned;
-      if (mayRun && task.desired > TaskState.ready && isExclusive(task.serviceLabels)) this.#hold(task, true);
+      if (mayRun && task.desired > TaskState.ready && isExclusive(task.serviceLabels)) this.#recordLease(task, true);
     }
     this.#unsubscribe = store.subscribe(({ events }) => {
       for (const { table, before, after } of events)
@@ -86,11 +86,11 @@ export class Leases implements LeaderLoop {
       if (id !== taskId && until > clock.monotonic() && !(isAssumed && isHeld)) return false;
     }
     this.#holders.delete(keyOf(task));
-    this.#hold(task, false);
+    this.#recordLease(task, false);
     return true;
   }
 
-  #hold(task: Task, isAssumed: boolean): void {
+  #recordLease(task: Task, isAssumed: boolean): void {
     const until = this.#options.clock.monotonic() + leaseWaitMs(task.spec);
     const holders = this.#holders.get(keyOf(task)) ?? new Map<string, Holder>();
     this.#holders.set(keyOf(task), holders.set(task.id, { until, isAssumed }));

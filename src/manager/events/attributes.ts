@@ -15,7 +15,9 @@ import type { CommitEvent } from '../store/port.ts';
 
 type Attributes = Record<string, string>;
 
-/** The events of one entry. `view` only gives the names of nodes, so it may be a later state. */
+/**
+ * Lists the events of one entry. `view` only gives the names of nodes, so it may be a later state.
+ */
 export function eventsOf({ events: changes, origin }: CommitEvent, view: ClusterView, at: number): ClusterEvent[] {
   const events: ClusterEvent[] = [];
   for (const change of changes) {

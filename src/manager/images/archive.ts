@@ -8,7 +8,7 @@ import type { Uploads } from './uploads.ts';
 
 const folder = 'blobs/sha256/';
 
-/** The ids of those that are not whole on this disk. */
+/** Lists the ids of the images that are not whole on this disk. */
 export async function lackingImages(blobs: BlobStore, images: readonly Image[]): Promise<readonly string[]> {
   const lacking: string[] = [];
   for (const image of images) {
@@ -28,7 +28,10 @@ export async function* packImages(blobs: BlobStore, ids: readonly string[]): Asy
   yield* archiveOf(files());
 }
 
-/** As in a push, each blob is verified, and stays for an hour unless an image keeps it. */
+/**
+ * Stores the archive's blobs that this disk lacks. As in a push, each blob is verified, and stays
+ * for an hour unless an image keeps it.
+ */
 export async function unpackImages(
   blobs: BlobStore,
   uploads: Uploads,

@@ -29,7 +29,10 @@ export function manifestOf(body: Uint8Array): Manifest {
   return parsed(() => parseManifest(body, ''));
 }
 
-/** An index may lack platforms, but not all. A manifest may lack nothing. Errors: `PushError`. */
+/**
+ * Reads which blobs and platforms an image has, and checks that they are on this disk. An index may
+ * lack platforms, but not all. A manifest may lack nothing. Errors: `PushError`.
+ */
 export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false): Promise<Contents> {
   const body = await readDocument(blobs, id);
   const manifest = manifestOf(body);
@@ -67,7 +70,10 @@ export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false
   return { parts, isAttestation, summary: { id, mediaType, size: body.length, totalBytes, platforms } };
 }
 
-/** For `catch`: the errors of the disk pass. */
+/**
+ * Turns the error of an incomplete or invalid image into undefined, in a `catch`. Other errors,
+ * such as those of the disk, are thrown again.
+ */
 export function unlessIncomplete(error: unknown): undefined {
   if (error instanceof PushError) return undefined;
   throw error;

@@ -25,7 +25,10 @@ export interface ImagesOptions {
   readonly log: Log;
 }
 
-/** The Raft group: the store also lists the managers that were lost before a recovery. */
+/**
+ * Lists the nodes of the Raft group. The store alone would also list the managers that were lost
+ * before a recovery.
+ */
 export function managersOf({ consensus, store }: ImagesOptions): readonly Node[] {
   return consensus.members().flatMap(({ nodeId }) => store.view.get('node', nodeId) ?? []);
 }

@@ -1,5 +1,5 @@
 /**
- * Makes this manager's copies match the store, and reports which pushed images it holds. A copy's
+ * Makes this manager's copies match the store, and reports which pushed images it has. A copy's
  * owner in the blob store is the image's digest. After a start it checks every copy again.
  */
 
@@ -149,10 +149,10 @@ export class Copies {
 
   async #reconcile(expire: (owners: readonly string[]) => Promise<void>): Promise<void> {
     const { blobs, clock } = this.#options;
-    const held = this.list();
+    const present = this.list();
     const owners = new Set(await blobs.owners());
     if (this.#unsubscribe === undefined) return;
-    for (const { id } of held) if (!owners.has(id)) this.#forget(id);
+    for (const { id } of present) if (!owners.has(id)) this.#forget(id);
     const goals = this.#goals();
     for (const [id, { goal }] of this.#copies) if (goals.get(id) !== goal) this.#forget(id);
     for (const [id, goal] of goals) {

@@ -100,7 +100,7 @@ export class ImageCopying {
 
   #newFetch(): BlobFetch {
     const { consensus, nodeId, dialer, openStream, clock } = this.#options;
-    const holds = (id: string) => Number(this.#pushed?.holders.includes(id) ?? false);
+    const hasCopy = (id: string) => Number(this.#pushed?.holders.includes(id) ?? false);
     const open = async (addr: string) => {
       const peer = this.#peers.get(addr) ?? dialer.dial(addr);
       this.#peers.set(addr, peer);
@@ -109,7 +109,7 @@ export class ImageCopying {
     const managers = consensus
       .members()
       .filter((member) => member.nodeId !== nodeId)
-      .sort((one, other) => holds(other.nodeId) - holds(one.nodeId))
+      .sort((one, other) => hasCopy(other.nodeId) - hasCopy(one.nodeId))
       .map(({ addr }) => ({ name: addr, open: () => open(addr) }));
     const nodes = this.#nodes().map((node) => [{ name: hostnameOf(node), open: () => openStream(node.id) }]);
     return new BlobFetch(this.#id, [managers, ...nodes], clock);

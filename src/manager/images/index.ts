@@ -127,7 +127,7 @@ export class ManagerImages implements ClusterImages {
   async blobSize(digest: string): Promise<number | undefined> {
     const { blobs } = this.#options;
     if ((await blobs.size(checked(digest))) === undefined) return undefined;
-    await this.#uploads.hold(digest);
+    await this.#uploads.pin(digest);
     return blobs.size(digest);
   }
 

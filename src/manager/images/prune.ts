@@ -15,8 +15,9 @@ export async function pruneIfShort(options: ImagesOptions): Promise<void> {
 }
 
 /**
- * Counts the blobs that have left this manager's disk, once for each holder. The store cannot tell
- * which those are, because a node's own images may share them.
+ * Removes the pushed images that the filter selects, and returns their names and the freed bytes.
+ * It counts the blobs that have left this manager's disk, once for each holder. The store cannot
+ * tell which those are, because a node's own images may share them.
  */
 export async function pruneBuilds(
   options: ImagesOptions,

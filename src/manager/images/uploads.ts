@@ -20,7 +20,7 @@ const idleMs = 3600_000;
 /** An upload that is idle so long gives way: interrupted pushes must not block for an hour. */
 const giveWayMs = 60_000;
 
-const holderOf = (digest: string) => `push-${digest.slice('sha256:'.length)}`;
+const getPinOwner = (digest: string) => `push-${digest.slice('sha256:'.length)}`;
 const unknown = () => new PushError('BLOB_UPLOAD_UNKNOWN', 'this manager has no such upload: push the image again');
 
 export class Uploads {
@@ -83,7 +83,7 @@ export class Uploads {
 
   async commit(id: string, digest: string): Promise<void> {
     const upload = this.#free(id);
-    upload.request = upload.intake.commit(digest, () => this.hold(digest));
+    upload.request = upload.intake.commit(digest, () => this.pin(digest));
     await upload.request.finally(() => this.end(id));
   }
 
@@ -100,10 +100,10 @@ export class Uploads {
   /** Stores a manifest. It needs no upload, so a push that has come so far is not refused. */
   async put(digest: string, body: Uint8Array): Promise<void> {
     const { blobs } = this.#options;
-    await this.hold(digest);
-    await this.#perOwner.run(holderOf(digest), async () => {
+    await this.pin(digest);
+    await this.#perOwner.run(getPinOwner(digest), async () => {
       if ((await blobs.size(digest)) !== undefined) return;
-      const intake = new Intake(this.#options, holderOf(digest), fullBelowPercent);
+      const intake = new Intake(this.#options, getPinOwner(digest), fullBelowPercent);
       try {
         await intake.append(body);
         await intake.commit(digest);
@@ -113,15 +113,15 @@ export class Uploads {
     });
   }
 
-  hold(digest: string): Promise<void> {
-    const owner = holderOf(digest);
+  pin(digest: string): Promise<void> {
+    const owner = getPinOwner(digest);
     this.#touch(owner);
     return this.#perOwner.run(owner, () => this.#options.blobs.pin(owner, [digest]));
   }
 
   /** An image keeps these blobs now, so that its removal frees them at once. */
   handOver(digests: Iterable<string>): void {
-    for (const owner of [...digests].map(holderOf)) if (this.#usedAt.has(owner)) void this.#release(owner);
+    for (const owner of [...digests].map(getPinOwner)) if (this.#usedAt.has(owner)) void this.#release(owner);
   }
 
   /** `owners`: all that are on the disk. The hour of an earlier daemon's owners begins now. */

@@ -243,8 +243,9 @@ function assignLineages(tx: Transaction, volume: string, consumers: readonly Vol
 }
 
 /**
- * After a recovery: stands in for the report that a node of the first release never sends, and
- * follows the moves that an earlier release made after the backup, which left no stamps.
+ * Creates the loop that corrects claims after a recovery. It stands in for the report that a node
+ * of the first release never sends, and follows the moves that an earlier release made after the
+ * backup, which left no stamps.
  */
 export function followEarlierMoves(options: Pick<CommitLoopOptions, 'store' | 'clock' | 'log'>): LeaderLoop {
   const { view } = options.store;

@@ -7,14 +7,17 @@ import { acceptsLeave } from '../../tasks/leave.ts';
 import type { Store } from '../store/port.ts';
 import { changeBackupStatus } from '../volumes/backups.ts';
 
-/** A new leader calls this before it acts. If it is interrupted, the next leader finds the same. */
+/**
+ * Converts the objects that earlier releases have stored to today's form. A new leader calls this
+ * before it acts. If it is interrupted, the next leader finds the same.
+ */
 export async function convertObjects(store: Store): Promise<void> {
   await convertEvictions(store);
   await keepContainerIds(store);
   await startStoppedServices(store);
 }
 
-/** A restore of 10407aa5 stopped whole services, and has ended with its leader. */
+/** A restore of 0.2.0 stopped whole services, and has ended with its leader. */
 async function startStoppedServices(store: Store): Promise<void> {
   if (store.view.cluster()?.backups?.stoppedServices === undefined) return;
   await store.transact((tx) => {

@@ -10,6 +10,7 @@ import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { getHostname } from '../../tasks/name.ts';
 import { hasContainer } from '../../tasks/task.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 
@@ -39,6 +40,7 @@ interface Read {
 /** A node with reads that have not ended. */
 interface Source {
   readonly nodeId: string;
+  readonly hostname: string;
   readonly reads: Map<string, Read>;
   readonly stop: AbortController;
   channel?: LogChannel | undefined;
@@ -59,7 +61,8 @@ export class LogRequest {
   readonly #turns: Semaphore;
   readonly #sources = new Map<string, Source>();
   readonly #askedTasks = new Set<string>();
-  readonly #reasons = new Set<string>();
+  /** Why lines are missing. The key is the id of a node that is away, or else the text. */
+  readonly #reasons = new Map<string, string>();
   /** At most one of each node. */
   readonly #batches: { readonly lines: readonly LogLine[]; readonly taken: () => void }[] = [];
   readonly #changed = new Signal();
@@ -81,7 +84,7 @@ export class LogRequest {
       batch?.taken();
       if (batch !== undefined) yield* batch.lines;
       else if (this.#sources.size > 0 || this.#expectsMore()) await this.#changed.next(signal);
-      else if (this.#reasons.size > 0) throw incomplete([...this.#reasons].slice(0, reasonsMax));
+      else if (this.#reasons.size > 0) throw incomplete([...this.#reasons.values()].slice(0, reasonsMax));
       else return;
     }
   }
@@ -148,7 +151,7 @@ export class LogRequest {
   }
 
   #ask(tasks: readonly Task[], query: LogQuery): void {
-    const { clock, random } = this.#options;
+    const { store, clock, random } = this.#options;
     // In nanoseconds, as the times of lines, with which it is compared.
     const from = query.tail < 0 ? '' : new Date(clock.now() - 1).toISOString().replace('Z', '999999Z');
     const byNode = new Map<string, Map<string, Position>>();
@@ -158,7 +161,12 @@ export class LogRequest {
     }
     for (const [nodeId, positions] of byNode) {
       const request = { id: newId(random), taskIds: [...positions.keys()], query };
-      const source: Source = this.#sources.get(nodeId) ?? { nodeId, reads: new Map(), stop: new AbortController() };
+      const source: Source = this.#sources.get(nodeId) ?? {
+        nodeId,
+        hostname: getHostname(store.view, nodeId),
+        reads: new Map(),
+        stop: new AbortController(),
+      };
       source.reads.set(request.id, { request, from, positions });
       source.channel?.ask([request]);
       if (this.#sources.has(nodeId)) continue;
@@ -175,7 +183,7 @@ export class LogRequest {
     const backoff = new Backoff({ firstMs: 200, maxMs: 2_000, random });
     while (reads.size > 0 && !stop.signal.aborted) {
       if (isUp(nodeId, store.view) && (await this.#read(source))) continue;
-      this.#reasons.add(notAvailable(nodeId));
+      this.#reasons.set(nodeId, `node ${source.hostname} is not available`);
       if (!this.#expectsMore() || store.view.get('node', nodeId) === undefined) break;
       for (const read of reads.values()) resume(read);
       await sleep(clock, backoff.nextMs(), stop.signal).catch(() => {}); // the reader has left
@@ -190,7 +198,7 @@ export class LogRequest {
     try {
       source.channel = await this.#options.open(nodeId, stop.signal);
       stop.signal.throwIfAborted();
-      this.#reasons.delete(notAvailable(nodeId));
+      this.#reasons.delete(nodeId);
       source.channel.ask([...reads.values()].map(({ request }) => request));
       for await (const part of source.channel.parts()) {
         stop.signal.throwIfAborted();
@@ -201,7 +209,7 @@ export class LogRequest {
       if (source.channel === undefined) {
         if (isKind(error, 'exhausted') || isKind(error, 'unimplemented')) this.close(error);
       } else if (isKind(error, 'exhausted') || isKind(error, 'invalid')) {
-        this.#warn(`node ${nodeId}: ${error.message}`);
+        this.#warn(`node ${source.hostname}: ${error.message}`);
         reads.clear();
         return true;
       }
@@ -230,7 +238,8 @@ export class LogRequest {
   }
 
   #warn(reason: string): void {
-    if (this.#reasons.size < reasonsMax) this.#reasons.add(reason.slice(0, 1_000));
+    const text = reason.slice(0, 1_000);
+    if (this.#reasons.size < reasonsMax) this.#reasons.set(text, text);
   }
 
   #expectsMore(): boolean {
@@ -264,10 +273,6 @@ function isUp(nodeId: string, view: Pick<ClusterView, 'get'>): boolean {
 function hasLog(task: Task, view: Pick<ClusterView, 'get'>): boolean {
   const isRemoved = task.desired === TaskState.remove && isTerminal(task.status.state);
   return hasContainer(task) && !isRemoved && view.get('node', task.nodeId) !== undefined;
-}
-
-function notAvailable(nodeId: string): string {
-  return `node ${nodeId} is not available`;
 }
 
 function incomplete(reasons: readonly string[]): ClusterError {

@@ -3,7 +3,6 @@
 import { type Move } from '../../model/move.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { ReportedVolume } from '../../model/volume.ts';
 import { ClusterIndex, listTasksUsing, needsOtherNode, planMove } from '../../scheduler/index.ts';
 import { leavingSince } from '../../tasks/leave.ts';
 import { getHostname } from '../../tasks/name.ts';
@@ -15,7 +14,9 @@ import {
   findActiveMove,
   findFailedMove,
   findReported,
+  findWaitingTarget,
   giveUpMove,
+  locateFiles,
   restartDeadlines,
   usesAny,
 } from '../../volumes/moves.ts';
@@ -52,7 +53,9 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
   if (move.phase === 'undoing') {
     // The source has to unmark its copy before a task can use it again.
     if (source !== undefined && outcome === undefined) return { works: isReady(source) };
-    return { move: { ...move, phase: 'failed', ...(outcome?.error !== undefined && { mayLeaveMark: true }) } };
+    // Until the source has reported that, the move would look like a forgotten one.
+    const isMarked = move.volumes.some((name) => findReported(source, name)?.mark?.moveId === move.id);
+    return isMarked && outcome?.error === undefined ? {} : { move: { ...move, phase: 'failed' } };
   }
   // Before the switch, giving up costs nothing but the copy.
   if (source === undefined || target === undefined) return giveUp('one of the nodes was removed');
@@ -69,27 +72,16 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
  * be undone: tasks may have written to the target.
  */
 function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision {
-  const copiesOn = (nodeId: string) => move.volumes.map((name) => findReported(view.get('node', nodeId), name));
-  const [sent, received] = [copiesOn(move.from), copiesOn(move.to)];
-  const isOurs = (reported: ReportedVolume | undefined) => reported?.mark?.moveId === move.id;
-  const isUnmarked = (reported: ReportedVolume | undefined) => reported !== undefined && !reported.mark;
-  const error = 'the cluster was recovered';
-  // The source's marks are not known yet.
-  if (view.get('node', move.from)?.isUnreported) return {};
-  // The source has kept the current copy, or no other is left.
-  if (sent.every(isUnmarked) || view.get('node', move.to) === undefined)
-    return { move: { ...move, phase: 'failed', error } };
-  // The target's marks are not known yet.
-  if (view.get('node', move.to)?.isUnreported) return {};
-  // The target is still marked, so no task has written there.
-  if (received.every(isOurs) && (move.phase !== 'switched' || sent.some(Boolean)))
-    return { move: { ...move, phase: 'undoing', error } };
-  // A task may have written to the target, so the move goes forward.
-  if (received.every((reported) => isOurs(reported) || isUnmarked(reported)))
-    return { move: { ...move, phase: 'switched' } };
-  // The volumes have moved on or were deleted: their generations say where the claims belong. One
-  // whose disk is away may still return with its mark.
-  return { move: { ...move, phase: 'failed', error, mayLeaveMark: true } };
+  const source = view.get('node', move.from);
+  const places = new Set(move.volumes.map((name) => locateFiles(view, move, name)));
+  if (source?.isUnreported === true || places.has('unknown')) return {};
+  // A task may have written to the target, or its verified copy is the only one.
+  const needsTarget =
+    places.has('target') || (move.phase === 'switched' && !move.volumes.some((name) => findReported(source, name)));
+  if (needsTarget && !places.has('source') && !places.has('elsewhere')) return { move: { ...move, phase: 'switched' } };
+  const isUndone = places.has('between') && !places.has('target') && !places.has('elsewhere');
+  // Otherwise each volume is left to the order of its copies, like those of a forgotten move.
+  return { move: { ...move, phase: isUndone ? 'undoing' : 'failed', error: 'the cluster was recovered' } };
 }
 
 /**
@@ -98,15 +90,12 @@ function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision
  */
 export function listForgottenMoves(view: ClusterView, target: Node): readonly Omit<Move, 'meta'>[] {
   const found = new Map<string, Omit<Move, 'meta'>>();
-  for (const { name, mark } of target.isUnreported ? [] : (target.volumes ?? [])) {
+  for (const { name, mark } of target.volumes ?? []) {
     if (mark?.state !== 'partial') continue;
-    const known = view.get('move', mark.moveId);
-    if (known !== undefined && known.mayLeaveMark !== true) continue;
-    const id = mark.moveId;
-    const source = listCopies(view, name).find(
-      ({ reported }) => reported?.mark?.state === 'old' && reported.mark.moveId === id,
-    );
+    const source = listCopies(view, name).find((copy) => findWaitingTarget(view, copy)?.id === target.id);
     if (source === undefined) continue;
+    const id = mark.moveId;
+    const known = view.get('move', id);
     const spec = {
       volumes: [...(found.get(id)?.volumes ?? []), name],
       from: source.node.id,

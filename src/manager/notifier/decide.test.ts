@@ -81,7 +81,7 @@ test('a receiver that returns hears once of what is over, and in full of what is
   expect(messages(7200, problemsAt, (at) => at < 600)).toEqual(['600: +1 -0 2 missed']);
 });
 
-test('what 10407aa5 has told is told again only if it is critical', () => {
+test('what 0.2.0 has told is told again only if it is critical', () => {
   const notice = { title: 'service a', at: 0, isOver: false, isFlapping: false };
   const notices = { 'crash-loop a': notice, 'crash-loop b': notice };
   expect(messages(600, () => [problem('a'), problem('b', critical)], undefined, notices)).toEqual([

@@ -68,7 +68,8 @@ function mayEvict(task: Task): boolean {
 }
 
 /**
- * Tasks that exceed the node's capacity; the oldest stay. A task without reservations always fits.
+ * Returns the ids of the tasks that exceed the node's capacity; the oldest stay. A task without
+ * reservations always fits.
  */
 export function tasksOverCapacity(node: Node, view: ClusterView): ReadonlySet<string> {
   const out = new Set<string>();

@@ -26,8 +26,8 @@ import { crashesMax } from './update/assess.ts';
 const historyDefault = 5;
 
 /**
- * The tasks to delete. `tasks`: all tasks of one slot, oldest first. A negative limit keeps all
- * history.
+ * Chooses the tasks to delete from a slot. `tasks`: all tasks of one slot, oldest first. A negative
+ * limit keeps all history.
  */
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
   const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isKept(task)));
@@ -66,7 +66,10 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
   return new Set(history.filter((task) => belongsToUpdate(task) && endedByItself(task)).slice(-crashesMax));
 }
 
-/** The task must be kept until the quarantine of its addresses, and any lease, have expired. */
+/**
+ * Returns until when the task must be kept: the quarantine of its addresses, and any lease, have to
+ * expire first.
+ */
 export function quarantinedUntil({ attachments = [], status, meta, spec, serviceLabels }: Task): number {
   const mayHoldLease = status.state === TaskState.orphaned && isExclusive(serviceLabels);
   return Math.max(

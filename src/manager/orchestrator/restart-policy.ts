@@ -22,15 +22,15 @@ const healthyRunMs = 10_000;
 const failuresMax = 30;
 
 /**
- * When the task's successor may start. A delay counts from the task's own `notBefore` at the
- * earliest.
+ * Returns when the task's successor may start. A delay counts from the task's own `notBefore` at
+ * the earliest.
  */
 export function restartDueAt(task: Task, now: number): number {
   const delayMs = restartDelayMs(task, failuresAfter(task, task.specVersion));
   return delayMs === 0 ? now : Math.max(now, task.notBefore ?? 0) + delayMs;
 }
 
-/** The policy's delay, doubled with every quick failure in a row after the first few. */
+/** Returns the policy's delay, doubled with every quick failure in a row after the first few. */
 export function restartDelayMs(task: Task, failures: number): number {
   const { delayMs } = effectiveRestartPolicy(task.spec.RestartPolicy);
   const doublings = failures - failuresBeforeBackOff;
@@ -39,8 +39,8 @@ export function restartDelayMs(task: Task, failures: number): number {
 }
 
 /**
- * Consecutive quick failures, including this task's. A clean exit, a healthy run or a new spec
- * version resets the count.
+ * Counts the consecutive quick failures, including this task's. A clean exit, a healthy run or a
+ * new spec version resets the count.
  */
 export function failuresAfter(task: Task, specVersion: number): number {
   if (task.status.state === TaskState.complete || task.specVersion !== specVersion) return 0;
@@ -50,7 +50,7 @@ export function failuresAfter(task: Task, specVersion: number): number {
   return healthy ? 1 : Math.min(failuresMax, before + 1);
 }
 
-/** The restart history of a successor made now. A new spec version starts afresh. */
+/** Returns the restart history of a successor made now. A new spec version starts afresh. */
 export function restartsAfter(task: Task, specVersion: number, now: number): readonly number[] {
   const { maxAttempts } = restartPolicyOf(task);
   const past = task.specVersion === specVersion ? task.restarts : [];

@@ -54,8 +54,6 @@ export interface PlacementOptions {
 const nodesPerStep = 30;
 /** Whether a volume can move depends on other services' tasks, and on the time since a failure. */
 const replanMs = 10_000;
-/** A waiting task names the age of its volume's backup. */
-const backupAgeMs = 60_000;
 const assignedMessage = 'scheduler assigned task to node';
 const confirmedMessage = 'scheduler confirmed task can run on preassigned node';
 const pendingMessage = 'pending task scheduling';
@@ -238,7 +236,6 @@ class PlacementLoop extends CommitLoop {
     for (const { task } of refused) group.noteTried(task.id);
     if (home.waiting.length > 0) this.#waitsForData = true;
     if (home.waiting.some(({ neededMove, obstacle }) => neededMove ?? obstacle)) this.#wake(now + replanMs);
-    if (home.waiting.some(({ waitsFor }) => view.get('backup', waitsFor.volume ?? ''))) this.#wake(now + backupAgeMs);
     this.#wake(Math.min(...home.waiting.map(({ until }) => until)));
     return [...home.placed, ...placed, ...refused.filter(isNews)];
   }

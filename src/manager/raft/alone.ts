@@ -25,7 +25,9 @@ export interface AloneOptions {
   readonly log: Log;
 }
 
-/** Resolves once the whole log is applied. */
+/**
+ * Opens a member's files as a group of one, and returns its store once the whole log is applied.
+ */
 export async function openAlone({ self, clock, random, log, ...files }: AloneOptions): Promise<{
   readonly store: MemoryStore;
   close(): Promise<void>;

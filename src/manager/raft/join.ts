@@ -27,6 +27,7 @@ const attemptsMax = 20;
 const redirectsMax = 3;
 
 /**
+ * Asks the known managers to add this node to the Raft group, and returns the leader's answer.
  * Errors: `permission_denied` for a node that may not be a manager; `unavailable` when no manager
  * answers.
  */

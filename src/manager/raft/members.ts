@@ -89,7 +89,7 @@ function decodeContext(context: Uint8Array): Member | undefined {
   }
 }
 
-/** The members in a snapshot's header. */
+/** Reads the members in a snapshot's header. */
 export function membersOf(value: unknown): readonly Member[] {
   return Array.isArray(value) ? value.flatMap((one: unknown) => asMember(one) ?? []) : [];
 }

@@ -2,7 +2,7 @@ import type { Runtime } from 'raft-ts';
 import type { Clock } from '../../lib/clock.ts';
 import type { Random } from '../../lib/random.ts';
 
-/** The daemon's clock and random source as raft-ts's runtime. */
+/** Wraps the daemon's clock and random source as raft-ts's runtime. */
 export function raftRuntime(clock: Clock, random: Random): Runtime {
   return {
     now: () => clock.monotonic(),

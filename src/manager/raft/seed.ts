@@ -5,8 +5,9 @@ import type { Member } from './members.ts';
 import type { RaftStorage } from './storage.ts';
 
 /**
- * The group has one member, `self`, which finds the state as its newest snapshot. Its log continues
- * after the version of the state, so that no version of an object is used twice.
+ * Writes the first files of a Raft group that begins with the state of `store`. The group has one
+ * member, `self`, which finds the state as its newest snapshot. Its log continues after the version
+ * of the state, so that no version of an object is used twice.
  */
 export async function seedGroup(
   { log, snapshots }: Pick<RaftStorage, 'log' | 'snapshots'>,

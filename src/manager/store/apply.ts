@@ -11,7 +11,10 @@ import { deepFreeze } from './freeze.ts';
 import type { Row, State } from './state.ts';
 import { uniqueKey } from './state.ts';
 
-/** The events of an applied entry, or undefined when it was refused and nothing changed. */
+/**
+ * Applies a log entry to the state, and returns its events. Undefined: it was refused for a stale
+ * version or a name in use, and nothing changed.
+ */
 export function applyEntry(state: State, version: number, entry: DecodedEntry): readonly ChangeEvent[] | undefined {
   assert(version > state.version, `entry ${version} would apply after entry ${state.version}: replicas would differ`);
   const rows = entry.changes.map(({ table, id }) => state.get(table, id));

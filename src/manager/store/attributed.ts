@@ -1,6 +1,6 @@
 import type { Store } from './port.ts';
 
-/** The same store, whose writes name `by` as their cause. */
+/** Wraps the store so that its writes name `by` as their cause. */
 export function attributed(store: Store, by: string): Store {
   const own = { by };
   return {

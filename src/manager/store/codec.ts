@@ -146,7 +146,10 @@ const internedMax = 4096;
 const internedCharsMax = 64 * 1024;
 const internedTotalCharsMax = 8 * 1024 * 1024;
 
-/** `state` gives the versions that updates are written against. */
+/**
+ * Encodes the changes as one log entry, and refuses one that is too large. `state` gives the
+ * versions that updates are written against.
+ */
 export function encodeEntry(changes: readonly Change[], now: number, state: State, origin?: Origin): Uint8Array {
   const shared: string[] = [];
   const writer = new SharedWriter((text) => shared.push(text));
@@ -252,7 +255,7 @@ export function parseObject(text: string): Document {
   return value;
 }
 
-/** A later version wrote this. See `design/versions.md`. */
+/** Returns the error for something that a later version wrote. See `design/versions.md`. */
 export function tooNew(what: string): ClusterError {
   return malformed(
     `${what} is unknown to this version, which is older than the cluster: upgrade tscluster on this host`,

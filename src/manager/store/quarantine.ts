@@ -22,7 +22,10 @@ export function quarantineAddresses(tx: Transaction, freed: readonly NetworkAddr
   }
 }
 
-/** Call this before the node is removed. The node may still run, cut off from the managers. */
+/**
+ * Keeps a node's network addresses from being reused for a while, since the node may still run, cut
+ * off from the managers. Call this before the node is removed.
+ */
 export function quarantineNodeNetwork(tx: Transaction, nodeId: string): void {
   const network = tx.get('node', nodeId)?.network;
   const cluster = tx.cluster();

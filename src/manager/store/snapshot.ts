@@ -38,7 +38,10 @@ export function capture(state: State): Capture {
   return { version: state.version, tables: tableNames.map((table) => ({ table, rows: [...state.list(table)] })) };
 }
 
-/** `extra` is the caller's own data, stored in the header. */
+/**
+ * Encodes a captured state as a snapshot, slice by slice. `extra` is the caller's own data, stored
+ * in the header.
+ */
 export async function* serialise(captured: Capture, extra: Document = {}): AsyncGenerator<Uint8Array> {
   let slice = `${JSON.stringify({ v: formatVersion, version: captured.version, extra })}\n`;
   let count = 0;

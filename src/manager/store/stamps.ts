@@ -9,7 +9,7 @@ import { quarantineMs } from '../../model/network.ts';
 import type { Cluster, Network, Node, Service, TableName, Tables, Task } from '../../model/objects.ts';
 import type { Store } from './port.ts';
 
-/** `now`: by the leader's clock. */
+/** Clamps the stored timestamps that lie too far ahead of `now`, the time by the leader's clock. */
 export async function settleStamps(store: Store, now: number, pace: Pace): Promise<void> {
   const settle = async <T extends TableName>(table: T, settled: (object: Tables[T], now: number) => Tables[T]) => {
     const late: Tables[T][] = [];

@@ -28,8 +28,8 @@ import { GroupIndex, PrefixIndex, ReferenceIndex, rowsOf, SlotIndex } from './in
 export type Row = Tables[TableName];
 
 /**
- * What must be unique within its table: names of services, secrets, configs, networks and accesses,
- * and that there is one cluster.
+ * Returns the key that must be unique within the row's table, if any. It is the name of a service,
+ * secret, config, network or access, and a constant for the one cluster.
  */
 export function uniqueKey(table: TableName, row: Omit<Row, 'meta'>): string | undefined {
   switch (table) {

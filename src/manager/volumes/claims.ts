@@ -30,6 +30,7 @@ import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
 import { findHomes } from '../../volumes/home.ts';
 import { findActiveMove, usesAny } from '../../volumes/moves.ts';
+import { compareCopies, listLatest } from '../../volumes/order.ts';
 import { askToLeave } from '../store/leave.ts';
 import type { Transaction } from '../store/port.ts';
 /** Stores the node's claim on the volume, or ends it if `claim` is undefined. */
@@ -210,7 +211,7 @@ export function applyReport(tx: Transaction, nodeId: string, volumes: readonly R
   const { volumes: _, isUnreported: __, ...rest } = node;
   const claims = deriveClaimStates(node, volumes);
   tx.update('node', { ...rest, ...nonEmpty({ volumes }), ...nonEmpty({ claims }) });
-  for (const { name, stamp, mark } of volumes) if (stamp ?? mark) reconcileGenerations(tx, name);
+  for (const { name, stamp, mark } of volumes) if (stamp ?? mark) followLatestCopy(tx, name);
 }
 
 /** Whether storing the report would change nothing. */
@@ -236,29 +237,28 @@ function deriveClaimStates({ claims = [] }: Node, volumes: readonly ReportedVolu
   });
 }
 
-/** Gives each claim to the copy with the highest generation of its lineage (rule 6). */
-export function reconcileGenerations(tx: Transaction, volume: string): void {
+/** Gives each claim to the latest unmarked copy of its lineage, if that is known (rule 6). */
+export function followLatestCopy(tx: Transaction, volume: string): void {
   const move = findActiveMove(tx, volume);
-  // Both copies of a move have the same stamp. Its end decides.
+  // The end of a move decides between its two copies.
   if (move !== undefined && !move.isRecovered) return;
   const copies = listCopies(tx, volume);
+  // A recovered move may wait for a dead node, although a third one has gone on long since.
+  const usable = copies.filter(
+    ({ node, reported }) => !node.isUnreported && !reported?.mark && node.id !== move?.from && node.id !== move?.to,
+  );
   for (const copy of copies) {
     const known = copy.claim?.stamp;
     if (known === undefined) continue;
-    const generationOf = (other: VolumeCopy) => other.reported?.stamp?.generation ?? 0;
-    const [best] = copies
+    const disks = usable
       .filter((other) => other === copy || other.claim === undefined || known.generation > 0)
-      // A recovered move may wait for a dead node, although a third one has gone on long since.
-      .filter(({ node }) => node.id !== move?.from && node.id !== move?.to)
-      .filter(
-        ({ node, reported }) => !node.isUnreported && reported?.stamp?.lineage === known.lineage && !reported.mark,
-      )
-      .sort((one, other) => generationOf(other) - generationOf(one));
-    if (best === undefined) continue;
-    const generation = generationOf(best);
-    // A move takes the stamp along, and marks the copy that it leaves.
-    if (generation > known.generation || (generation === known.generation && copy.reported?.mark !== undefined))
-      transferClaim(tx, copy, best.node, 'bound', { lineage: known.lineage, generation });
+      .flatMap(({ node, reported }) => (reported?.stamp?.lineage === known.lineage ? { node, reported } : []));
+    const [latest, rival] = listLatest(disks);
+    if (latest?.reported.stamp === undefined || rival !== undefined) continue;
+    // The claim's own disk may be ahead of it, too.
+    if (compareCopies(latest, latest.node === copy.node ? { claim: copy.claim } : copy) !== 'later') continue;
+    const { lineage, generation } = latest.reported.stamp;
+    transferClaim(tx, copy, latest.node, 'bound', { lineage, generation });
   }
 }
 

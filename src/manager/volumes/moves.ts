@@ -5,7 +5,7 @@ import type { Node } from '../../model/objects.ts';
 import { getCopy } from '../../volumes/claims.ts';
 import { listActiveMoves } from '../../volumes/moves.ts';
 import type { Store, Transaction } from '../store/port.ts';
-import { reconcileGenerations, renewClaim, transferClaim } from './claims.ts';
+import { followLatestCopy, renewClaim, transferClaim } from './claims.ts';
 
 /**
  * Stores a new move. It also writes both nodes, so that two moves of one volume that begin at once
@@ -37,7 +37,7 @@ export function updateClaimsAfterMove(tx: Transaction, { phase, volumes, from, t
       const copy = source && getCopy(tx, source, volume);
       if (copy?.claim !== undefined) transferClaim(tx, copy, target, 'bound', copy.claim.stamp);
     }
-    reconcileGenerations(tx, volume);
+    followLatestCopy(tx, volume);
     const node = phase === 'done' ? target : source;
     if (node !== undefined) renewClaim(tx, { node, volume });
   }

@@ -513,3 +513,5 @@ export interface VolumeImported {
 
 /** With this header, a client asks for a trailer of this name that says why a stream broke off. */
 export const errorTrailer = 'x-tscluster-error';
+/** A header or trailer with one warning a line, encoded as in a URL. */
+export const warningsHeader = 'x-tscluster-warnings';

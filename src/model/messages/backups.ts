@@ -29,6 +29,8 @@ export interface BackupJob {
   readonly Refusal?: string;
   /** The names of the services that a restore has given all their volumes. */
   readonly Services: readonly string[];
+  /** Their slots that own a restored volume, such as `db.2`. Leaders up to 0.3.0 name none. */
+  readonly Slots?: readonly string[];
 }
 
 /** A complete run in the repository. */

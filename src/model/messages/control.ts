@@ -85,7 +85,10 @@ export interface ControlMethods {
   'service.oneOff': { request: Creating & { service: string; command: OneOffCommand }; response: { id: string } };
   'service.remove': { request: { id: string }; response: Record<string, never> };
   /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
-  'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };
+  'task.move': {
+    request: { task: string; node?: string; withoutData: boolean };
+    response: { hostname: string; warnings?: readonly string[] };
+  };
   /** No `services`: all. `Number` is that of the run that began, if one did. */
   'task.rebalance': {
     request: { services: readonly string[]; dryRun: boolean };
@@ -162,7 +165,7 @@ export interface ControlMethods {
    */
   'volume.remove': {
     request: { name: string; node?: string; force: boolean; moveId?: string };
-    response: Record<string, never>;
+    response: { warnings?: readonly string[] };
   };
   /** Checks each step in this order as if the ones before it were done. Writes nothing. */
   'plan.check': { request: PlanRequest; response: PlanResult };
@@ -386,7 +389,7 @@ export interface NodeBackend {
    */
   restoreFrom(
     request: AddressRequest & { readonly text: string; readonly at: string },
-  ): Promise<{ nodeId: string; run: RunMark }>;
+  ): Promise<{ nodeId: string; run: RunMark; warnings?: readonly string[] }>;
   /**
    * Starts another cluster from that backup, which cannot affect the real one. Errors:
    * `failed_precondition` if this host has volumes.

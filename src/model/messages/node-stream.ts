@@ -7,6 +7,7 @@
  */
 
 import type { ByteStream } from '../../lib/byte-stream.ts';
+import { plural } from '../../lib/text.ts';
 import type { ImageSummary } from '../image.ts';
 import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
@@ -103,6 +104,16 @@ export interface SaveRequest {
   /** Their tasks are not paused. */
   readonly isLive: boolean;
   readonly pauseLimitMs: number;
+}
+
+/** The files and folders that changed or vanished while they were read for a live archive. */
+interface ChangedFiles {
+  readonly volume: string;
+  readonly count: number;
+}
+
+export function describeChanges({ volume, count }: ChangedFiles): string {
+  return `${plural(count, 'file')} changed or vanished while volume "${volume}" was read without a pause: such a file or folder may be incomplete or missing in the archive`;
 }
 
 export interface PathStat {
@@ -234,12 +245,13 @@ export type FromNode =
   | { readonly kind: 'hello'; readonly id: string; readonly refusal?: string }
   | { readonly kind: 'reply'; readonly reply: NodeReply }
   | { readonly kind: 'started'; readonly pid: number }
-  | { readonly kind: 'exit'; readonly exitCode: number }
+  /** `oldCopy`: the name under which an import has kept the files that it replaced. */
+  | { readonly kind: 'exit'; readonly exitCode: number; readonly oldCopy?: string }
   | { readonly kind: 'pathStat'; readonly stat: PathStat }
   /** `lastPass`: the id of its last whole pass, or empty. Absent: it knows no `Pass`. */
   | { readonly kind: 'claimed'; readonly volume?: VolumeFacts; readonly lastPass?: string }
-  /** During a `Pass` or a copy: its programs still work. */
-  | { readonly kind: 'working' }
+  /** During a `Pass` or a copy: its programs still work. `changed`: before a live archive ends. */
+  | { readonly kind: 'working'; readonly changed?: ChangedFiles }
   | { readonly kind: 'copied'; readonly pausedMs: number }
   | { readonly kind: 'moved'; readonly digest: string }
   /** Without `log`: the node runs no health check in this container. */

@@ -208,8 +208,8 @@ export class ClusterNode implements NodeBackend {
     this.#assertNoMember();
     await refuseVolumes(this.#options);
     const { run, file, secret } = await fetchState(this.#repositoryOf(text), at);
-    const rewrite = () => buildRehearsalBackup(openBackup(file, secret), text, this.#options);
-    return { ...(await this.#startFrom(rewrite, request)), run };
+    const backup = await buildRehearsalBackup(openBackup(file, secret), text, this.#options);
+    return { ...(await this.#startFrom(async () => backup, request)), run, warnings: backup.warnings };
   }
 
   #repositoryOf(text: string): Repository {

@@ -127,6 +127,28 @@ describe('the state of a rehearsal', () => {
     expect(services.db.spec.TaskTemplate.ContainerSpec).toEqual(mounting('data').ContainerSpec);
   });
 
+  test("writes to no bind that another host may have, is not on the host's network, and says so", async () => {
+    const real = await worldOf(1);
+    await real.cluster(5);
+    const bind = (Source: string, more = {}) => ({ Type: 'bind', Source, Target: `/in${Source}`, ...more });
+    const shared = [
+      ...['/srv/uploads', '/tmp/nfs', '/run/media/nas', '/run/../srv', '/devel'].map((path) => bind(path)),
+      bind('/mnt', { ReadOnly: true, BindOptions: { ReadOnlyNonRecursive: true, Propagation: 'rslave' } }),
+    ];
+    const kept = [bind('/var/run/docker.sock'), bind('/dev/shm'), bind('/tmp'), bind('/etc', { ReadOnly: true })];
+    const ContainerSpec = { Image: 'app', Mounts: [...shared, ...kept] };
+    await real.spec('app', { TaskTemplate: { ContainerSpec, Networks: [{ Target: 'host' }] } });
+    const { TaskTemplate } = rewrite(real).service[0].spec;
+    const readOnly = { ReadOnly: true, BindOptions: { ReadOnlyForceRecursive: true } };
+    expect(TaskTemplate.ContainerSpec.Mounts).toEqual([...shared.map(({ Source }) => bind(Source, readOnly)), ...kept]);
+    expect(TaskTemplate.Networks).toEqual([]);
+    const { warnings } = await buildRehearsalBackup(real.store, '', { clock: real.clock, random: seededRandom(2) });
+    expect(warnings).toEqual([
+      ...shared.map(({ Source }) => expect.stringContaining(`app can only read ${Source},`)),
+      expect.stringContaining("app is not on the host's network"),
+    ]);
+  });
+
   test('sees the real backups as its own, under a lineage that no real folder has, and changes none', async () => {
     const { snapshots } = new Shelf('real').run('r1', 1, { volumes: [{ lineage: 'real' }, { lineage: 'real/7' }] });
     const inner = { snapshots: async () => snapshots };

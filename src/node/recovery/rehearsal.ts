@@ -3,6 +3,7 @@
  * which cannot reach or speak for the real one. design/recovery.md has the reasons.
  */
 
+import { posix } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
@@ -24,7 +25,7 @@ import { getBackupSecretName } from '../../model/restic-env.ts';
 import { formatRoute } from '../../model/routes.ts';
 import { routesOf } from '../../model/routing.ts';
 import { ownLabels } from '../../model/service-labels.ts';
-import type { Labels, Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import type { Labels, Mount, NetworkAttachmentConfig, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import type { Change, ClusterView } from '../../model/view.ts';
 import type { OpenedBackup } from '../../pki/backup.ts';
 import { newJoinToken } from '../../pki/join-token.ts';
@@ -50,14 +51,18 @@ export const absentDriver = 'no-shared-storage-in-a-rehearsal';
 /** Settings are kept by name, so that a later one is off until it is listed here. */
 const keptSettings: readonly string[] = [backupSettings.backupTo.name, addressPoolsLabel];
 
+/** Paths that no other host has. Any other may be a share, also below `/tmp` and `/run/media`. */
+const hostsOwnPath = /^\/((var\/)?run(?!\/media)|dev|proc|sys)(\/|$)|^\/tmp\/?$|\.sock$/;
+
 /**
- * Returns a backup from which a manager starts as a rehearsal. Errors: `invalid` for a damaged one.
+ * Returns a backup from which a manager starts as a rehearsal, and warnings of what may keep its
+ * services from working. Errors: `invalid` for a damaged one.
  */
 export async function buildRehearsalBackup(
   backup: Pick<OpenedBackup, 'snapshot'>,
   resticEnv: string,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
-): Promise<Pick<OpenedBackup, 'snapshot'>> {
+): Promise<Pick<OpenedBackup, 'snapshot'> & { readonly warnings: readonly string[] }> {
   const store = new MemoryStore({ now: () => clock.now() });
   await store.restore(backup.snapshot());
   const authority = createAuthority(clock.now());
@@ -65,7 +70,29 @@ export async function buildRehearsalBackup(
   const rootCa = { ...authority, joinTokens: { worker: token(), manager: token() } };
   const rows = rewriteState(store.view, { id: newId(random), rootCa, resticEnv, now: clock.now() });
   const tables = tableNames.map((table) => ({ table, rows: rows[table] }));
-  return { snapshot: () => serialise({ version: store.view.version, tables }) };
+  const warnings = rows.service.flatMap(({ id }) => store.view.get('service', id) ?? []).flatMap(warnOfLostAccess);
+  return { snapshot: () => serialise({ version: store.view.version, tables }), warnings };
+}
+
+/** Says what the real service may do on its host, and the rehearsed one may not. */
+function warnOfLostAccess({ spec: { Name, TaskTemplate } }: Service): readonly string[] {
+  const binds = (TaskTemplate.ContainerSpec.Mounts ?? [])
+    .filter(mayWriteToShare)
+    .map(
+      ({ Source, Target }) =>
+        `${Name} can only read ${Source}, which the real cluster may share; to let it write to a copy: tscluster service update --mount-add type=bind,source=COPY,target=${Target} ${Name}`,
+    );
+  if (!TaskTemplate.Networks?.some(isHostNetwork)) return binds;
+  return [...binds, `${Name} is not on the host's network, where it could take an address of the real cluster`];
+}
+
+function mayWriteToShare({ Type, Source = '', ReadOnly, BindOptions }: Mount): boolean {
+  const mayWrite = ReadOnly !== true || BindOptions?.ReadOnlyNonRecursive === true;
+  return Type === 'bind' && mayWrite && !hostsOwnPath.test(posix.normalize(Source));
+}
+
+function isHostNetwork({ Target }: NetworkAttachmentConfig): boolean {
+  return Target === 'host';
 }
 
 /** Returns the rows of the rehearsal's store. Pure. Errors: `invalid`. */
@@ -153,11 +180,17 @@ function rewriteTask({ TaskTemplate: { LogDriver: _, Placement, ...task } }: Ser
   return {
     ...task,
     ContainerSpec: { ...task.ContainerSpec, ...defined({ Mounts: task.ContainerSpec.Mounts?.map(rewriteMount) }) },
+    ...defined({ Networks: task.Networks?.filter((network) => !isHostNetwork(network)) }),
     Placement: defined({ Platforms: Placement?.Platforms }),
   };
 }
 
 function rewriteMount(mount: Mount): Mount {
+  if (mayWriteToShare(mount)) {
+    // The share may be mounted below the source. With propagation, a later one would be writable.
+    const { Propagation: _, ReadOnlyNonRecursive: __, ...options } = mount.BindOptions ?? {};
+    return { ...mount, ReadOnly: true, BindOptions: { ...options, ReadOnlyForceRecursive: true } };
+  }
   if (!isDefined(mount)) return mount;
   return { ...mount, VolumeOptions: { ...mount.VolumeOptions, DriverConfig: { Name: absentDriver } } };
 }

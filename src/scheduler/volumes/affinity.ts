@@ -11,13 +11,13 @@ import type { Node, Task } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { listUnmetConstraints, nameConstraints, quoteConstraint } from '../../model/values/constraint.ts';
+import { listUnmetConstraints, nameConstraints } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHeldNodeIds } from '../../model/volume-hold.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
 import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes.ts';
-import { listAwaitedBackups, offerRestore } from '../../volumes/backups.ts';
+import { listAwaitedBackups } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
   findDefect,
@@ -29,7 +29,7 @@ import {
 } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer, getFailoverDelayMs, mayLiveOn } from '../../volumes/consumers.ts';
-import { adviseOnOutdatedCopy, adviseOnWait, describeWait, offerEmptyStart } from '../../volumes/data-notes.ts';
+import { describeWait } from '../../volumes/data-notes.ts';
 import { findHome, findHomes, findPreferredCopy, mayPartFrom } from '../../volumes/home.ts';
 import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesAny } from '../../volumes/moves.ts';
 import { listHolds, listOperations, toHoldOperation } from '../../volumes/operations.ts';
@@ -191,42 +191,21 @@ function placeOnVolumeNode(
   const until = hasFailed ? forever : computeWaitEnd(task, node, refusal, failoverDelayMs);
   // The failover delay is over.
   if (until <= now) return undefined;
-  const advice = adviseOnRefusal(request, home, node);
   const obstacle = plan?.refusal;
-  return {
-    wait: {
-      ...waitForCopy(home, `${text}${advice}${describeObstacle(obstacle)}`),
-      until,
-      advice,
-      ...defined({ obstacle }),
-    },
-  };
-}
-
-/**
- * Says how a task can start that the node of its volume refuses. What keeps the data comes first.
- * In a forecast, only `node` has the change.
- */
-function adviseOnRefusal(request: PlacementRequest, home: VolumeCopy, node: Node): string {
-  const { view, index, now, task, consumer } = request;
-  const { Placement: placement } = task.spec;
-  const withoutHome = adviseOnWait(view, consumer, home, now);
-  if (node.status.state === 'down' || (placement?.Constraints ?? []).length === 0) return withoutHome;
-  const flags = listUnmetConstraints(placement, [node]).map((one) => `--constraint-rm ${quoteConstraint(one)}`);
-  const update = `tscluster service update ${flags.join(' ')} ${consumer.spec.Name}`;
-  const withData = flags.length === 0 ? '' : `; to run it with its data, make the node fit, or use: ${update}`;
-  const couldStartEmpty = (info: NodeInfo) =>
-    refusalAt(info, task) === undefined && findReported(info.node, home.volume) === undefined;
-  return `${withData}${index.infos().some(couldStartEmpty) ? withoutHome : ''}`;
+  const wait = waitForCopy(
+    home,
+    `${text}${describeObstacle(obstacle)}`,
+    node.status.state === 'down' ? 'loss' : 'refusal',
+  );
+  return { wait: { ...wait, until, ...defined({ obstacle }) } };
 }
 
 /** Has the task wait if it would begin a volume where a move has left a copy. */
 function waitForLeftover({ task, consumer }: PlacementRequest, node: Node): VolumeWait | undefined {
   const volume = findMarkedVolume(task, node);
   if (volume === undefined || !consumer.own.includes(volume)) return undefined;
-  const host = hostnameOf(node);
-  const err = `waiting for node ${host}, where a move has left a copy of "${volume}"; if you need none of its files, delete it: tscluster volume rm --node ${host} ${volume}`;
-  return waitForCopy({ volume, node }, err);
+  const err = `waiting for node ${hostnameOf(node)}, where a move has left a copy of "${volume}"`;
+  return waitForCopy({ volume, node }, err, 'leftover');
 }
 
 /** Returns after how many ms the task may leave this copy behind. */
@@ -261,8 +240,8 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
     );
     const [node] = nodes;
     if (node === undefined) continue;
-    const err = `waiting for node ${listed(nodes.map(hostnameOf))} to report after the recovery, since the latest files of its volume "${volume}" may be there; remove a node that is gone for good with "tscluster node rm"`;
-    return waitForCopy({ volume, node }, err);
+    const err = `waiting for node ${listed(nodes.map(hostnameOf))} to report after the recovery, since the latest files of its volume "${volume}" may be there`;
+    return waitForCopy({ volume, node }, err, 'reports');
   }
   return undefined;
 }
@@ -271,12 +250,12 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
  * Has the task wait for a volume that only a backup has (rule 8), until a user's restore of it has
  * ended. `waitForHold` covers the restore of a volume that a node still has.
  */
-function waitForRestore({ view, consumer, now }: PlacementRequest): VolumeWait | undefined {
+function waitForRestore({ view, consumer }: PlacementRequest): VolumeWait | undefined {
   const [backup] = listAwaitedBackups(view, consumer);
   if (backup === undefined) return undefined;
   const { volume } = backup;
-  const err = `waiting for its volume "${volume}", which no node has; ${offerRestore(backup, now)}; ${offerEmptyStart(consumer.slot)}`;
-  return { err, until: forever, waitsFor: { code: 'volume', volume } };
+  const err = `waiting for its volume "${volume}", which no node has`;
+  return { err, until: forever, waitsFor: { code: 'volume', volume }, cause: 'loss' };
 }
 
 /** Has the task wait for a home that is moving or has a defect. */
@@ -287,11 +266,10 @@ function waitForFiles(request: PlacementRequest, home: VolumeCopy): VolumeWait |
   if (moving !== undefined || defect === undefined || home.node.status.state === 'down') return moving;
   const text = {
     marked: describeWait(home, 'but only as a copy that a move left'),
-    superseded: describeWait(home, 'but a later copy is on a node that has not reported it'),
+    superseded: describeWait(home, 'but another node has had a later copy'),
     missing: `waiting for its volume "${home.volume}", whose folder is missing on node ${hostnameOf(home.node)}: mount its disk, put the files back, or import them`,
   }[defect];
-  const later = defect === 'missing' ? '' : adviseOnOutdatedCopy(request.view, home);
-  return waitForCopy(home, `${text}${later}${adviseOnWait(request.view, request.consumer, home, request.now)}`);
+  return waitForCopy(home, text, 'loss');
 }
 
 /**
@@ -335,10 +313,7 @@ function waitForSplitVolumes(request: PlacementRequest, home: VolumeCopy, stray:
   // A move needs both nodes.
   if (down !== undefined) {
     const until = down.node.status.since + getDelayToLeaveMs(request, down);
-    return {
-      ...waitForCopy(down, `${describeWait(down, 'it is down')}${adviseOnWait(view, consumer, down, request.now)}`),
-      until,
-    };
+    return { ...waitForCopy(down, describeWait(down, 'it is down'), 'loss'), until };
   }
   const plans = [
     planLeaving(request, stray.node, [stray.volume], task, home.node),
@@ -353,7 +328,7 @@ function waitForSplitVolumes(request: PlacementRequest, home: VolumeCopy, stray:
   // Neither can move, so a user has to decide.
   const obstacle = [...new Set(plans.flatMap((plan) => ('refusal' in plan ? plan.refusal : [])))].join('; ');
   const text = describeWait(stray, `but its volume "${home.volume}" is on node ${hostnameOf(home.node)}`);
-  return { ...waitForCopy(stray, `${text}${describeObstacle(obstacle)}`), obstacle };
+  return { ...waitForCopy(stray, `${text}${describeObstacle(obstacle)}`, 'split'), obstacle };
 }
 
 function buildMoveWait(view: ClusterView, { volume }: VolumeCopy, neededMove: MoveSpec): VolumeWait {

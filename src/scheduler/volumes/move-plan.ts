@@ -13,6 +13,7 @@ import { isUpdating } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { successorOf } from '../../tasks/imagined.ts';
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
+import { sortFollowersLast } from '../../tasks/neighbours.ts';
 import { isLive, isOnNode } from '../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../tasks/up-to-date.ts';
 import { hasNamedVolume, listOwnedVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes.ts';
@@ -113,7 +114,7 @@ export function planLeaving(
     // An idle service has a say in the choice, but does not keep a running one from leaving.
     const refusals = ofAll.includes(undefined) || group.tasks.length === 0 ? ofAll : refusalsFor(group.tasks);
     const fitting = others.filter((_, at) => refusals[at] === undefined);
-    const first = task ?? group.idle[0];
+    const first = task ?? sortFollowersLast(view, group.idle)[0];
     const [placed] = first === undefined ? [] : scheduleGroup(fitting, [imagineArrival(view, first)], now).placed;
     if (placed !== undefined) index.release(placed.nodeId, placed.task.id);
     const target = view.get('node', placed?.nodeId ?? '');
@@ -137,7 +138,7 @@ function findRequesterRefusal(view: ClusterView, task: Task, group: VolumeGroup)
   const other = group.source.spec.Availability === 'drain' ? others.find(isOnNode) : others[0];
   // A reader may, too, unless it is a job for which another service would have to stop.
   if (task.jobIteration === undefined || other === undefined) return undefined;
-  return `${getSlotName(other)} uses it too, and does not stop for a job that only reads: use "tscluster volume move"`;
+  return `${getSlotName(other)} uses it too, and does not stop for a job that only reads`;
 }
 
 /**
@@ -345,9 +346,8 @@ function withArrivals<T>({ view, index }: MoveContext, own: Move | undefined, pl
 
 /** Imagines one task on the target for each slot, from its last task in the list. */
 function imagineArrivals(view: ClusterView, tasks: readonly Task[]): readonly Task[] {
-  return [...new Map(tasks.map((task) => [getSlotName(task), task])).values()].map((task) =>
-    imagineArrival(view, task),
-  );
+  const latest = [...new Map(tasks.map((task) => [getSlotName(task), task])).values()];
+  return sortFollowersLast(view, latest).map((task) => imagineArrival(view, task));
 }
 
 /**

@@ -14,7 +14,8 @@ import type { ReportedVolume } from '../../model/volume.ts';
 import { explainService } from '../../problems/explain.ts';
 import { dataNotes } from '../../problems/testing/data-notes.ts';
 import { ownsVolume } from '../../tasks/volumes.ts';
-import { giveUpMove, isCurrentCopy } from '../../volumes/moves.ts';
+import { getCopy, hasFiles } from '../../volumes/claims.ts';
+import { giveUpMove } from '../../volumes/moves.ts';
 import { forecast } from '../forecast.ts';
 
 const day = 24 * 3600_000;
@@ -195,19 +196,19 @@ describe('a task with its own volume', () => {
   });
 
   test.each([
-    [{ isRecovered: true }, false],
-    [{ mayLeaveMark: true }, false],
-    [{ mayLeaveMark: true, to: 'n3' }, false],
-    [{}, true],
-  ])('has an old copy on the source of a failed move, if that is recovered: %o', async (facts, isCurrent) => {
+    [-1, false],
+    [0, false],
+    [1, true],
+  ])('has files on the marked source of a failed move that is %i generations ahead: %s', async (lead, has) => {
     const world = await running();
-    const { stamp } = world.store.view.get('node', 'n1').claims[0];
+    const { view } = world.store;
+    const { stamp } = view.get('node', 'n1').claims[0];
     const failed = { id: 'm', volumes: ['data'], from: 'n2', to: 'n1', slots: [], phase: 'failed' };
     await reports(world, 'n1', [{ name: 'data', stamp }]);
-    await world.store.transact((tx) => tx.create('move', { ...failed, ...facts }));
-    const left = { name: 'data', mark: { state: 'old', moveId: 'm' }, stamp: { ...stamp, generation: 0 } };
-    expect(isCurrentCopy(world.store.view, left)).toBe(isCurrent);
-    expect(isCurrentCopy(world.store.view, { ...left, stamp })).toBe(isCurrent);
+    await world.store.transact((tx) => tx.create('move', failed));
+    const mark = { state: 'old', moveId: 'm' };
+    await reports(world, 'n2', [{ name: 'data', mark, stamp: { ...stamp, generation: stamp.generation + lead } }]);
+    expect(hasFiles(view, getCopy(view, view.get('node', 'n2'), 'data'))).toBe(has);
   });
 
   test('gets its copy back after a recovered move was given up, which the nodes had taken further', async () => {
@@ -702,7 +703,7 @@ describe('the preview of a node', () => {
         'The node accepts no tasks until you activate it.',
       ],
       Warnings: [
-        'db.1 will stop and wait for this node, which has its volume "data"; to start it empty instead: tscluster task move --without-data db.1; the volume cannot move: node n1 needs rsync and a current tscluster',
+        'db.1 will stop and wait for this node, which has its volume "data"; the volume cannot move: node n1 needs rsync and a current tscluster',
         'cache will start elsewhere without the files that it has here in cache.',
         expect.stringMatching(/^big.\d will stay pending: no suitable node/),
         'once will lose 1 task, because its restart condition is "none".',
@@ -718,7 +719,7 @@ describe('the preview of a node', () => {
     expect((await preview(world, { Labels: { a: 'c' } })).Warnings).toEqual([]);
     expect((await preview(world, { Labels: { a: 'b' } })).Warnings).toEqual([
       "db will stop on node n1, which does not meet its constraint 'node.labels.a!=b'.",
-      expect.stringMatching(/^db.1 will stop.* --constraint-rm 'node.labels.a!=b' db; to start it empty/),
+      expect.stringMatching(/^db.1 will stop.* --constraint-rm 'node.labels.a!=b' db$/),
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([

@@ -1,5 +1,6 @@
 /** The question where a task has to go for its volumes, and its answers. */
 
+import { defined } from '../../lib/defined.ts';
 import type { MoveSpec } from '../../model/move.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -50,8 +51,12 @@ export interface VolumeWait {
   readonly waitsFor: WaitReason;
   /** The move that would end the wait. It has not begun. */
   readonly neededMove?: MoveSpec;
-  /** How the task could start, as the end of a sentence. `err` includes it. */
-  readonly advice?: string;
+  /**
+   * Selects the advice. `reports`: nodes are silent after a recovery. `loss`: the files are
+   * out of reach. `refusal`: their living node does not take the task. `split`: its volumes are on
+   * two nodes. `leftover`: a move has left a copy where a new volume would begin.
+   */
+  readonly cause?: 'reports' | 'loss' | 'refusal' | 'split' | 'leftover';
   /** Why the volume cannot follow the task. */
   readonly obstacle?: string;
 }
@@ -63,6 +68,10 @@ export interface WaitingTask extends VolumeWait {
 export const forever = Number.POSITIVE_INFINITY;
 
 /** Returns a wait without end for this copy. */
-export function waitForCopy({ volume, node }: Pick<VolumeCopy, 'volume' | 'node'>, err: string): VolumeWait {
-  return { err, until: forever, waitsFor: { code: 'volume', volume, nodeId: node.id } };
+export function waitForCopy(
+  { volume, node }: Pick<VolumeCopy, 'volume' | 'node'>,
+  err: string,
+  cause?: VolumeWait['cause'],
+): VolumeWait {
+  return { err, until: forever, waitsFor: { code: 'volume', volume, nodeId: node.id }, ...defined({ cause }) };
 }

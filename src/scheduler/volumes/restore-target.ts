@@ -7,23 +7,17 @@ import { isUnfit } from '../../model/node.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { successorOf } from '../../tasks/imagined.ts';
+import { imagineSuccessor } from '../../tasks/imagined.ts';
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
-import { findPresentCopy } from '../../volumes/backups.ts';
-import { getCopy, isOutOfReach, listConsumers, listRecordedConsumers } from '../../volumes/claims.ts';
-import { getConsumer, mayLiveOn, type VolumeConsumer } from '../../volumes/consumers.ts';
+import { sortFollowersLast } from '../../tasks/neighbours.ts';
+import { findPresentCopy, listRestoredOwners } from '../../volumes/backups.ts';
+import { getCopy, isOutOfReach } from '../../volumes/claims.ts';
+import { getConsumer, mayLiveOn } from '../../volumes/consumers.ts';
 import { findHomes } from '../../volumes/home.ts';
 import { listOperations } from '../../volumes/operations.ts';
 import { ClusterIndex } from '../cluster-index.ts';
-import { refusalAt } from '../schedule.ts';
+import { placeAt, refusalAt } from '../schedule.ts';
 import { describeRefusal } from './affinity.ts';
-
-/** Lists the slots that will own the restored files. */
-export function listRestoredOwners(view: ClusterView, saved: SavedClaim): readonly VolumeConsumer[] {
-  const present = findPresentCopy(view, saved);
-  const consumers = present?.claim === undefined ? listRecordedConsumers(view, saved) : listConsumers(view, present);
-  return consumers.filter(({ own }) => own.includes(saved.volume));
-}
 
 /** Says why the files may not be restored on this node. Undefined: they may. */
 export function findRestoreRefusal(view: ClusterView, saved: SavedClaim, node: Node): string | undefined {
@@ -56,13 +50,20 @@ export function findRestartRefusal(
 ): string | undefined {
   if (tasks.length === 0) return undefined;
   const index = ClusterIndex.of(view.list('node'), view.list('task'), Number.POSITIVE_INFINITY);
-  for (const task of tasks.filter(({ serviceLabels }) => !isOneOff(serviceLabels))) {
-    const isOwner = getConsumer(view, task)?.own.includes(volume) === true;
-    // Any other replica may start anywhere.
-    const info = task.pinned ? index.get(task.nodeId) : isOwner ? index.get(targetId) : undefined;
-    // The task will have stopped, which frees its ports, its reservation and its place.
-    const filter = info && refusalAt(info, { ...successorOf(task), replaces: task.id });
-    if (info === undefined || filter === undefined) continue;
+  // Any other replica may start anywhere.
+  const bound = tasks.filter(
+    (task) => !isOneOff(task.serviceLabels) && (task.pinned === true || getConsumer(view, task)?.own.includes(volume)),
+  );
+  // They will have stopped, which frees their ports, their reservations and their places.
+  for (const { nodeId, id } of bound) index.release(nodeId, id);
+  for (const task of sortFollowersLast(view, bound)) {
+    const info = index.get(task.pinned ? task.nodeId : targetId);
+    if (info === undefined) continue;
+    // A slot in mid-update has two tasks, but gets one successor.
+    const id = displayName(task, info.node);
+    index.release(info.node.id, id);
+    const filter = placeAt(info, { ...imagineSuccessor(view, task), id });
+    if (filter === undefined) continue;
     const host = hostnameOf(info.node);
     const remedy =
       info.node.spec.Availability === 'active'

@@ -27,7 +27,7 @@ export class ClaimGate {
   /** By task: what the managers said last. */
   readonly #claims = new Map<string, readonly TaskClaim[]>();
   readonly #changed = new Signal();
-  #isHeld = false;
+  #isClosed = false;
 
   constructor(options: ClaimGateOptions) {
     this.#options = options;
@@ -43,10 +43,10 @@ export class ClaimGate {
    * Lets no task with a claim start during the removal of containers that the node has no record
    * of, since those may write to any volume.
    */
-  async holdDuring(removal: Promise<void>): Promise<void> {
-    this.#isHeld = true;
+  async closeDuring(removal: Promise<void>): Promise<void> {
+    this.#isClosed = true;
     await removal.finally(() => {
-      this.#isHeld = false;
+      this.#isClosed = false;
       this.#changed.notify();
     });
   }
@@ -92,7 +92,7 @@ export class ClaimGate {
     if (doubted !== undefined)
       return `waiting for the managers to confirm that volume "${doubted.volume}" is on this node`;
     if (step === 'prepare') return undefined;
-    if (this.#isHeld || claims.some(({ holds }) => holds === 'start')) return '';
+    if (this.#isClosed || claims.some(({ holds }) => holds === 'start')) return '';
     const writer = this.#options.departing().find((other) => claims.some(({ volume }) => writesTo(other, volume)));
     return writer && `waiting for task ${writer.id}, which has its volume, to stop`;
   }

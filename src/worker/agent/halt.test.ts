@@ -14,10 +14,10 @@ import { MemoryTaskDisk } from './task-db.ts';
 const nothing = { tasks: [], secrets: [], configs: [], removedTasks: [], removedSecrets: [], removedConfigs: [] };
 
 /** A node whose one container needs 110 s to stop, and has two minutes. */
-async function node() {
+async function node(more = {}) {
   const [clock, random, disk] = [new VirtualClock(), seededRandom(1), new MemoryTaskDisk()];
   const executor = new MemoryExecutor({ clock, random, stopMs: [110_000, 110_000] });
-  const task = assignedTask('db', { spec: { ContainerSpec: { Image: 'db', StopGracePeriod: 120e9 } } });
+  const task = { ...assignedTask('db', { spec: { ContainerSpec: { Image: 'db', StopGracePeriod: 120e9 } } }), ...more };
   await disk.open().write([{ kind: 'put', entry: { task, status: task.status, bootId: '' } }]);
   const reporter = { has: () => false, put: () => {}, forget: () => {} };
   const fresh = () => new NodeTasks({ executor, clock, random, log: silentLog, db: disk.open(), reporter });
@@ -28,7 +28,7 @@ async function node() {
   };
   const tasks = await resumed();
   await clock.until(() => executor.isRunning('db'));
-  return { clock, executor, tasks, fresh, resumed };
+  return { clock, executor, task, tasks, fresh, resumed };
 }
 
 test('under a leader that never answers, a container still gets its whole grace period', async () => {
@@ -76,6 +76,26 @@ test('a task that was taken from the node does not start again when the power fa
   await resumed();
   await clock.advance(60_000);
   expect(executor.starts('db')).toBe(1);
+});
+
+test.each([
+  ['without a claim starts at once', [], undefined, [2, 2, 2]],
+  ['with a claim starts after ten seconds if no manager answers', [{ volume: 'data' }], undefined, [1, 1, 2]],
+  ['with a claim starts once a manager confirms it', [{ volume: 'data' }], 'kept', [1, 2, 2]],
+  ['with a claim never starts if a manager says that it was replaced', [{ volume: 'data' }], 'gone', [1, 1, 1]],
+])('after a power cut, a task %s', async (_, claims, news, [after3, after9, after12]) => {
+  const { clock, executor, task, tasks, resumed } = await node({ claims });
+  await tasks.detach();
+  await tasks.close();
+  executor.reboot();
+  const booted = await resumed();
+  await clock.advance(3_000);
+  expect(executor.starts('db')).toBe(after3);
+  if (news !== undefined) booted.apply({ ...nothing, kind: 'full', tasks: news === 'kept' ? [task] : [] });
+  await clock.advance(6_000);
+  expect(executor.starts('db')).toBe(after9);
+  await clock.advance(3_000);
+  expect(executor.starts('db')).toBe(after12);
 });
 
 test('a task with a volume starts only when the containers that the node has no record of are gone', async () => {

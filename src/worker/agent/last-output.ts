@@ -10,7 +10,7 @@ import type { Executor } from '../executor/port.ts';
 const readLimitMs = 2_000;
 const query = { stdout: true, stderr: true, follow: false, tail: outputLinesMax, since: 0, until: 0 };
 
-/** What a failed task wrote last. Undefined: nothing. Never throws. */
+/** Reads what a failed task and its health check wrote last, if anything. It never throws. */
 export async function lastOutput(
   { executor, clock }: { readonly executor: Pick<Executor, 'logs'>; readonly clock: Clock },
   taskId: string,

@@ -102,7 +102,8 @@ async function makeRoom(
     if (own.mark.state === 'partial') await volumes.remove(name, own.mark.moveId, true);
   }
   const replaces = own?.mark?.state === 'old' ? own.mark.moveId : own?.mark?.replaces;
-  await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces }) });
+  const oldGeneration = replaces === undefined ? undefined : (own?.mark?.oldGeneration ?? own?.stamp?.generation ?? 0);
+  await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces, oldGeneration }) });
 }
 
 function buildTransfer(stream: ManagerStream, { name, action, isFinal }: MoveStep, pass: Pass | undefined): Transfer {

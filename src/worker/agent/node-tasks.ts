@@ -51,7 +51,7 @@ export interface NodeTasksOptions {
 const preparingMax = 16;
 /** How long `halt` waits beyond the stop grace period, in case containerd is down. */
 const haltLimitMs = 20_000;
-/** How long a halted task waits to hear whether it was replaced, before it starts again. */
+/** How long a task waits after a boot to hear whether it was replaced, before it starts again. */
 const newsLimitMs = 10_000;
 
 export class NodeTasks {
@@ -199,7 +199,7 @@ export class NodeTasks {
     }
     if (set.kind === 'full' && !this.#isReconciled) {
       this.#isReconciled = true;
-      await this.#gate.holdDuring(this.#discardUnknown());
+      await this.#gate.closeDuring(this.#discardUnknown());
     }
   }
 
@@ -293,6 +293,9 @@ export class NodeTasks {
     const own = executor.controller(task, this.#dependencies);
     const controller = leases?.guard(task, own, !lost && !isTerminal(status.state)) ?? own;
     this.#gate.set(task.id, task.claims);
+    // The managers replace a halted task at once, and a user may have given up a claimed copy.
+    const awaitsNews = status.halted === true || (lost && (task.claims ?? []).length > 0);
+    const newsDueAt = clock.monotonic() + newsLimitMs;
     const manager = new TaskManager({
       gate: this.#gate,
       portChecks: this.#options.portChecks,
@@ -306,7 +309,8 @@ export class NodeTasks {
       random,
       preparing: this.#preparing,
       dependencies: async (needing, signal) => {
-        if (status.halted === true) await this.#dependencies.fullSet(clock, newsLimitMs, signal);
+        const leftMs = Math.ceil(newsDueAt - clock.monotonic());
+        if (awaitsNews && leftMs > 0) await this.#dependencies.fullSet(clock, leftMs, signal);
         await this.#dependencies.ready(needing, signal);
       },
       observed: (taskId, observed) => this.#observed(taskId, observed),

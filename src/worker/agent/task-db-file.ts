@@ -33,7 +33,7 @@ const waitingMax = 10_000;
 const checksumLength = 16;
 const appendDurably = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND | constants.O_DSYNC;
 
-/** `path` is a file; its folder is made if need be. */
+/** Creates a task database that is kept in the file `path`. Its folder is made if need be. */
 export function createFileTaskDb(options: FileTaskDbOptions): TaskDb {
   return new FileTaskDb(options);
 }

@@ -29,12 +29,15 @@ export function nextStep({ state, desired, unassigned, lost, halt }: Situation):
   return state === TaskState.starting ? 'start' : 'wait';
 }
 
-/** Nothing interrupts these steps, and they are repeated until they succeed. */
+/**
+ * Whether the step stops or removes the container. Nothing interrupts these steps, and they are
+ * repeated until they succeed.
+ */
 export function isStopping(step: Step): boolean {
   return step === 'shutdown' || step === 'halt' || step === 'remove';
 }
 
-/** Asserts that states are monotonic and terminal states are final. */
+/** Returns the next state, after asserting that it neither goes back nor leaves a terminal one. */
 export function advance(from: TaskState, to: TaskState): TaskState {
   assert(to >= from && !(isTerminal(from) && to !== from), `task state moved from ${from} to ${to}`);
   return to;

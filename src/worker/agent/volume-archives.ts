@@ -1,6 +1,8 @@
 /** This node's end of `volume export`, `volume import` and backups. */
+
 import { channels } from '../../lib/byte-stream.ts';
 import { type Clock, deadline } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { ArchiveRequest, ManagerStream, SaveRequest } from '../../model/messages/node-stream.ts';
 import type { Executor, VolumeArchives } from '../executor/port.ts';
@@ -31,6 +33,7 @@ export async function serveSave(
     signal: stream.ended,
     write: (bytes) => stream.write(channels.output, bytes),
     onCopied: (pausedMs) => stream.send({ kind: 'copied', pausedMs }),
+    onChanged: (volume, count) => stream.send({ kind: 'working', changed: { volume, count } }),
     onProgress() {
       if (clock.monotonic() - toldAt < workingEveryMs) return;
       toldAt = clock.monotonic();
@@ -57,7 +60,10 @@ export async function serveArchive(
       yield next.value.bytes;
     }
   }
-  if (request.kind === 'exportVolume') await archives.export({ ...request, write, signal: stream.ended });
-  else await archives.import({ ...request, input: input(), signal: stream.ended });
-  stream.send({ kind: 'exit', exitCode: 0 });
+  let oldCopy: string | undefined;
+  const onReplaced = (name: string) => void (oldCopy = name);
+  const onChanged = (volume: string, count: number) => stream.send({ kind: 'working', changed: { volume, count } });
+  if (request.kind === 'exportVolume') await archives.export({ ...request, write, onChanged, signal: stream.ended });
+  else await archives.import({ ...request, input: input(), onReplaced, signal: stream.ended });
+  stream.send({ kind: 'exit', exitCode: 0, ...defined({ oldCopy }) });
 }

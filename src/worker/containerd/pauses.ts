@@ -26,7 +26,7 @@ const freezing = { tries: 600, everyMs: 50, triesPerThaw: 20 };
 export class Pauses {
   readonly #context: Context;
   /** The tasks of each export, by what makes that export fail. */
-  readonly #holds = new Map<AbortController, readonly string[]>();
+  readonly #requests = new Map<AbortController, readonly string[]>();
   readonly #released = new Signal();
   /** Those that may be paused. */
   readonly #paused = new Set<string>();
@@ -44,20 +44,20 @@ export class Pauses {
 
   /** None of the tasks runs during `work`. If one has to, `failure` aborts first. */
   async during(taskIds: readonly string[], failure: AbortController, work: () => Promise<void>): Promise<void> {
-    this.#holds.set(failure, taskIds);
+    this.#requests.set(failure, taskIds);
     try {
       for (const id of taskIds) await this.#queues.run(id, () => this.#pause(id, failure.signal));
       await work();
     } finally {
-      this.#holds.delete(failure);
+      this.#requests.delete(failure);
       this.#released.notify();
-      for (const id of taskIds) if (!this.#isHeld(id)) this.#resume(id);
+      for (const id of taskIds) if (!this.#mustStayPaused(id)) this.#resume(id);
     }
   }
 
-  /** Starts a prepared container once no export holds it. */
+  /** Starts a prepared container once no export needs it paused. */
   async start(id: string, signal: AbortSignal, start: () => Promise<void>): Promise<void> {
-    while (this.#isHeld(id)) await abortable(this.#released.next(), signal);
+    while (this.#mustStayPaused(id)) await abortable(this.#released.next(), signal);
     this.#stopping.delete(id); // a halted task starts again
     await this.#queues.run(id, start);
   }
@@ -67,7 +67,7 @@ export class Pauses {
     await this.#recovered;
     this.#stopping.add(id);
     if (!this.#paused.has(id)) return;
-    for (const [failure, ids] of this.#holds) if (ids.includes(id)) failure.abort(stops(id));
+    for (const [failure, ids] of this.#requests) if (ids.includes(id)) failure.abort(stops(id));
     this.#resume(id);
   }
 
@@ -93,11 +93,11 @@ export class Pauses {
 
   /** An earlier daemon may have died during an export. */
   async #recover(): Promise<void> {
-    for (const id of await this.#context.states.list()) if (!this.#isHeld(id)) this.#resume(id);
+    for (const id of await this.#context.states.list()) if (!this.#mustStayPaused(id)) this.#resume(id);
   }
 
-  #isHeld(id: string): boolean {
-    return [...this.#holds.values()].some((ids) => ids.includes(id));
+  #mustStayPaused(id: string): boolean {
+    return [...this.#requests.values()].some((ids) => ids.includes(id));
   }
 
   async #pause(id: string, failed: AbortSignal): Promise<void> {

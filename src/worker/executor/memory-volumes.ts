@@ -7,7 +7,14 @@ import { isLater } from '../../model/claim.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { hidePasswords } from '../../model/values/volume-options.ts';
-import { addUse, checkMark, checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
+import {
+  addUse,
+  checkMark,
+  checkUnmarked,
+  findReplacedMark,
+  importUser,
+  type VolumeFacts,
+} from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import { listTaskVolumes } from '../../tasks/volumes.ts';
 import type { NodeVolumes, Transfer, VolumeMoves } from './port.ts';
@@ -139,8 +146,8 @@ export class MemoryVolumes implements NodeVolumes {
     this.#refuseUsed(name);
     if (this.#volumes.has(name)) checkMark(this.#volumes.get(name)?.mark, moveId);
     this.#incoming.delete(name);
-    const old = this.#volumes.get(name)?.mark?.replaces;
-    if (keepsOld && old) return this.moves.mark(name, { state: 'old', moveId: old }).then(() => true);
+    const old = findReplacedMark(this.#volumes.get(name)?.mark);
+    if (keepsOld && old) return this.moves.mark(name, old).then(() => true);
     this.contents.delete(name);
     const isThere = this.#volumes.delete(name);
     if (isThere) this.#changed(true);

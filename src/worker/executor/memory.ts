@@ -300,7 +300,8 @@ export class MemoryExecutor implements Executor {
     container.foreground?.cancel();
     if (container.state === 'running') await this.#stopping(graceMs);
     if (container.state === 'running') container.end({ exitCode: 143, at: this.#clock.now() });
-    else if (container.state === 'created') container.state = 'exited';
+    // As on containerd, one that never started leaves no exit, and can be prepared again.
+    else if (container.state === 'created') container.end();
   }
 
   #status(taskId: string): ContainerStatus | undefined {

@@ -175,9 +175,11 @@ export interface VolumeArchives {
 export interface VolumeExport extends Pick<Transfer, 'name' | 'write' | 'signal'> {
   /** Its tasks are not paused. */
   readonly isLive: boolean;
+  /** Called before the end of a live archive, if files changed or vanished while they were read. */
+  readonly onChanged?: ((volume: string, count: number) => void) | undefined;
 }
 
-export interface VolumesSave extends Omit<SaveRequest, 'kind'>, Pick<Transfer, 'write' | 'signal'> {
+export interface VolumesSave extends Omit<SaveRequest, 'kind'>, Pick<VolumeExport, 'write' | 'signal' | 'onChanged'> {
   readonly onProgress: () => void;
   /** Called before the first `write`. */
   readonly onCopied: (pausedMs: number) => void;
@@ -187,6 +189,8 @@ export interface VolumeImport extends Pick<Transfer, 'name' | 'input' | 'signal'
   readonly labels: Labels;
   /** Present files become an old copy under another name. */
   readonly replaces?: boolean;
+  /** Gets that name. */
+  readonly onReplaced?: (oldCopy: string) => void;
 }
 
 /** What a move needs of a node's disk. Every change is durable when it resolves. */

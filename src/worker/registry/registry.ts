@@ -33,13 +33,13 @@ export interface FetchedManifest extends Descriptor {
 }
 
 /** What a `Retry-After` asked for. */
-interface Hold {
+interface BackOff {
   readonly until: number;
   readonly error: ClusterError;
 }
 
 const manifestBytesMax = 4 * 1024 * 1024;
-const holdsMax = 256;
+const backOffsMax = 256;
 /** One wait is short, so that a task keeps showing the reason and lets others prepare. */
 const waitMaxMs = 30_000;
 const mirrorWarningMs = 60_000;
@@ -49,7 +49,7 @@ export class Registry {
   readonly #log: Log;
   readonly #endpoints: Endpoints;
   readonly #access: Access;
-  readonly #holds = new BoundedCache<string, Hold>(holdsMax);
+  readonly #backOffs = new BoundedCache<string, BackOff>(backOffsMax);
   /** Per mirror: when its failure was last logged. */
   readonly #warnedAt = new Map<string, number>();
 
@@ -63,10 +63,10 @@ export class Registry {
 
   /** Waits a while if the registry sent `Retry-After`. Until that time, requests fail at once. */
   async waitForTurn(reference: ImageReference, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void> {
-    const hold = this.#holds.get(holdKey(reference.registry, reference, auth));
-    const leftMs = (hold?.until ?? 0) - this.#clock.monotonic();
+    const backOff = this.#backOffs.get(backOffKey(reference.registry, reference, auth));
+    const leftMs = (backOff?.until ?? 0) - this.#clock.monotonic();
     // Timers may fire a little early.
-    if (hold !== undefined && leftMs > 0) await sleep(this.#clock, Math.min(leftMs + 10, waitMaxMs), signal);
+    if (backOff !== undefined && leftMs > 0) await sleep(this.#clock, Math.min(leftMs + 10, waitMaxMs), signal);
   }
 
   /** Resolves a tag or digest to its descriptor. */
@@ -150,7 +150,7 @@ export class Registry {
     for (const mirror of await this.#endpoints.mirrorsOf(reference.registry)) {
       const { origin } = mirror.base;
       try {
-        return await this.#unlessHeld(holdKey(origin, reference, undefined), reference, () =>
+        return await this.#unlessBackingOff(backOffKey(origin, reference, undefined), reference, () =>
           this.#askEndpoint(mirror, { ...ask, auth: undefined }, scope),
         );
       } catch (error) {
@@ -160,7 +160,7 @@ export class Registry {
       }
     }
     try {
-      return await this.#unlessHeld(holdKey(reference.registry, reference, ask.auth), reference, async () => {
+      return await this.#unlessBackingOff(backOffKey(reference.registry, reference, ask.auth), reference, async () => {
         const [, answer] = await this.#askRegistry(reference.registry, ask, scope);
         return answer;
       });
@@ -171,17 +171,18 @@ export class Registry {
     }
   }
 
-  async #unlessHeld(
+  async #unlessBackingOff(
     key: string,
     reference: ImageReference,
     ask: () => Promise<HttpResponse | Refusal>,
   ): Promise<HttpResponse> {
-    const hold = this.#holds.get(key);
-    if (hold !== undefined && hold.until > this.#clock.monotonic()) throw hold.error;
+    const backOff = this.#backOffs.get(key);
+    if (backOff !== undefined && backOff.until > this.#clock.monotonic()) throw backOff.error;
     const answer = await ask();
     if (!('reason' in answer)) return answer;
     const error = pullError(reference, answer);
-    if (answer.retryAfterMs > 0) this.#holds.set(key, { until: this.#clock.monotonic() + answer.retryAfterMs, error });
+    if (answer.retryAfterMs > 0)
+      this.#backOffs.set(key, { until: this.#clock.monotonic() + answer.retryAfterMs, error });
     throw error;
   }
 
@@ -220,7 +221,7 @@ export class Registry {
   }
 }
 
-function holdKey(server: string, { repository }: ImageReference, auth: RegistryAuth | undefined): string {
+function backOffKey(server: string, { repository }: ImageReference, auth: RegistryAuth | undefined): string {
   return `${server} ${repository} ${credentialsKey(auth)}`;
 }
 

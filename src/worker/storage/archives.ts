@@ -15,10 +15,10 @@ import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
 import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../executor/port.ts';
 import { namesIn } from '../system/files.ts';
-import { checkRoom, measureRoom, refuseInnerMounts } from './confined.ts';
+import { checkRoom, measureRoom, refuseInnerMounts, watchRoom } from './confined.ts';
 import { type DraftOf, Drafts } from './drafts.ts';
 import { listMountsIn, mountTable } from './mount-table.ts';
-import { chooseSnapshotDisk, findDisk, hasReflinks } from './own-disks.ts';
+import { chooseSnapshotDisk, findDisk } from './own-disks.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Swaps } from './swaps.ts';
 import type { Packing } from './tar.ts';
@@ -74,10 +74,10 @@ export class Archives implements VolumeArchives {
   }
 
   async #export(request: Packing, failure: AbortController): Promise<void> {
-    const { directory, isUsed } = this.#options;
+    const { directory, clock, isUsed } = this.#options;
     const { name, isLive, write, onProgress, signal } = request;
     const sendFrom = async (root: string) => {
-      const end = await this.#pack(root, request);
+      const end = await pack(join(root, name), request, clock);
       if (root === directory) await this.#checkSource(name); // an anonymous volume goes with its task
       signal.throwIfAborted();
       await write(end);
@@ -86,7 +86,7 @@ export class Archives implements VolumeArchives {
     const sendSnapshot = async (into: DraftOf) => {
       if (!(await succeeds(this.#snapshot(pausing, into)))) return false;
       await this.#checkSource(name);
-      await sendFrom(into(name));
+      await this.#watchRoomDuring([into(name)], failure, () => sendFrom(into(name)));
       return true;
     };
     await this.#checkSource(name);
@@ -105,14 +105,19 @@ export class Archives implements VolumeArchives {
 
   save(request: VolumesSave): Promise<void> {
     const { directory, clock } = this.#options;
-    const { names, isLive, write } = request;
+    const { names, isLive, write, onChanged } = request;
+    const failure = new AbortController();
     return unlessStalled(clock, 'the backup', (onStep, stalled) => {
-      const signal = AbortSignal.any([request.signal, stalled]);
+      const signal = AbortSignal.any([request.signal, failure.signal, stalled]);
       const onProgress = () => (onStep(), request.onProgress());
       const sendFrom = async (rootOf: (name: string) => string, pausedMs: number) => {
         request.onCopied(pausedMs);
         for (const name of names) {
-          const end = await this.#pack(rootOf(name), { name, isLive, write, onProgress, signal });
+          const end = await pack(
+            join(rootOf(name), name),
+            { name, isLive, write, onChanged, onProgress, signal },
+            clock,
+          );
           await write(end);
           await write(new Uint8Array());
         }
@@ -121,30 +126,30 @@ export class Archives implements VolumeArchives {
         for (const name of names) await this.#checkSource(name);
         if (isLive) return sendFrom(() => directory, 0);
         // Also without a task, since one that starts must not wait for the upload.
-        await this.#drafts.during(names, chooseSnapshotDisk, async (into) =>
-          sendFrom(into, await this.#copy({ ...request, onProgress, signal }, into)),
-        );
+        await this.#drafts.during(names, chooseSnapshotDisk, async (into) => {
+          const pausedMs = await this.#snapshot({ ...request, failure, onProgress, signal }, into);
+          for (const name of names) await this.#checkSource(name);
+          await this.#watchRoomDuring(names.map(into), failure, () => sendFrom(into, pausedMs));
+        });
       });
     });
   }
 
   /**
-   * Sends a volume's archive, but for its end, which it returns. `root` has the volume's folder, or
-   * that of its snapshot.
+   * Runs `upload`, and aborts `failure` if the disk of a draft gets too full. An upload may take
+   * hours, in which tasks may need the room that their snapshots take.
    */
-  async #pack(root: string, request: Packing): Promise<Buffer> {
-    const { directory, clock } = this.#options;
-    const fills = root !== directory && (await hasReflinks(join(directory, request.name)));
-    return pack(join(root, request.name), { ...request, fills }, clock);
-  }
-
-  /** Takes the snapshot for a backup, and returns how long tasks were paused. */
-  async #copy(request: VolumesSave, into: DraftOf): Promise<number> {
-    const failure = new AbortController();
-    const signal = AbortSignal.any([request.signal, failure.signal]);
-    const pausedMs = await this.#snapshot({ ...request, failure, signal }, into);
-    for (const name of request.names) await this.#checkSource(name);
-    return pausedMs;
+  async #watchRoomDuring(
+    drafts: readonly string[],
+    failure: AbortController,
+    upload: () => Promise<void>,
+  ): Promise<void> {
+    const over = new AbortController();
+    for (const draft of new Set(drafts))
+      watchRoom(draft, this.#options.clock, over.signal).catch((error: unknown) => {
+        if (!over.signal.aborted) failure.abort(error);
+      });
+    await upload().finally(() => over.abort());
   }
 
   /** Copies the volumes as of one moment, and returns how long tasks were paused. */
@@ -291,9 +296,11 @@ export class Archives implements VolumeArchives {
       await unpack(draft, request, clock);
       await checkRoom(draft, 0);
       await makeFolder(join(directory, name));
-      if (request.replaces === true && (await this.#isFilled(name)))
-        await swaps.swap(name, files, nameOldCopy(name, clock.now()));
-      else await rename(files, join(directory, name, '_data'));
+      if (request.replaces === true && (await this.#isFilled(name))) {
+        const oldCopy = nameOldCopy(name, clock.now());
+        await swaps.swap(name, files, oldCopy);
+        request.onReplaced?.(oldCopy);
+      } else await rename(files, join(directory, name, '_data'));
       await records.writeUse(name, { usedBy, usedAt: clock.now() });
       // With a new time of creation, `prune` does not take an old copy for one of these files.
       await records.write({ name, labels, ...(await records.read(name)), createdAt });

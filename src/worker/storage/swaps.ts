@@ -82,7 +82,7 @@ export class Swaps {
     if ((await isSetAside()) && !(await this.#records.hasFiles(name)))
       await rename(join(place, '_data'), join(folder, '_data'));
     await syncFolder(folder);
-    // An old copy without files would count as the newest, and `prune` would delete a real one.
+    // An old copy without files would pass for a way back.
     if (!(await isSetAside())) for (const path of [place, join(this.#directory, old)]) await removeTree(path);
     await removeTree(this.#locateNote(name));
   }

@@ -14,7 +14,14 @@ import { SerialQueues } from '../../lib/serial-queue.ts';
 import type { GenerationStamp } from '../../model/claim.ts';
 import { isLater } from '../../model/claim.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
-import { type CopyMark, checkMark, checkUnmarked, isLocalVolume, type VolumeFacts } from '../../model/volume.ts';
+import {
+  type CopyMark,
+  checkMark,
+  checkUnmarked,
+  findReplacedMark,
+  isLocalVolume,
+  type VolumeFacts,
+} from '../../model/volume.ts';
 import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
 import { removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
@@ -224,7 +231,8 @@ export class Volumes implements NodeVolumes {
         return unlinkOldCopy(this.#directory, name);
       if (record !== undefined || mark === undefined) checkMark(mark, moveId);
       if (record?.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
-      await (keepsOld && mark?.replaces ? this.#dropIncoming(name, mark.replaces) : this.#removeFolder(name));
+      const old = findReplacedMark(mark);
+      await (keepsOld && old ? this.#dropIncoming(name, old) : this.#removeFolder(name));
       return true;
     });
     if (isThere) this.#changed(true);
@@ -246,9 +254,9 @@ export class Volumes implements NodeVolumes {
       });
   }
 
-  async #dropIncoming(name: string, moveId: string): Promise<void> {
+  async #dropIncoming(name: string, old: CopyMark): Promise<void> {
     await removeTree(locateIncoming(join(this.#directory, name)));
-    await this.#records.writeMark(name, { state: 'old', moveId });
+    await this.#records.writeMark(name, old);
   }
 
   async #readFacts(name: string, withSize: boolean): Promise<VolumeFacts | undefined> {

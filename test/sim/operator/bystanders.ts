@@ -1,7 +1,7 @@
 /**
- * Checks that a command on a volume stops no task that does not mount it, and changes no running
- * spec. It watches each slot from when that is at rest, until something else gives it cause to
- * change: a command on its service, a fault of its node, or the end of its container.
+ * Checks that a command on a volume stops no task that does not mount it, that a release which
+ * cannot be pulled stops none at all, and that neither such a command nor a fault changes the spec
+ * that runs. It watches each slot from when that is at rest, until another command on its service.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { hasEnded } from '../../../src/model/move.ts';
@@ -15,12 +15,28 @@ interface Watch {
   readonly task: Task;
   readonly service: Service;
   readonly since: number;
-  /** A command on one of its volumes has stopped the task, so only its spec is left to watch. */
+  /** The task has had cause to stop, so only its spec is left to watch. */
   isStopped: boolean;
 }
 
 const isWanted = ({ desired }: Task) => desired <= TaskState.running;
+const isBroken = ({ ContainerSpec }: Task['spec']) => ContainerSpec.Image.includes('broken');
 const sameCode = (one: Task['spec'], other: Task['spec']) => isDeepStrictEqual(one.ContainerSpec, other.ContainerSpec);
+
+/** Whether the only change is a release that cannot be pulled, and is still tried. */
+function triesBrokenRelease(before: Service, after: Service): boolean {
+  const getRest = ({ spec, stopped, startVersion }: Service) => [
+    { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: undefined } },
+    stopped,
+    startVersion,
+  ];
+  return (
+    after.specVersion === before.specVersion + 1 &&
+    isBroken(after.spec.TaskTemplate) &&
+    after.updateStatus?.state !== 'paused' &&
+    isDeepStrictEqual(getRest(before), getRest(after))
+  );
+}
 
 export class Bystanders {
   readonly #terminal: Terminal;
@@ -57,7 +73,8 @@ export class Bystanders {
     for (const service of view.list('service'))
       for (const task of view.tasksOfService(service.id)) {
         const key = `${service.id} ${task.slot}`;
-        if (this.#watches.get(key)?.task.id !== task.id && this.#isAtRest(view, service, task))
+        const watch = this.#watches.get(key);
+        if ((watch?.task.id !== task.id || watch.isStopped) && this.#isAtRest(view, service, task))
           this.#watches.set(key, { task, service, since: world.clock.monotonic(), isStopped: false });
       }
   }
@@ -67,19 +84,24 @@ export class Bystanders {
     const { world } = this.#terminal;
     const { service: before } = watch;
     const [after, task] = [view.get('service', before.id), view.get('task', watch.task.id)];
-    if (after === undefined || after.revision !== before.revision) return false;
-    if (this.#terminal.commandedUntil(before.id) >= watch.since) return false;
+    if (after === undefined) return false;
+    const isInVain = triesBrokenRelease(before, after);
+    const isCommanded = after.revision !== before.revision || this.#terminal.commandedUntil(before.id) >= watch.since;
+    if (isCommanded && !isInVain) return false;
     const slot = `${before.spec.Name}.${watch.task.slot}`;
+    watch.isStopped ||= task === undefined || this.#hasOwnCause(view, task);
     if (!watch.isStopped) {
-      if (task === undefined || this.#hasOwnCause(view, task)) return false;
       // The command may have ended by the time that its request to leave is carried out.
       watch.isStopped = !isWanted(task) || task.leave !== undefined;
       if (watch.isStopped && !mountsOf(task).some(({ volume }) => volumes.includes(volume))) {
         const text = `${slot}, during a command on ${volumes.join(', ')}`;
         if (volumes.length > 0) world.violate({ invariant: 'stops', text });
+        else if (isBroken(after.spec.TaskTemplate)) world.violate({ invariant: 'breaks', text: slot });
         return false;
       }
     }
+    // The update tries its release beside the task. Once that stops, `Releases` judges the slot.
+    if (isInVain) return !watch.isStopped;
     const next = view.tasksOfSlot(before.id, watch.task.slot).findLast(isWanted);
     if (next === undefined || sameCode(next.spec, watch.task.spec)) return true;
     const text = `${slot} ran ${watch.task.spec.ContainerSpec.Image}, and gets ${next.spec.ContainerSpec.Image}`;
@@ -105,13 +127,16 @@ export class Bystanders {
     if (task.desired !== TaskState.running || task.status.state !== TaskState.running || task.leave) return false;
     const { spec, updateStatus, stopped, startVersion = 0 } = service;
     const state = updateStatus?.state ?? 'completed';
+    // A task outlasts the removal of its constraints.
+    const freed = { ...task.spec, Placement: { ...task.spec.Placement, Constraints: [] } };
+    const isCurrent = [task.spec, freed].some((one) => isDeepStrictEqual(one, spec.TaskTemplate));
     const wanted = [...view.tasksOfService(service.id)].filter(isWanted);
     return (
       !stopped &&
       task.specVersion >= startVersion &&
       new Set(wanted.map(({ slot }) => slot)).size === spec.Mode.Replicated?.Replicas &&
       wanted.every((other) => other === task || other.slot !== task.slot) &&
-      (state.endsWith('paused') || (state.endsWith('completed') && isDeepStrictEqual(task.spec, spec.TaskTemplate))) &&
+      (state.endsWith('paused') || (state.endsWith('completed') && isCurrent)) &&
       !this.#hasOwnCause(view, task)
     );
   }

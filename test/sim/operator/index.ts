@@ -16,7 +16,7 @@ import { createOrRemove, rotateSecret } from './objects.ts';
 import { Outside } from './outside.ts';
 import { Overlaps } from './overlaps.ts';
 import { Remedies } from './remedies.ts';
-import { ServiceCommands, scheduleLabel } from './services.ts';
+import { isConstrained, ServiceCommands, scheduleLabel } from './services.ts';
 import { Terminal } from './terminal.ts';
 import { UpkeepCommands } from './upkeep.ts';
 import { importVolume, moveTask, moveVolume, prune, removeVolume } from './volumes.ts';
@@ -42,6 +42,8 @@ export class Operator {
   readonly #remedies: Remedies;
   readonly #underWay: Promise<unknown>[] = [];
   readonly #theme: Theme | undefined;
+  /** Most clusters are never recovered, so four runs of seven have no command for that. */
+  readonly #mayRecover: boolean;
   #isActive = false;
   #steps = 0;
   /** Most commands are about the volume of the one before, so that they meet. */
@@ -52,6 +54,7 @@ export class Operator {
     this.#world = world;
     this.#terminal = terminal;
     this.#theme = themes[seed % 50];
+    this.#mayRecover = seed % 7 < 3;
     this.overlaps = new Overlaps(terminal);
     this.#outside = new Outside(terminal, this.overlaps);
     this.#services = new ServiceCommands(terminal);
@@ -75,7 +78,13 @@ export class Operator {
   start(): void {
     const terminal = this.#terminal;
     // Each run leaves some commands out, so that the others meet more often.
-    const commands = [...this.#onServices(), ...this.#onVolumes(), ...this.#onCluster(), ...this.#inUpkeep()]
+    const commands = [
+      ...this.#onServices(),
+      ...this.#onVolumes(),
+      ...this.#onCluster(),
+      ...this.#inUpkeep(),
+      ...this.#inRecovery(),
+    ]
       .filter(([, , ...of], at) => (this.#theme ? of.includes(this.#theme) : at === 0 || !terminal.oneIn(3)))
       .flatMap(([weight, command]) => Array.from({ length: weight }, () => command));
     this.#isActive = true;
@@ -167,8 +176,16 @@ export class Operator {
       [1, () => createOrRemove(terminal)],
       [1, () => rotateSecret(terminal)],
       [2, () => hosts.removeDeadHost()],
+    ];
+  }
+
+  #inRecovery(): Weighted {
+    if (!this.#mayRecover) return [];
+    const [terminal, hosts, upkeep] = [this.#terminal, this.#hosts, this.#upkeep];
+    return [
       [3, () => (terminal.oneIn(2) ? hosts.backUp() : hosts.restore('file'))],
-      [1, () => hosts.restore(outside)],
+      [1, () => hosts.restore(this.#outside)],
+      [upkeep === undefined ? 0 : 2, () => upkeep?.recover()],
     ];
   }
 
@@ -186,7 +203,6 @@ export class Operator {
       [5, () => upkeep.changeImages()],
       [2, () => upkeep.changeAccess()],
       [1, () => upkeep.readmit()],
-      [2, () => upkeep.recover()],
     ];
   }
 
@@ -213,7 +229,7 @@ export class Operator {
   }
 
   #unconstrain(): Promise<void> | undefined {
-    const service = this.#terminal.services.find(({ spec }) => spec.TaskTemplate.Placement?.Constraints?.length);
+    const service = this.#terminal.services.find(isConstrained);
     return service && this.#services.unconstrain(service);
   }
 

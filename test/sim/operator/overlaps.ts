@@ -2,7 +2,7 @@
 import { hasEnded } from '../../../src/model/move.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
-import { holdOf } from '../../../src/tasks/migration.ts';
+import { findMigrationWait } from '../../../src/tasks/migration.ts';
 import { mountsOf } from '../files.ts';
 import type { Terminal } from './terminal.ts';
 
@@ -58,7 +58,7 @@ function operationsIn(view: ClusterView, { world, services }: Terminal) {
     'stuck move': moves.flatMap(({ from, to, volumes }) => (isDead(from) || isDead(to) ? volumes : [])),
     update: ofServices(({ updateStatus }) => updateStatus?.state === 'updating'),
     'paused update': ofServices(({ updateStatus }) => updateStatus?.state === 'paused'),
-    'held migration': ofServices((service) => holdOf(view, service)),
+    'held migration': ofServices((service) => findMigrationWait(view, service)),
   };
 }
 

@@ -2,18 +2,21 @@
  * After the faults, the operator reads the problems of the services, and does what they and the
  * answers to those commands say. That must get every service running, on the newest data that can
  * be had. Removing a node cannot be undone, so that also needs the word of one of them.
+ *
+ * The operator knows which hosts have died and which disks are not mounted, but sees no files
+ * unless told to compare them. `Outcomes` judges each remedy that was followed.
  */
 
 import { sleep } from '../../../src/lib/clock.ts';
-import { isJobSpec } from '../../../src/model/job.ts';
+import { defined } from '../../../src/lib/defined.ts';
+import type { ControlRequest } from '../../../src/model/messages/control.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
-import { isKept } from '../../../src/tasks/task.ts';
-import { findDefect, hasFiles, isOutOfReach, listCopies, listOwners } from '../../../src/volumes/claims.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
 import type { HostCommands } from './hosts.ts';
+import { Outcomes } from './outcomes.ts';
 import type { ServiceCommands } from './services.ts';
 import type { Terminal } from './terminal.ts';
 
@@ -35,6 +38,12 @@ const patienceMs = 70_000;
 const calmMs = 4_000;
 const listedMs = 15_000;
 
+interface Complaint {
+  readonly service: Service;
+  readonly code: string;
+  readonly said: string;
+}
+
 /** False: it does not apply here. */
 type Remedy = (words: readonly string[], service: Service) => Promise<unknown> | false;
 
@@ -47,34 +56,35 @@ export interface Commands {
 export class Remedies {
   readonly #terminal: Terminal;
   readonly #commands: Commands;
+  readonly #outcomes: Outcomes;
   readonly #rolledBack = new Set<string>();
-  /** What keeps the data comes first. The patterns ignore case, which `reworded.test.ts` changes. */
+  /** A run that was cut leaves the record of a backup, which the repository then does not have. */
+  readonly #unsaved = new Set<string>();
+  /** The patterns ignore case, which `reworded.test.ts` changes. */
   readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
     [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
-    [/node (\S+), which has .* delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
-    [/node (\w+)(?:: it)? has other files in a volume "(\S+)"/i, (words, service) => this.#removeCopy(words, service)],
+    [/old copy on node (\S+), [^;]*delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
     [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words, service) => this.#removeCopy(words, service)],
+    [/tscluster service update --constraint-rm [^;]* (\S+?)(?:;|$)/im, ([name = '']) => this.#unconstrain(name)],
     [
-      /node (\S+), which .* \(but its volume "(\S+)" is on .*"tscluster volume move"/i,
-      (words, service) => this.#move(words, service),
-    ],
-    [
-      /takes no tasks: use "tscluster node update --availability active (\w+)"/i,
+      /tscluster node update --availability active (\w+)/i,
       ([node = '']) => this.#commands.hosts.setAvailability(node, 'active'),
     ],
-    // A run that was cut leaves the record of a backup, which the repository then does not have.
+    [/tscluster volume move ([\w-]+) (\w+)/i, (words, service) => this.#move(words, service)],
     [
-      /tscluster volume restore (\w[\w-]*)(?![^]*(?:no backup has|does not have) a volume)/i,
-      ([volume = ''], service) => this.#restore(volume, service),
+      /tscluster task move --node (\S+) (\w[\w.-]*)/i,
+      ([node = '', task = ''], service) => this.#moveTask({ task, node, withoutData: false }, service),
     ],
-    [/(\S+) is waiting for its volume "(\S+)", which no node has/i, (words, service) => this.#rejoin(words, service)],
-    // Jobs do not go along with each other.
     [
-      /(\S+) is waiting for node \S+, which has its volume "(\S+)" \(it is down\)/i,
-      (words, service) => isJobSpec(service.spec) && this.#rejoin(words, service),
+      /tscluster volume restore (\w[\w-]*)/i,
+      ([volume = ''], service) => !this.#unsaved.has(volume) && this.#restore(volume, service),
     ],
-    [/tscluster task move --without-data ([\w.-]+)/i, ([slot = ''], service) => this.#startEmpty(slot, service)],
+    [
+      /tscluster task move (?:--node (\S+) )?--without-data (?:--node (\S+) )?([\w.-]+)/i,
+      ([before, node = before, task = ''], service) =>
+        this.#moveTask({ task, withoutData: true, ...defined({ node }) }, service),
+    ],
     [/tscluster service start ([\w-]+)/i, ([name = '']) => this.#start(name)],
     [/tscluster service scale ([\w-]+)=(\d+)/i, ([name = '', count]) => this.#scale(name, Number(count))],
     [/tscluster service rollback/i, (_, service) => this.#rollBack(service)],
@@ -83,10 +93,13 @@ export class Remedies {
   ];
   /** By service: the answer to its last remedy, if that has failed. */
   readonly #answers = new Map<string, string>();
+  /** By the text of a problem: what has become of its last remedy. */
+  readonly #results = new Map<string, 'refused' | 'no effect'>();
 
   constructor(terminal: Terminal, commands: Commands) {
     this.#terminal = terminal;
     this.#commands = commands;
+    this.#outcomes = new Outcomes(terminal.world, commands.backups);
   }
 
   /**
@@ -109,15 +122,18 @@ export class Remedies {
     }
   }
 
-  async #mendOne(problems: readonly (readonly [Service, string])[], firstSeen: Map<string, number>): Promise<void> {
-    for (const [, said] of problems) if (!firstSeen.has(said)) firstSeen.set(said, this.#now);
-    const ageOf = (said: string) => this.#now - (firstSeen.get(said) ?? 0);
-    const [, stuck] = problems.find(([, said]) => ageOf(said) > patienceMs) ?? [];
-    if (stuck !== undefined) this.#giveUp(stuck);
+  async #mendOne(problems: readonly Complaint[], firstSeen: Map<string, number>): Promise<void> {
+    for (const { said } of problems) if (!firstSeen.has(said)) firstSeen.set(said, this.#now);
+    const ageOf = ({ said }: Complaint) => this.#now - (firstSeen.get(said) ?? 0);
+    const stuck = problems.filter((one) => ageOf(one) > patienceMs);
+    if (stuck.length > 0) {
+      firstSeen.clear();
+      return this.#giveUp(stuck);
+    }
     // A remedy that is refused must not keep the others from their turn.
-    for (const [, said] of problems.filter(([, one]) => ageOf(one) >= calmMs)) {
-      const [service] = this.#problems().find(([, one]) => one === said) ?? [];
-      if (service !== undefined) await this.#followOne(service, said);
+    for (const { said } of problems.filter((one) => ageOf(one) >= calmMs)) {
+      const complaint = this.#problems().find((one) => one.said === said);
+      if (complaint !== undefined) await this.#followOne(complaint);
     }
   }
 
@@ -133,38 +149,68 @@ export class Remedies {
     return view !== undefined && world.calm && workers.every(({ id, status }) => status.state === stateOf(id));
   }
 
-  #problems(): readonly (readonly [Service, string])[] {
+  #problems(): readonly Complaint[] {
     const { view, world } = this.#terminal;
     if (view === undefined) return [];
     const problemsOf = serviceProblems(view, world.clock.now());
     const printed = ({ text, remedy }: Problem) => [text, ...remedy.map(({ run }) => run)].join('\n');
-    // A job that starts empty leaves its service behind, but goes along with it.
-    const services = [...view.list('service')].sort((one, other) => +isJobSpec(one.spec) - +isJobSpec(other.spec));
-    return services.flatMap((service) =>
+    return [...view.list('service')].flatMap((service) =>
       problemsOf(service)
         .filter(({ code, text }) => blocking.includes(code) || (code === 'node-lost' && /node rm/i.test(text)))
         // The age of a backup changes while the problem stays.
-        .map((problem) => [service, printed(problem).replace(/ from [\w ]+ ago/i, '')] as const),
+        .map((problem) => ({ service, code: problem.code, said: printed(problem).replace(/ from [\w ]+ ago/gi, '') })),
     );
   }
 
-  async #followOne(service: Service, said: string): Promise<void> {
-    const text = `${said}\n${this.#answers.get(service.id) ?? ''}`;
+  async #followOne({ service, code, said }: Complaint): Promise<void> {
+    const advice = /compare them first/i.test(said) ? await this.#compareCopies(said) : said;
+    const text = `${advice}\n${this.#answers.get(service.id) ?? ''}`;
     this.#answers.delete(service.id);
-    for (const [pattern, remedy] of this.#remedies) {
-      const match = pattern.exec(text);
-      const command = match !== null && remedy(match.slice(1), service);
+    const offers = this.#remedies.flatMap(([pattern, remedy]) =>
+      [...text.matchAll(new RegExp(pattern, `${pattern.flags}g`))].map((match) => ({
+        match,
+        remedy,
+        place: match.index < advice.length ? match.index : -1,
+      })),
+    );
+    // Advice on a volume is followed in its printed order, after what a refusal asks for.
+    if (code === 'volume-unavailable') offers.sort((one, other) => one.place - other.place);
+    for (const { match, remedy } of offers) {
+      const command = remedy(match.slice(1), service);
       if (command === false) continue;
-      this.#terminal.world.trace(`operator: follows "${match?.[0]}" of: ${said}`);
+      this.#terminal.world.trace(`operator: follows "${match[0]}" of: ${said}`);
       await command;
+      this.#results.set(said, this.#answers.get(service.id) ? 'refused' : 'no effect');
       await sleep(this.#terminal.world.clock, 2_000); // until the nodes have reported
       return;
     }
   }
 
-  #giveUp(said: string): void {
-    const text = [said, ...new Set(this.#answers.values())].join('; ');
-    this.#terminal.world.violate({ invariant: 'strands', text });
+  /** Looks at the files, as this advice asks. Returns it without the ways to an earlier copy. */
+  async #compareCopies(said: string): Promise<string> {
+    const ways: string[] = [];
+    for (const way of said.split(';')) {
+      const [, node] = /copy on node (\w+)/i.exec(way) ?? [];
+      const [, volume = ''] = /volumes\/(\S+)\/mark/i.exec(way) ?? /volume "(\S+)"/i.exec(said) ?? [];
+      if ((await this.#outcomes.findLaterCopy(volume, node)) === undefined) ways.push(way);
+    }
+    return ways.join(';');
+  }
+
+  /**
+   * Fails the run, unless it only counts poor advice on volumes after a recovery. Then those
+   * services are removed, which gives no data up, so that all other checks go on.
+   */
+  async #giveUp(stuck: readonly Complaint[]): Promise<void> {
+    const { world } = this.#terminal;
+    const describe = (said: string) => [said, ...new Set(this.#answers.values())].join('; ');
+    const advised = stuck.filter(({ code }) => code === 'volume-unavailable');
+    if (world.onPoorAdvice === undefined || !Number.isFinite(world.msSinceRecovery) || advised.length === 0)
+      return world.violate({ invariant: 'strands', text: describe(stuck[0].said) });
+    for (const { service, said } of advised) {
+      world.onPoorAdvice({ family: this.#results.get(said) ?? 'no command', text: describe(said) });
+      await this.#commands.services.remove(service);
+    }
   }
 
   /** A node notices the folder only when it lists its volumes again. */
@@ -174,99 +220,42 @@ export class Remedies {
   }
 
   async #restore(volume: string, { id }: Service): Promise<void> {
-    const { world } = this.#terminal;
-    const newest = this.#commands.backups.newestOf(volume);
-    const holder = world.files.isGivenUp(volume) ? undefined : world.files.holdersOf(volume)[0];
+    const judge = this.#outcomes.beginRestore(volume);
     const job = await this.#commands.backups.work({ kind: 'restore', of: { volume } });
     this.#answers.set(id, job?.Failures.join('\n') ?? '');
-    if (!job?.Lines.some((line) => line.toLowerCase().startsWith(`restored ${volume} `))) return;
-    if (holder !== undefined) this.#loses(`a restore of "${volume}", although ${holder.name} has its last write`);
-    if (newest !== undefined && world.restores.lastText(volume) !== newest.text)
-      this.#loses(`"${volume}" gets ${world.restores.lastText(volume)}, and a backup has ${newest.text}`);
+    if (job?.Failures.some((line) => /(no backup has|does not have) a volume/i.test(line))) this.#unsaved.add(volume);
+    if (job?.Lines.some((line) => line.toLowerCase().startsWith(`restored ${volume} `))) judge();
   }
 
-  /** The operator has started a sharer empty. A second empty start would give the name two folders. */
-  #rejoin([slot = '', volume = '']: readonly string[], service: Service): Promise<unknown> | false {
-    const { files } = this.#terminal.world;
-    const node = files.hasOneHistory(volume) || files.isGivenUp(volume) ? undefined : files.holdersOf(volume)[0]?.name;
-    if (node === undefined) return false;
-    const request = { task: slot, node, withoutData: false };
-    return this.#startEmpty(slot, service, node) || this.#terminal.call(`${slot} to ${node}`, 'task.move', request);
+  /** The advice for one service may name a slot of another. */
+  async #moveTask(request: ControlRequest<'task.move'>, advised: Service): Promise<void> {
+    const terminal = this.#terminal;
+    const [name = '', slot] = request.task.split('.');
+    const { spec } = terminal.view?.serviceByName(name) ?? advised;
+    const mounts = mountsOf({ spec: spec.TaskTemplate, slot: Number(slot), serviceLabels: spec.Labels });
+    const volumes = mounts.map(({ volume }) => volume);
+    await terminal.about(volumes, async () => {
+      const judge = this.#outcomes.beginTaskMove(volumes, request);
+      const { outcome, said } = await terminal.attempt(`move ${request.task}`, (backend) =>
+        backend.call('task.move', request),
+      );
+      this.#answers.set(advised.id, said);
+      judge(outcome);
+      return outcome;
+    });
   }
 
-  /** The operator gives up only what no disk has. */
-  #startEmpty(slot: string, { id, spec }: Service, node?: string): Promise<unknown> | false {
-    const { files } = this.#terminal.world;
-    const task = { spec: spec.TaskTemplate, slot: Number(slot.split('.')[1]), serviceLabels: spec.Labels };
-    const volumes = mountsOf(task).map(({ volume }) => volume);
-    const lost = volumes.filter((volume) =>
-      files.isGivenUp(volume) ? !this.#awaitsMove(volume) : !files.hostsWith(volume)?.length,
-    );
-    if (lost.length === 0 || lost.some((volume) => this.#isBegunAnew(volume, spec.Name))) return false;
-    if (isJobSpec(spec) && lost.some((volume) => this.#hasWaitingWriter(volume))) return false;
-    for (const volume of lost) {
-      if (this.#commands.backups.newestOf(volume)) this.#loses(`an empty start, although "${volume}" has a backup`);
-      files.giveUp(volume, { text: '' });
-    }
-    const request = { task: slot, withoutData: true, ...(node !== undefined && { node }) };
-    return this.#terminal
-      .attempt(`start ${slot} empty`, (backend) => backend.call('task.move', request))
-      .then(({ said }) => this.#answers.set(id, said));
+  async #useOldCopy([node = '', name = '']: readonly string[]): Promise<void> {
+    const host = this.#terminal.world.agents.find((one) => one.name === node);
+    if (host === undefined) return;
+    await this.#outcomes.judgeOldCopy(name, host);
+    // Unlike the end of a move, deleting the file swaps in nothing that has arrived.
+    await host.volumes.disk.moves.mark(name, { state: 'old', moveId: 'deleted' });
+    await host.volumes.disk.moves.mark(name, undefined);
   }
 
-  /** The job goes along with such a service, whose wait may still be behind a failed migration. */
-  #hasWaitingWriter(volume: string): boolean {
-    const { view, services } = this.#terminal;
-    return services
-      .filter(({ spec }) => !isJobSpec(spec))
-      .flatMap(({ id }) => [...(view?.tasksOfService(id) ?? [])])
-      .filter((task) => task.nodeId === '' && isKept(task))
-      .some((task) => mountsOf(task).some((mount) => mount.volume === volume && mount.writes));
-  }
-
-  /** Another service has got other files already. An empty start would give the name two folders. */
-  #isBegunAnew(volume: string, name: string): boolean {
-    const { view, world } = this.#terminal;
-    if (view === undefined || !world.files.isGivenUp(volume)) return false;
-    return listCopies(view, volume)
-      .filter((copy) => !isOutOfReach(view, copy))
-      .some((copy) => listOwners(view, copy).some(({ spec }) => spec.Name !== name));
-  }
-
-  /** A drained node has its files. An empty start would give the name a second folder. */
-  #awaitsMove(volume: string): boolean {
-    const { view } = this.#terminal;
-    if (view === undefined) return false;
-    const isUp = (id: string) => this.#terminal.world.agents.some(({ name }) => name === id);
-    const folders = listCopies(view, volume);
-    if (folders.some(({ claim, node }) => claim !== undefined && !isUp(node.id))) return false;
-    return folders
-      .filter((folder) => hasFiles(view, folder) && findDefect(view, folder) === undefined)
-      .some(({ node }) => node.spec.Availability === 'drain' && isUp(node.id));
-  }
-
-  /**
-   * Only where the cluster cannot know that the copy has the last write: it was recovered, and the
-   * move's target is gone. Any other mark that stays is a fault.
-   */
-  #useOldCopy([node = '', name = '']: readonly string[]): Promise<unknown> | false {
-    const { view, world } = this.#terminal;
-    const host = world.files.hostsWith(name)?.find((one) => one.name === node);
-    if (host === undefined || view === undefined) return false;
-    const copies = listCopies(view, name);
-    const moveId = copies.find((copy) => copy.node.id === node)?.reported?.mark?.moveId;
-    // The recovered store may be older than the move.
-    const hasTarget = copies.some((copy) => copy.node.id !== node && copy.reported?.mark?.moveId === moveId);
-    if (hasTarget || view.get('node', view.get('move', moveId ?? '')?.to ?? '') !== undefined) return false;
-    return Number.isFinite(world.msSinceRecovery) && host.volumes.disk.moves.mark(name, undefined);
-  }
-
-  /** The operator looks into the copy first, and keeps the one with the last write. */
-  #removeCopy([node = '', name = '']: readonly string[], { id }: Service): Promise<unknown> | false {
-    const { files, agents } = this.#terminal.world;
-    const host = agents.find((one) => one.name === node);
-    if (host === undefined || (files.holdersOf(name).includes(host) && files.holdersOf(name).length === 1))
-      return false;
+  /** `Files` objects if that copy alone has the last write. */
+  #removeCopy([node = '', name = '']: readonly string[], { id }: Service): Promise<unknown> {
     const moveId = this.#terminal.view?.get('node', node)?.volumes?.find((one) => one.name === name)?.mark?.moveId;
     const request = { name, node, force: false, ...(moveId !== undefined && { moveId }) };
     return this.#terminal
@@ -274,10 +263,15 @@ export class Remedies {
       .then(({ said }) => this.#answers.set(id, said));
   }
 
-  #move([node = '', name = '']: readonly string[], { id }: Service): Promise<unknown> {
+  #move([name = '', node = '']: readonly string[], { id }: Service): Promise<unknown> {
     return this.#terminal
       .attempt(`move ${name} to ${node}`, (backend) => backend.call('volume.move', { name, node, dryRun: false }))
       .then(({ said }) => this.#answers.set(id, said));
+  }
+
+  #unconstrain(name: string): Promise<void> | false {
+    const service = this.#terminal.view?.serviceByName(name);
+    return service !== undefined && this.#commands.services.unconstrain(service);
   }
 
   #start(name: string): Promise<void> | false {
@@ -295,9 +289,5 @@ export class Remedies {
     if (this.#rolledBack.has(service.id)) return false;
     this.#rolledBack.add(service.id);
     return this.#commands.services.rollBack(service);
-  }
-
-  #loses(text: string): void {
-    this.#terminal.world.violate({ invariant: 'loses', text });
   }
 }

@@ -3,11 +3,14 @@ import { ClusterError } from '../../../src/lib/errors.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Mount, ServiceSpec } from '../../../src/model/spec.ts';
 import { databaseFolder } from '../files.ts';
+import { allowSharedNode, needsOwnNode, shapeNames, shapes, withPlacement } from '../shapes.ts';
 import type { Terminal } from './terminal.ts';
 
 export const scheduleLabel = 'tscluster.schedule';
 const oneNode = { 'tscluster.one-node': 'true' };
 const usersMax = 3;
+/** The set-up runs it on three of the five nodes. */
+const neighbour = 'service-0';
 /** No registry has it. */
 const brokenImage = 'registry.example/broken:1';
 
@@ -37,6 +40,7 @@ export class ServiceCommands {
   /** The ids of the services that the operator has ever tried to stop. */
   readonly stopped = new Set<string>();
   #count = 0;
+  #hasLargeService = false;
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
@@ -57,7 +61,7 @@ export class ServiceCommands {
     const Replicas = terminal.between(1, application.replicasMax);
     const Order = terminal.oneIn(3) ? 'start-first' : 'stop-first';
     const FailureAction = terminal.oneIn(4) ? 'rollback' : 'pause';
-    await this.#create(users.length > 0 && kind === 'service' ? 'share' : kind, {
+    const spec: ServiceSpec = {
       // Names return, as after `stack rm`.
       Name: `${application.name}-${terminal.between(1, 2 * usersMax)}`,
       Labels: {
@@ -72,7 +76,23 @@ export class ServiceCommands {
       ...(kind === 'service'
         ? { Mode: { Replicated: { Replicas } }, UpdateConfig: { Order, FailureAction } }
         : { Mode: { ReplicatedJob: {} } }),
-    });
+    };
+    if (kind !== 'service') return this.#create(kind, spec);
+    await this.#create(users.length > 0 ? 'share' : kind, this.#drawShape(spec));
+  }
+
+  /** Gives two of three services one of the usual shapes. */
+  #drawShape(plain: ServiceSpec): ServiceSpec {
+    const terminal = this.#terminal;
+    // Two large services with one volume could never run.
+    const shape = terminal.pick(shapeNames.filter((one) => one !== 'large reservation' || !this.#hasLargeService));
+    if (shape === undefined || terminal.oneIn(3)) return plain;
+    this.#hasLargeService ||= shape === 'large reservation';
+    terminal.world.trace(`operator: ${plain.Name} has the shape "${shape}"`);
+    const spec = shapes[shape](plain, { number: ++this.#count, other: neighbour });
+    // The new task would rightly wait for the old one's port or memory.
+    const stopsFirst = shape === 'host port' || shape === 'large reservation';
+    return stopsFirst ? { ...spec, UpdateConfig: { ...spec.UpdateConfig, Order: 'stop-first' } } : spec;
   }
 
   async deploy(service: Service, isBroken = false, Labels = service.spec.Labels): Promise<void> {
@@ -113,8 +133,8 @@ export class ServiceCommands {
 
   async rename(service: Service): Promise<void> {
     const spec = { ...service.spec, Name: `${applicationOf(service)?.name}-renamed-${++this.#count}` };
-    const Placement = { Constraints: this.#constraints(onlyReads(service)) };
-    const TaskTemplate = this.#terminal.oneIn(3) ? { ...spec.TaskTemplate, Placement } : spec.TaskTemplate;
+    const Constraints = this.#constraints(onlyReads(service));
+    const { TaskTemplate } = this.#terminal.oneIn(3) ? withPlacement(spec, { Constraints }) : spec;
     if (await this.remove(service)) await this.#create('rename', { ...spec, TaskTemplate });
   }
 
@@ -139,16 +159,18 @@ export class ServiceCommands {
     if (isDone && Replicas === 0) this.#terminal.world.files.dismiss(service.spec.Name);
   }
 
-  async constrain(service: Service, Constraints = this.#constraints(onlyReads(service))): Promise<void> {
-    const TaskTemplate = { ...service.spec.TaskTemplate, Placement: { Constraints } };
-    await this.update('constrain', service, { TaskTemplate });
+  async constrain(service: Service): Promise<void> {
+    const Constraints = this.#constraints(onlyReads(service));
+    await this.update('constrain', service, withPlacement(service.spec, { Constraints }));
   }
 
   /** With a broken release, the update would roll back to the constraints again and again. */
-  unconstrain(service: Service): Promise<void> {
+  async unconstrain(service: Service): Promise<void> {
     const isBroken = service.spec.TaskTemplate.ContainerSpec.Image === brokenImage;
     const isRolledBack = service.updateStatus?.state.startsWith('rollback') === true;
-    return isBroken && isRolledBack ? this.deploy(service) : this.constrain(service, []);
+    if (isBroken && isRolledBack) return this.deploy(service);
+    const spec = needsSeveralNodes(service) ? allowSharedNode(service.spec) : service.spec;
+    await this.update('unconstrain', service, withPlacement(spec, { Constraints: [] }));
   }
 
   async startRun(): Promise<void> {
@@ -172,6 +194,16 @@ export class ServiceCommands {
     if (this.#terminal.oneIn(3)) return [`node.hostname==${isReader ? host : this.commonHost}`];
     return host === this.commonHost ? [] : [`node.hostname!=${host}`];
   }
+}
+
+/** Whether the operator's own wishes may leave one of its tasks without a node. */
+export function isConstrained(service: Service): boolean {
+  return Boolean(service.spec.TaskTemplate.Placement?.Constraints?.length) || needsSeveralNodes(service);
+}
+
+/** Too few hosts may be left, or a command may have put the files of two replicas on one. */
+function needsSeveralNodes({ spec }: Service): boolean {
+  return needsOwnNode(spec) && (spec.Mode.Replicated?.Replicas ?? 0) > 1;
 }
 
 function applicationOf({ spec }: Service): Application | undefined {

@@ -21,7 +21,7 @@ export function routed(Name: string, routes: string, more: Partial<ServiceSpec> 
   return { Name, TaskTemplate: { ContainerSpec: { Image: 'nginx' } }, Mode: {}, ...more, Labels };
 }
 
-/** What a proxy answers challenges with. */
+/** Returns the thumbprint with which a proxy answers the host's challenges. */
 export function thumbprintFor(view: ClusterView, host: string): string | undefined {
   const { acme } = routingOf(view);
   return acme?.hosts.includes(host) ? acme.thumbprint : undefined;

@@ -68,7 +68,7 @@ export class Networks {
     const { view, clock, released } = options;
     this.#feed = new NetworkFeed(view);
     this.#requests = new OpenRequests(view);
-    this.#gate = new StopGate({ clock, released, isBusy: (taskId) => this.#requests.holds(taskId) });
+    this.#gate = new StopGate({ clock, released, isBusy: (taskId) => this.#requests.delaysStop(taskId) });
   }
 
   /** Reads the store over several turns, so that `start` need not. */

@@ -24,7 +24,7 @@ export class OpenRequests {
     else this.#busyTasks.delete(nodeId);
   }
 
-  holds(taskId: string): boolean {
+  delaysStop(taskId: string): boolean {
     if (![...this.#busyTasks.values()].some((ids) => ids.has(taskId))) return false;
     const task = this.#view.get('task', taskId);
     return task !== undefined && !isInTheWay(this.#view, task);

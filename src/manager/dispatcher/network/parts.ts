@@ -48,8 +48,8 @@ function isEmpty({ self, ...lists }: Contents): boolean {
 export type Part = Contents & Pick<NetworkSet, 'more' | 'sites' | 'removedSites' | 'trust'>;
 
 /**
- * The contents in parts of bounded size. All but the last say that more follow. No contents: no
- * part.
+ * Splits the contents into parts of bounded size. All but the last say that more follow. Empty
+ * contents give no part.
  */
 export function partsOf(contents: Contents): readonly Part[] {
   const { self, ...lists } = contents;
@@ -76,7 +76,7 @@ export function partsOf(contents: Contents): readonly Part[] {
   }));
 }
 
-/** Parts of bounded size for what only proxy nodes get. */
+/** Splits the records that only proxy nodes get into parts of bounded size. */
 export function siteParts(
   all: readonly SiteRecord[],
   removedSites: readonly string[],

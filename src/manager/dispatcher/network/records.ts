@@ -65,7 +65,10 @@ export function networkRecord(
   return { id, name: spec.Name, driver, vni, subnets, internal: spec.Internal ?? false, options, ...defined({ keys }) };
 }
 
-/** Undefined: nothing reaches the service by a name, a port or a route. */
+/**
+ * Builds the network record of a service. Undefined: nothing reaches the service by a name, a port
+ * or a route.
+ */
 export function serviceRecord(service: Service): ServiceRecord | undefined {
   const { id, spec, endpoint } = service;
   const networks = serviceNetworks(service);
@@ -76,7 +79,10 @@ export function serviceRecord(service: Service): ServiceRecord | undefined {
   return { id, name: spec.Name, mode, networks, ports, ...(routedPorts.length === 0 ? {} : { routedPorts }) };
 }
 
-/** Every node gets such a service, and its active tasks. */
+/**
+ * Whether the service has an ingress port or a route. Every node gets such a service, and its
+ * active tasks.
+ */
 export function isExposed({ ports, routedPorts }: ServiceRecord): boolean {
   return ports.length > 0 || routedPorts !== undefined;
 }
@@ -105,22 +111,22 @@ function ingressPort(port: PortConfig): readonly IngressPort[] {
   return [{ protocol, published: PublishedPort, target: TargetPort, source, ...hostIp }];
 }
 
-/** The task is a backend of its service. The task of a job is one until it completes. */
+/** Whether the task is a backend of its service. The task of a job is one until it completes. */
 export function isActive(task: Task, node: Node | undefined): boolean {
   if (node?.description?.halting === true) return false;
   return isRunningOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
 }
 
 /**
- * The task ran when its node fell silent, and may still serve. It stays a backend while its service
- * has no active task, because its clients would otherwise fail for certain.
+ * Whether the task ran when its node fell silent, and may still serve. It stays a backend while its
+ * service has no active task, because its clients would otherwise fail for certain.
  */
 export function isLastResort(task: Task, node: Node | undefined): boolean {
   if (node?.status.state !== 'down' || node.description?.halting === true) return false;
   return isWanted(task) && task.status.state === TaskState.running && task.status.halted !== true;
 }
 
-/** The record of a task that is on a node. */
+/** Builds the network record of a task that is on a node. */
 export function taskRecord(task: Task, node: Node | undefined, active: boolean): TaskRecord {
   const { id, nodeId, serviceId, attachments = [] } = task;
   const gateway = gatewayOf(task, node);

@@ -83,7 +83,10 @@ function trustOf({ trustedProxies, proxyProtocol }: Routing): TrustRecord {
   return { blocks: trustedProxies, proxyProtocol };
 }
 
-/** For a manager that finds no leader. Undefined: it runs no proxy. */
+/**
+ * Builds the records for the proxy of a manager that finds no leader, with that node's own tasks.
+ * Undefined: it runs no proxy.
+ */
 export function sitesFor(view: ClusterView, nodeId: string): ProxyRecords | undefined {
   const node = view.get('node', nodeId);
   if (node === undefined || !isProxyNode(view, node)) return undefined;

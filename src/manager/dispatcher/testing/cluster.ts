@@ -278,7 +278,7 @@ export function taskDraft(id: string, nodeId: string, over: Partial<Draft<'task'
   };
 }
 
-/** A stream to the dispatcher without an agent behind it: what a test sends, and what came back. */
+/** Opens a stream to the dispatcher without an agent behind it, and records what comes back. */
 export function rawSession(cluster: TestCluster, nodeId: string) {
   const pair = memoryDuplex<AgentMessage, ManagerMessage>(cluster.clock);
   const received: ManagerMessage[] = [];

@@ -29,7 +29,10 @@ export interface SlotItem {
   readonly turn?: Queue;
 }
 
-/** If the service is gone, all tasks of the slot are removed. */
+/**
+ * Decides what a slot needs, and writes that in the same transaction. If the service is gone, all
+ * tasks of the slot are removed.
+ */
 export function applySlot(tx: Transaction, { serviceId, slot, intent, turn }: SlotItem, random: Random): void {
   const service = tx.get('service', serviceId);
   const tasks = tasksInSlot(tx, serviceId, slot);
@@ -104,7 +107,10 @@ function isOccupied(tx: Transaction, service: Service, slot: Slot): boolean {
   return tasksInSlot(tx, service.id, slot).some((task) => mayRunOn(task, tx.get('node', task.nodeId)));
 }
 
-/** An unassigned task shuts down at once, because no agent will report on it. */
+/**
+ * Raises the task's desired state, and never lowers it. An unassigned task that is to stop shuts
+ * down at once, because no agent will report on it.
+ */
 export function setDesired(tx: Transaction, taskId: string, desired: DesiredState): void {
   const task = tx.get('task', taskId);
   if (task === undefined || task.desired >= desired) return;

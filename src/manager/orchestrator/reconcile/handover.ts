@@ -27,7 +27,7 @@ import { canStay, desire, stop } from './action.ts';
 export const drainPatienceMs = 30_000;
 const stuckAfterFailures = 3;
 
-/** No node takes the new task, or its attempts keep failing. */
+/** Whether a handover cannot go on: no node takes the new task, or its attempts keep failing. */
 export function isStuck(fresh: Task): boolean {
   const wait = waitOf(fresh);
   // A move may take hours, but it comes to an end by itself.
@@ -35,7 +35,7 @@ export function isStuck(fresh: Task): boolean {
   return (fresh.failures ?? 0) >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
 }
 
-/** When a move stops waiting for a new task that is merely slow. */
+/** Returns when a move stops waiting for a new task that is merely slow. */
 export function moveDeadline(begunAt: number, { spec }: Service): number {
   return begunAt + ownLabels.progressDeadline.read(spec.Labels);
 }
@@ -45,7 +45,11 @@ interface Pair {
   readonly fresh: Task;
 }
 
-/** `kept`: the tasks that belong to the slot, oldest first. Undefined: no handover is under way. */
+/**
+ * Decides the next step of a handover from an old task to a new one, and stops the slot's other
+ * tasks. `kept`: the tasks that belong to the slot, oldest first. Undefined: no handover is under
+ * way.
+ */
 export function decideHandover(kept: readonly Task[], context: SlotContext): SlotDecision | undefined {
   const pair = findPair(kept, context);
   if (pair === undefined) return undefined;

@@ -22,7 +22,10 @@ export interface JobSlot {
   readonly intent: Intent | undefined;
 }
 
-/** `tasks`: all tasks of the slot, oldest first. */
+/**
+ * Says whether a job's slot is free, active or over in this run, and with which intent to reconcile
+ * it. `tasks`: all tasks of the slot, oldest first.
+ */
 export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined): JobSlot {
   const kept = tasks.filter(isKept);
   const current = kept.filter((task) => task.jobIteration === iteration);

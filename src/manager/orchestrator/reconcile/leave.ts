@@ -12,8 +12,9 @@ import { type Action, type Creation, canStay, desire, type SlotContext, type Slo
 import { moveOrder } from './replacement.ts';
 
 /**
- * The requests that come before every other decision about the slot. A `handover` waits for its
- * turn, and begins in `leaveInTurn`. `next`: the task that follows those which stop at once.
+ * Returns the actions for those requests to leave that come before every other decision about the
+ * slot. A `handover` waits for its turn, and begins in `leaveInTurn`. `next`: the task that follows
+ * those which stop at once.
  */
 export function decideLeave(wanted: readonly Task[], context: SlotContext, next?: Creation): readonly Action[] {
   const actions = wanted.flatMap((task) => {
@@ -70,7 +71,10 @@ function beginTrial(task: Task, wanted: readonly Task[], context: SlotContext): 
   return [stay, successor];
 }
 
-/** `next`: the task that would follow once `task` has stopped. */
+/**
+ * Decides how a task leaves its node: by a handover when it is the slot's turn, or at once if there
+ * is nothing to hand over. `next`: the task that would follow once `task` has stopped.
+ */
 export function leaveInTurn(task: Task, next: Creation, context: SlotContext): SlotDecision {
   const end = desire(task, TaskState.shutdown);
   // Its restart policy allows no successor.

@@ -106,7 +106,7 @@ export class ReconcileLoop extends CommitLoop {
 
   #recordTask(task: Task | undefined): void {
     if (task === undefined) return;
-    for (const id of this.#globalFollowers.of(task)) this.#services.add(id);
+    for (const id of this.#globalFollowers.listFollowing(task)) this.#services.add(id);
     this.#updateJob(task.serviceId, slotOf(task));
     this.#mark(task.serviceId, slotOf(task));
   }

@@ -20,7 +20,9 @@ export function decideService(service: Service, tasks: Iterable<Task>, view: Clu
   return isGlobal(service) ? decideGlobal(service, tasks, view) : decideReplicated(service, tasks, view);
 }
 
-/** The intent for a slot that has tasks. Undefined: the whole service must be reconciled. */
+/**
+ * Returns the intent for a slot that has tasks. Undefined: the whole service must be reconciled.
+ */
 export function intentAt(service: Service, slot: Slot, node: Node | undefined, view: ClusterView): Intent | undefined {
   if (isGlobal(service)) return typeof slot === 'string' ? globalIntent(service, node, view) : undefined;
   return 'keep';
@@ -58,7 +60,10 @@ function decideGlobal(service: Service, tasks: Iterable<Task>, view: ClusterView
   return intents;
 }
 
-/** A node that is paused or not ready keeps its task, which may still be running. */
+/**
+ * Returns the intent for a global service's slot on this node. A node that is paused or not ready
+ * keeps its task, which may still be running.
+ */
 export function globalIntent(service: Service, node: Node | undefined, view: ClusterView): Intent {
   if (node === undefined) return 'remove';
   if (node.spec.Availability === 'drain') return 'stop';

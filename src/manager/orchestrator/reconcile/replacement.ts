@@ -7,14 +7,15 @@ import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isPaused } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { heldTemplateOf } from '../../../tasks/migration.ts';
+import { findOldCodeTemplate } from '../../../tasks/migration.ts';
 import { isRunningOn } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';
 
 /**
- * When a lost task may be replaced. Undefined: not before its node changes. A host that shuts down
- * may be back soon, so a task that has a failover delay or may have data there waits for it.
+ * Returns when a lost task may be replaced. Undefined: not before its node changes. A host that
+ * shuts down may be back soon, so a task that has a failover delay or may have data there waits for
+ * it.
  */
 export function failoverAt(task: Task, { status }: Node, { spec }: Service): number | undefined {
   const delayMs = ownLabels.failoverDelay.read(spec.Labels) ?? 0;
@@ -36,9 +37,9 @@ export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
   return writes ? safeUpdateConfig(spec.TaskTemplate, spec.UpdateConfig).order : 'start-first';
 }
 
-/** The task whose spec a new slot copies. Undefined: it gets that of the service. */
+/** Returns the task whose spec a new slot copies. Undefined: it gets that of the service. */
 export function templateTaskOf(view: ClusterView, service: Service): Task | undefined {
-  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return heldTemplateOf(view, service);
+  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return findOldCodeTemplate(view, service);
   // A step up is to carry load, which the spec that has failed would not.
   return [...view.tasksOfService(service.id)].findLast(
     (task) => isRunningOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),

@@ -43,7 +43,10 @@ const standbyMax = 2;
  */
 export type Intent = 'keep' | 'pause' | 'stop' | 'remove';
 
-/** `tasks`: all tasks of the slot, oldest first. */
+/**
+ * Decides which tasks of a slot to create, start, stop or remove, and what the slot waits for.
+ * `tasks`: all tasks of the slot, oldest first.
+ */
 export function decideSlot(tasks: readonly Task[], context: SlotContext, intent: Intent): SlotDecision {
   const { service, nodeOf } = context;
   const orphans = tasks.filter(
@@ -278,7 +281,7 @@ function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | '
   return workedSince(last) === undefined ? { updateBegunAt, ...defined({ awaitedPorts }) } : { updateBegunAt: now };
 }
 
-/** The desired state of a started task: `complete` for jobs, otherwise `running`. */
+/** Returns the desired state of a started task: `complete` for jobs, otherwise `running`. */
 export function goalOf(service: Service): DesiredState {
   return isJob(service) ? TaskState.complete : TaskState.running;
 }

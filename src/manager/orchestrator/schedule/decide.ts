@@ -30,7 +30,10 @@ interface Context {
   readonly dueAfter: DueAfter;
 }
 
-/** Undefined: the service has no schedule. */
+/**
+ * Decides whether a run of a scheduled job begins or ends now, and when to look again. Undefined:
+ * the service has no schedule.
+ */
 export function decideSchedule(service: Service, view: ClusterView, now: number): ScheduleDecision | undefined {
   const { jobStatus, spec } = service;
   if (jobStatus?.schedule === undefined) return undefined;

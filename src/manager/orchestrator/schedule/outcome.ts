@@ -20,7 +20,7 @@ interface Context {
   readonly now: number;
 }
 
-/** Undefined: it goes on. */
+/** Returns how a scheduled run has ended, or undefined if it goes on. */
 export function endOfRun({ iteration, startedAt, isRestored }: Run, context: Context): RunEnd | undefined {
   const { service, view, now } = context;
   const own = [...view.tasksOfService(service.id)].filter((task) => task.jobIteration === iteration);

@@ -300,7 +300,7 @@ export function nodeDraft(id: string): Omit<Node, 'meta'> {
   };
 }
 
-/** A world that runs, with nodes n1, n2, … */
+/** Starts a world with the nodes n1, n2, … */
 export async function worldOf(nodes: number): Promise<World> {
   const world = new World();
   for (let at = 1; at <= nodes; at++) await world.node(`n${at}`);
@@ -330,7 +330,7 @@ export async function rests(world: World, ms: number): Promise<void> {
   assert(world.clock.timers === 0, `${world.clock.timers} timers are left`);
 }
 
-/** A named action for property tests. */
+/** Creates a named action for property tests. */
 export function act(name: string, run: (world: World) => Promise<void>): { run: typeof run; toString(): string } {
   return { run, toString: () => name };
 }

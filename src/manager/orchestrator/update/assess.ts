@@ -53,7 +53,10 @@ export interface AssessContext {
   nodeOf(id: string): Node | undefined;
 }
 
-/** `tasks`: all tasks of the slot, oldest first. */
+/**
+ * Says how far the update of a slot has come, and whether it has failed. `tasks`: all tasks of the
+ * slot, oldest first.
+ */
 export function assess(tasks: readonly Task[], context: AssessContext): Assessment {
   const kept = tasks.filter(isKept);
   const made = kept.filter((task) => belongsToUpdate(task, context));

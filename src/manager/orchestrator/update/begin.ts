@@ -7,7 +7,7 @@ import { nonEmpty } from '../../../lib/defined.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { isWorking, listPortsToAwait } from '../../../tasks/proof.ts';
-import { isWanted, mayRunOn } from '../../../tasks/task.ts';
+import { isLost, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';
 import type { Action, Creation } from '../reconcile/action.ts';
 import { stop } from '../reconcile/action.ts';
@@ -20,12 +20,15 @@ export interface BeginContext {
 }
 
 /**
- * `kept`: the tasks that belong to the slot, oldest first. No actions when one has the new spec
- * already.
+ * Returns the actions that begin the update of a slot, or none if a task has the new spec already.
+ * `kept`: the tasks that belong to the slot, oldest first.
  */
 export function decideBegin(kept: readonly Task[], context: BeginContext): readonly Action[] {
   const { now, order } = context;
-  const wanted = kept.filter(isWanted);
+  // A task on a down node may meet a new placement, while the successor that waits has the old one.
+  const isStandby = (task: Task) =>
+    task !== kept.findLast(isWanted) && isLost(task, context.nodeOf(task.nodeId)) && isCurrent(task, context);
+  const wanted = kept.filter((task) => isWanted(task) && !isStandby(task));
   if (wanted.some((task) => isCurrent(task, context))) return [];
   const mayRun = (task: Task) => mayRunOn(task, context.nodeOf(task.nodeId));
   const started = wanted.filter((task) => task.status.state === TaskState.running && mayRun(task));

@@ -9,7 +9,7 @@ import { portConflict } from '../../../model/port-conflict.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
-import { holdOf, migrationsOf } from '../../../tasks/migration.ts';
+import { findMigrationWait, migrationsOf } from '../../../tasks/migration.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isJob, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
@@ -50,7 +50,7 @@ export class UpdateLoop extends CommitLoop {
   /** By service: slots whose handover must be reconciled because the update status changed. */
   readonly #handovers = new Map<string, Set<Slot>>();
   /** Services whose update waits, with the names of their migrations. */
-  readonly #held = new Map<string, readonly string[]>();
+  readonly #awaitedMigrations = new Map<string, readonly string[]>();
 
   constructor(options: OrchestratorOptions) {
     super({
@@ -120,7 +120,7 @@ export class UpdateLoop extends CommitLoop {
   }
 
   #recordMigration(name: string): void {
-    for (const [serviceId, names] of this.#held) if (names.includes(name)) slotsIn(this.#slots, serviceId);
+    for (const [serviceId, names] of this.#awaitedMigrations) if (names.includes(name)) slotsIn(this.#slots, serviceId);
   }
 
   #recordTask(before: Task | undefined, after: Task | undefined): void {
@@ -182,7 +182,7 @@ export class UpdateLoop extends CommitLoop {
 
   #forget(serviceId: string): void {
     this.#rollouts.delete(serviceId);
-    this.#held.delete(serviceId);
+    this.#awaitedMigrations.delete(serviceId);
     this.#alarms.set(serviceId, undefined);
   }
 
@@ -198,13 +198,13 @@ export class UpdateLoop extends CommitLoop {
       return handovers;
     }
     const now = this.#options.clock.now();
-    const hold = holdOf(this.#options.store.view, rollout.service, now);
-    if (hold !== undefined) {
-      this.#held.set(serviceId, migrationsOf(rollout.service.spec.Labels));
-      this.#alarms.set(serviceId, hold.until);
+    const migrationWait = findMigrationWait(this.#options.store.view, rollout.service, now);
+    if (migrationWait !== undefined) {
+      this.#awaitedMigrations.set(serviceId, migrationsOf(rollout.service.spec.Labels));
+      this.#alarms.set(serviceId, migrationWait.until);
       return handovers;
     }
-    this.#held.delete(serviceId);
+    this.#awaitedMigrations.delete(serviceId);
     const { begin, change, wakeAt } = rollout.decide(now);
     this.#alarms.set(serviceId, wakeAt);
     return [

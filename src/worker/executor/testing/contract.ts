@@ -3,6 +3,7 @@
  * print on that executor.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { isKind } from '../../../lib/errors.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../../model/messages/assignment.ts';
 import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
@@ -74,6 +75,7 @@ export function executorContract(name: string, make: () => Promise<ExecutorHarne
     afterEach(() => subject.harness.close());
     stepTests(subject);
     endTests(subject);
+    unstartedTests(subject);
     logTests(subject);
     execTests(subject);
     networkTests(subject);
@@ -204,6 +206,38 @@ function endTests(subject: Subject): void {
       name: 'ClusterError',
       message: expect.stringMatching(/./),
     });
+  });
+}
+
+/** Restored managers may assign a task that the node has stopped since. */
+function unstartedTests(subject: Subject): void {
+  async function stopBeforeStart(task: AssignedTask): Promise<Executor> {
+    const { harness } = subject;
+    const controller = harness.executor.controller(task, nothing);
+    await harness.settle(controller.prepare(never()));
+    await harness.settle(controller.shutdown());
+    return harness.restarted();
+  }
+
+  test('a container that was stopped before its start can be prepared and started again', async () => {
+    const { harness } = subject;
+    const task = harness.longTask();
+    const executor = await stopBeforeStart(task);
+    const next = executor.controller(task, nothing);
+    await harness.settle(next.prepare(never()));
+    await harness.settle(next.start(never()));
+    expect(await harness.settle(executor.processes(task.id))).not.toEqual([]);
+  });
+
+  test('the wait for a container that was stopped before its start ends in a failure', async () => {
+    const { harness } = subject;
+    const task = harness.longTask();
+    const waiting = (await stopBeforeStart(task)).controller(task, nothing).wait(never());
+    const hasFailed = waiting.then(
+      ({ exitCode }) => exitCode !== 0,
+      (error: unknown) => isKind(error, 'not_found'),
+    );
+    expect(await harness.settle(hasFailed)).toBe(true);
   });
 }
 

@@ -36,7 +36,7 @@ export const rulePreference = {
   peers: firstPreference + 8,
   end: firstPreference + 9,
 } as const;
-/** Those of the releases up to 10407aa5, which came after the rules of VPNs. */
+/** Those of the releases up to 0.2.0, which came after the rules of VPNs. */
 export const earlierPreferences = [5450, 5451, 5452, 5453];
 
 export function linkName(taskId: string): string {

@@ -18,7 +18,7 @@ export const preferences = {
   neverClear: firstPreference + 4,
   end: firstPreference + 5,
 } as const;
-/** Those of 10407aa5, which came after the rules of VPNs. */
+/** Those of 0.2.0, which came after the rules of VPNs. */
 export const earlierPreferences = [5445, 5446, 5447, 5448, 5449];
 
 /**

@@ -1,0 +1,87 @@
+/** Holds back the lines that tasks have written so far, to print them in the order of time. */
+import type { LogFrame } from '../../client/index.ts';
+import { sleep } from '../../lib/clock.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { Context } from '../context.ts';
+import { LogSorter, type Sortable } from './log-sorter.ts';
+
+export interface LogLine {
+  readonly stream: LogFrame['stream'];
+  /** Times have one length and zone, so they compare as text. */
+  readonly time: string;
+  readonly task: string;
+  /** `k=v,k=v`, as the daemon has sent them. */
+  readonly details: string;
+  readonly text: string;
+}
+
+const lookMs = 50;
+/** A node that falls silent holds up the lines of the others for this long. */
+const stallMs = 2_000;
+
+export class LogOrder {
+  readonly #ctx: Context;
+  readonly #print: (line: LogLine) => Promise<void>;
+  readonly #signal: AbortSignal;
+  readonly #folder: string;
+  readonly #sorter: LogSorter<LogLine & Sortable>;
+  readonly #turns = new SerialQueue();
+  /** By task: the time of its last line, and that by which an unfinished line is sorted. */
+  readonly #reached = new Map<string, { readonly time: string; readonly openSince: string | undefined }>();
+  #isHolding = true;
+  #hasWarned = false;
+
+  constructor(ctx: Context, print: (line: LogLine) => Promise<void>, signal: AbortSignal) {
+    this.#ctx = ctx;
+    this.#print = print;
+    this.#signal = signal;
+    // Debian 13 keeps /tmp in memory.
+    this.#folder = ctx.env['TMPDIR'] || '/var/tmp';
+    this.#sorter = new LogSorter(this.#folder);
+  }
+
+  add(line: LogLine): Promise<void> {
+    return this.#turns.run(() => (this.#isHolding ? this.#hold(line) : this.#print(line)));
+  }
+
+  /** Waits until each of these tasks has delivered its line of that time, or none gets further. */
+  async awaitLines(lastTimes: ReadonlyMap<string, string>): Promise<void> {
+    const timeOf = (task: string) => this.#reached.get(task)?.time ?? '';
+    let before: string | undefined;
+    for (let stalledMs = 0; stalledMs < stallMs && this.#isHolding; stalledMs += lookMs) {
+      const behind = [...lastTimes].filter(([task, time]) => timeOf(task) < time).map(([task]) => timeOf(task));
+      if (behind.length === 0) return;
+      if (behind.join() !== before) stalledMs = 0;
+      before = behind.join();
+      await sleep(this.#ctx.clock, lookMs);
+    }
+  }
+
+  /** Prints what is held. Later lines pass at once. */
+  release(): Promise<void> {
+    return this.#turns.run(() => {
+      this.#isHolding = false;
+      return this.#printHeld();
+    });
+  }
+
+  /** A task's lines keep their order if its clock is set back, and their pieces stay together. */
+  async #hold(line: LogLine): Promise<void> {
+    const last = this.#reached.get(line.task);
+    const time = last !== undefined && last.time > line.time ? last.time : line.time;
+    const since = last?.openSince ?? time;
+    this.#reached.set(line.task, { time, openSince: line.text.endsWith('\n') ? undefined : since });
+    if (await this.#sorter.add({ ...line, key: `${since} ${line.task}` })) return;
+    const warning = `these logs are too long to sort in ${this.#folder}, so they come in sorted parts: use --since or --tail`;
+    if (!this.#hasWarned) this.#ctx.stderr.write(`WARNING: ${warning}\n`);
+    this.#hasWarned = true;
+    await this.#printHeld();
+  }
+
+  async #printHeld(): Promise<void> {
+    for await (const line of this.#sorter.take()) {
+      if (this.#signal.aborted) return;
+      await this.#print(line);
+    }
+  }
+}

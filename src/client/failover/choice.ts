@@ -1,0 +1,77 @@
+/** Decides which of several addresses a client uses. design/client.md has the reasons. */
+
+/** What is known of one address. */
+export interface Standing {
+  readonly state:
+    | 'unasked'
+    | 'silent'
+    | 'needs-user' // its login waits for a turn at the terminal
+    | 'with-user'
+    | 'unreachable'
+    | 'no-manager'
+    | 'no-quorum'
+    | 'rehearsal'
+    | 'ready';
+  readonly clusterId?: string | undefined;
+  readonly nodeId?: string;
+  readonly error?: unknown;
+  /** When it answered, counted like `Situation.elapsedMs`. */
+  readonly answeredMs?: number;
+}
+
+export interface Situation {
+  readonly standings: readonly Standing[];
+  /** The address that the client uses. Undefined: it has not used any yet. */
+  readonly current: number | undefined;
+  /** The cluster that the client has used. */
+  readonly clusterId: string | undefined;
+  /** Without the time that the user has needed. */
+  readonly elapsedMs: number;
+}
+
+export type Step =
+  | { readonly action: 'wait' | 'ask-all' | 'give-up' | 'refuse-clusters' }
+  | { readonly action: 'use' | 'prompt'; readonly index: number };
+
+/** After so much silence of the preferred address, the others are asked, and may be used. */
+const patience = { first: { askMs: 1_000, leaveMs: 1_500 }, current: { askMs: 2_000, leaveMs: 3_000 } };
+/** How long a good answer waits for further ones, which may show a second cluster. */
+const comparisonMs = { preferred: 200, other: 500 };
+/** How long a poor answer waits for a good one, at least. */
+const hopeMs = 3_000;
+const silenceLimitMs = 30_000;
+
+export function chooseStep(situation: Situation): Step {
+  const { standings, current, elapsedMs } = situation;
+  const find = (wanted: Standing['state']) => standings.findIndex(({ state }) => state === wanted);
+  if (find('with-user') >= 0) return { action: 'wait' };
+  if (countClusters(situation) > 1) return { action: 'refuse-clusters' };
+
+  const preferred = current ?? 0;
+  const state = standings[preferred]?.state;
+  const { askMs, leaveMs } = current === undefined ? patience.first : patience.current;
+  if (state === 'ready') return useAfter(situation, preferred, comparisonMs.preferred);
+  if (state === 'needs-user') return { action: 'prompt', index: preferred };
+  if (state === 'silent' && elapsedMs < askMs) return { action: 'wait' };
+  if (find('unasked') >= 0) return { action: 'ask-all' };
+  if (state === 'silent' && elapsedMs < leaveMs) return { action: 'wait' };
+  if (find('ready') >= 0) return useAfter(situation, find('ready'), comparisonMs.other);
+  if (find('needs-user') >= 0) return { action: 'prompt', index: find('needs-user') };
+
+  const poor = find('rehearsal') === 0 ? 0 : [find('no-quorum'), find('no-manager')].find((index) => index >= 0);
+  // Where one login is slow, the others are too.
+  if (poor !== undefined) return useAfter(situation, poor, hopeMs + (standings[poor]?.answeredMs ?? 0));
+  return { action: find('silent') >= 0 && elapsedMs < silenceLimitMs ? 'wait' : 'give-up' };
+}
+
+/** Uses an address once the silent ones have had `waitMs` longer than it took. */
+function useAfter({ standings, elapsedMs }: Situation, index: number, waitMs: number): Step {
+  const isEarly = elapsedMs < (standings[index]?.answeredMs ?? 0) + waitMs;
+  return isEarly && standings.some(({ state }) => state === 'silent') ? { action: 'wait' } : { action: 'use', index };
+}
+
+/** A rehearsal counts only at the first address, because no other would be used. */
+function countClusters({ standings, clusterId }: Situation): number {
+  const counted = standings.filter(({ state }, index) => state !== 'rehearsal' || index === 0);
+  return new Set([clusterId, ...counted.map((one) => one.clusterId)].filter((id) => id !== undefined)).size;
+}

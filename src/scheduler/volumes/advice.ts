@@ -1,0 +1,178 @@
+/**
+ * What a user can do about a volume. Advice is computed when it is read, and never stored, since it
+ * depends on far more than the task that waits. `offers.ts` checks each command. Pure.
+ */
+
+import { isJobSpec } from '../../model/job.ts';
+import type { Task } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hostnameOf, nodeReference } from '../../tasks/name.ts';
+import { adviseOnSilentNodes } from '../../tasks/node-removal.ts';
+import { waitOf } from '../../tasks/task.ts';
+import type { VolumeCopy } from '../../volumes/claims.ts';
+import { findReplacement, getCopy, isOutOfReach, listOwners, rankCopies } from '../../volumes/claims.ts';
+import type { VolumeConsumer } from '../../volumes/consumers.ts';
+import { getConsumer, isWritingOwner, mayLiveOn } from '../../volumes/consumers.ts';
+import type { DataNote, OtherCopy, SharedHost } from '../../volumes/data-notes.ts';
+import { findHomes, listOtherWriters } from '../../volumes/home.ts';
+import { compareCopies } from '../../volumes/order.ts';
+import { ClusterIndex } from '../cluster-index.ts';
+import { refusalAt } from '../schedule.ts';
+import { decidePlacement } from './affinity.ts';
+import { adviseOnLosses } from './loss-advice.ts';
+import type { MoveContext } from './move-plan.ts';
+import {
+  advise,
+  adviseActivation,
+  offerDeletion,
+  offerFewerConstraints,
+  offerTaskMove,
+  offerVolumeMove,
+} from './offers.ts';
+import type { VolumeWait } from './placement.ts';
+
+/** The most nodes to which a move is planned for one piece of advice. */
+const targetsMax = 5;
+
+/** Returns the context for one reading. Most readings advise nobody, and so build no index. */
+export function prepareAdvice(view: ClusterView, now: number): MoveContext {
+  let index: ClusterIndex | undefined;
+  return {
+    view,
+    now,
+    get index() {
+      index ??= ClusterIndex.of(view.list('node'), view.list('task'), now);
+      return index;
+    },
+  };
+}
+
+/**
+ * Returns the task's error, with advice if it waits for a volume. The reason is found anew, because
+ * leaders of earlier releases store theirs with advice.
+ */
+export function explainError(context: MoveContext, task: Task): string {
+  const { view } = context;
+  if (waitOf(task)?.code !== 'volume') return task.status.err;
+  const { wait } = decidePlacement(task, { ...context, spec: view.get('service', task.serviceId)?.spec });
+  return wait?.waitsFor.code === 'volume' ? join(wait.err, adviseOnWait(context, task, wait)) : task.status.err;
+}
+
+/** Returns the text of the slot's wait, with advice. */
+export function explainDataWait(context: MoveContext, consumer: VolumeConsumer, { text }: DataNote): string {
+  const task = context.view.get('task', consumer.task.id);
+  return task && waitOf(task) ? explainError(context, task) : join(text, adviseOnLosses(context, consumer));
+}
+
+function join(text: string, ways: readonly string[]): string {
+  return [text, ...new Set(ways)].join('; ');
+}
+
+/** Lists the ways to end the wait, the best first. */
+export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor }: VolumeWait): readonly string[] {
+  const { view } = context;
+  const [consumer, node] = [getConsumer(view, task), view.get('node', waitsFor.nodeId ?? '')];
+  if (consumer === undefined || cause === undefined) return [];
+  if (cause === 'loss' || node === undefined) return adviseOnLosses(context, consumer);
+  const copy = getCopy(view, node, waitsFor.volume ?? '');
+  return {
+    reports: () => adviseOnSilentNodes(view, [node]),
+    refusal: () => adviseOnRefusal(context, consumer, copy),
+    split: () => adviseOnSplit(context, consumer, copy),
+    leftover: () => advise('if you need none of its files, delete it', offerDeletion(view, copy)),
+  }[cause]();
+}
+
+/** Advises a slot that the living node of its files does not take. */
+function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: VolumeCopy): readonly string[] {
+  const { view, index } = context;
+  // In a forecast, only the index has the change of the node.
+  const update = offerFewerConstraints(consumer, index.get(home.node.id)?.node ?? home.node);
+  // Any other task would have asked for the move itself.
+  const targets = isJobSpec(consumer.spec) ? index.infos().filter((info) => !refusalAt(info, consumer.task)) : [];
+  const move = targets.slice(0, targetsMax).map(({ node }) => offerVolumeMove(context, home.volume, node));
+  return [
+    ...adviseActivation(view, home.node),
+    ...advise('to run it with its data, make the node fit, or use', update),
+    ...advise('to move the volume with all its tasks', move.find(Boolean)),
+  ];
+}
+
+/** Advises a slot whose volumes are on two nodes, and do not meet by themselves. */
+function adviseOnSplit(context: MoveContext, consumer: VolumeConsumer, stray: VolumeCopy): readonly string[] {
+  const { view } = context;
+  const [home = stray] = findHomes(view, consumer);
+  const routes = [
+    { from: stray, to: getCopy(view, home.node, stray.volume) },
+    { from: home, to: getCopy(view, stray.node, home.volume) },
+  ].filter(({ to }) => mayLiveOn(consumer, to.node));
+  const move = routes.map(({ to }) => offerVolumeMove(context, to.volume, to.node)).find(Boolean);
+  if (move !== undefined) return advise('to unite them', move);
+  return [
+    ...routes.flatMap(({ to }) => adviseActivation(view, to.node)),
+    ...routes.flatMap(({ from, to }) => adviseReunion(context, consumer, from, to)),
+    ...routes.flatMap(({ to }) => adviseDeletion(view, to, `the earlier copy on node ${hostnameOf(to.node)}`)),
+  ];
+}
+
+/** Says how those who have parted from a volume's first copy get back to it. */
+function adviseReunion(
+  context: MoveContext,
+  consumer: VolumeConsumer,
+  home: VolumeCopy,
+  other: VolumeCopy,
+): readonly string[] {
+  const { view } = context;
+  const written = [home, other].filter((copy) =>
+    listOwners(view, copy).some((one) => isWritingOwner(one, copy.volume)),
+  );
+  if (rankCopies(view, written)[0] !== other) return [];
+  return advise(
+    `to use the files of "${other.volume}" on node ${hostnameOf(other.node)} instead`,
+    offerSwitch(context, consumer, home, other),
+  );
+}
+
+/** Returns the `task move` that gives the slot the other copy. A reader needs its writer's. */
+function offerSwitch(
+  context: MoveContext,
+  consumer: VolumeConsumer,
+  home: VolumeCopy,
+  other: VolumeCopy,
+): string | undefined {
+  const slots = [consumer, ...listOtherWriters(context.view, consumer, home)];
+  return slots.map((one) => offerTaskMove(context, one, other.node)).find(Boolean)?.command;
+}
+
+/** Offers to delete a copy only if another is known to be later. */
+function adviseDeletion(view: ClusterView, copy: VolumeCopy, name: string): readonly string[] {
+  const replacement = findReplacement(view, copy);
+  if (replacement === undefined || compareCopies(replacement, copy) !== 'later') return [];
+  return advise(`if you are sure that you need none of ${name}`, offerDeletion(view, copy));
+}
+
+/** Returns the text about a further copy, with the choices that its owner has. */
+export function explainOtherCopy(
+  context: MoveContext,
+  consumer: VolumeConsumer,
+  { text, home, other }: OtherCopy,
+): string {
+  const { view } = context;
+  const { volume, node } = other;
+  // Two nodes of one name may have the very same folder.
+  if (node.status.state === 'down' || hostnameOf(node) === hostnameOf(home.node)) return text;
+  if (listOwners(view, other).length > 0) return join(text, adviseReunion(context, consumer, home, other));
+  const look = `tscluster volume export --node ${nodeReference(view, node)} ${volume} | tar -tv`;
+  return join(text, [
+    ...advise('to return to that copy', offerSwitch(context, consumer, home, other)),
+    ...advise('to see what it holds', look),
+    // While the home is out of reach, this copy may be all that is left.
+    ...(isOutOfReach(view, home) ? [] : adviseDeletion(view, other, 'it')),
+  ]);
+}
+
+/** Returns the text about slots that share a node, with the move that parts them. */
+export function explainSharedHost(context: MoveContext, { text, volume, free }: SharedHost): string {
+  const moves = free.slice(0, targetsMax).map((node) => offerVolumeMove(context, volume, node));
+  return join(text, advise('to part them', moves.find(Boolean)));
+}

@@ -1,0 +1,92 @@
+/**
+ * The commands that advice on a volume may name. Each function asks the command's own check, and
+ * returns nothing if that would refuse it. Pure.
+ */
+
+import { ClusterError } from '../../lib/errors.ts';
+import type { BackupRecord } from '../../model/backup.ts';
+import { replicasOf } from '../../model/defaults.ts';
+import type { Node } from '../../model/objects.ts';
+import { listUnmetConstraints, quoteConstraint } from '../../model/values/constraint.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hostnameOf, nodeReference } from '../../tasks/name.ts';
+import { isKept, isOnNode } from '../../tasks/task.ts';
+import { findUsableCopy } from '../../volumes/backups.ts';
+import type { VolumeCopy } from '../../volumes/claims.ts';
+import type { VolumeConsumer } from '../../volumes/consumers.ts';
+import { usesAny } from '../../volumes/moves.ts';
+import { listBlockingOperations, listOperations } from '../../volumes/operations.ts';
+import type { MoveContext } from './move-plan.ts';
+import { findRestoreRefusal } from './restore-target.ts';
+import { planTaskMove, type TaskMovePlan } from './task-move.ts';
+import { planVolumeMove } from './volume-move.ts';
+
+function tryPlan<Plan>(plan: () => Plan): Plan | undefined {
+  try {
+    return plan();
+  } catch (error) {
+    if (error instanceof ClusterError) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the `task move` to this node, or without one the empty start, and what it would do. */
+export function offerTaskMove(
+  context: MoveContext,
+  { slot }: VolumeConsumer,
+  node?: Node,
+  withoutData = node === undefined,
+): (TaskMovePlan & { readonly command: string }) | undefined {
+  const plan = tryPlan(() => planTaskMove(context, { task: slot, withoutData, ...(node && { node: node.id }) }));
+  const flags = `${node ? `--node ${nodeReference(context.view, node)} ` : ''}${withoutData ? '--without-data ' : ''}`;
+  return plan && !plan.isRepeated ? { ...plan, command: `tscluster task move ${flags}${slot}` } : undefined;
+}
+
+export function offerVolumeMove(context: MoveContext, volume: string, node: Node): string | undefined {
+  const plan = tryPlan(() => planVolumeMove(context, volume, node));
+  return plan && `tscluster volume move ${volume} ${nodeReference(context.view, node)}`;
+}
+
+/** Returns the `volume rm` of this copy. Its node has to answer, and refuses a volume in use. */
+export function offerDeletion(view: ClusterView, { volume, node }: VolumeCopy): string | undefined {
+  const isUsed = [...view.tasksOfNode(node.id)].some((task) => isOnNode(task) && usesAny(task, [volume], node));
+  if (isUsed || node.status.state !== 'ready' || listOperations(view, volume).length > 0) return undefined;
+  return `tscluster volume rm --node ${nodeReference(view, node)} ${volume}`;
+}
+
+/** Whether a restore without flags would begin. Only the repository knows if it has the files. */
+export function mayRestore(view: ClusterView, backup: BackupRecord): boolean {
+  return (
+    listBlockingOperations(view, backup.volume).length === 0 &&
+    findUsableCopy(view, backup) === undefined &&
+    [...view.list('node')].some((node) => findRestoreRefusal(view, backup, node) === undefined)
+  );
+}
+
+/** Returns the update that removes the constraints which keep the slot from this node. */
+export function offerFewerConstraints({ spec }: VolumeConsumer, node: Node): string | undefined {
+  const unmet = listUnmetConstraints(spec.TaskTemplate.Placement, [node]);
+  const flags = unmet.map((one) => `--constraint-rm ${quoteConstraint(one)}`);
+  return flags.length === 0 ? undefined : `tscluster service update ${flags.join(' ')} ${spec.Name}`;
+}
+
+/** Returns the command that gives the slot a task. Undefined: it needs none. */
+export function offerTask(view: ClusterView, { spec, task }: VolumeConsumer): string | undefined {
+  if (view.serviceByName(spec.Name)?.stopped === true) return `tscluster service start ${spec.Name}`;
+  const slots = new Set([...view.tasksOfService(task.serviceId)].filter(isKept).map(({ slot }) => slot));
+  if (slots.has(task.slot) || spec.Mode.Replicated === undefined) return undefined;
+  // New replicas take the lowest free slots, and scaling down may have kept higher ones.
+  const needed = task.slot + [...slots].filter((slot) => slot > task.slot).length;
+  return needed > replicasOf(spec) ? `tscluster service scale ${spec.Name}=${needed}` : undefined;
+}
+
+/** Says how a node that is paused or drained takes tasks again. */
+export function adviseActivation(view: ClusterView, node: Node): readonly string[] {
+  const command = `tscluster node update --availability active ${nodeReference(view, node)}`;
+  return node.spec.Availability === 'active' ? [] : advise(`to let node ${hostnameOf(node)} take tasks`, command);
+}
+
+/** Returns one piece of advice, or none if there is no command for it. */
+export function advise(purpose: string, command: string | undefined): readonly string[] {
+  return command === undefined ? [] : [`${purpose}: ${command}`];
+}

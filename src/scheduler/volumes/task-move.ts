@@ -1,0 +1,198 @@
+/** Checks and plans `task move`, for the command and for the advice that names it. Pure. */
+
+import { ClusterError, invalid, refused } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import type { ClaimState } from '../../model/claim.ts';
+import { effectiveRestartPolicy } from '../../model/defaults.ts';
+import { find, lookup } from '../../model/lookup.ts';
+import type { ControlRequest } from '../../model/messages/control.ts';
+import type { Node, Task } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { imagineSuccessor } from '../../tasks/imagined.ts';
+import { displayName, hostnameOf } from '../../tasks/name.ts';
+import { currentTask } from '../../tasks/slot.ts';
+import { isKept, isOnNode, isWanted } from '../../tasks/task.ts';
+import { ownsVolume, writesTo } from '../../tasks/volumes.ts';
+import { listAwaitedBackups } from '../../volumes/backups.ts';
+import type { VolumeCopy } from '../../volumes/claims.ts';
+import { findDefect, getCopy, hasFiles, isOutOfReach } from '../../volumes/claims.ts';
+import type { VolumeConsumer } from '../../volumes/consumers.ts';
+import { getConsumer, mayLiveOn } from '../../volumes/consumers.ts';
+import { findDataWait } from '../../volumes/data-notes.ts';
+import { findHomes, listOtherWriters, mayGiveUp, mayPartFrom } from '../../volumes/home.ts';
+import { findMarkedVolume } from '../../volumes/moves.ts';
+import { listBlockingOperations, refuseDuring } from '../../volumes/operations.ts';
+import { isReady } from '../node-info.ts';
+import { explanation } from '../refusal-text.ts';
+import { scheduleGroup } from '../schedule.ts';
+import { type MoveContext } from './move-plan.ts';
+
+export interface TaskMovePlan {
+  readonly consumer: VolumeConsumer;
+  readonly target: Node;
+  /** The slot has these copies already, so nothing is left to do. */
+  readonly isRepeated: boolean;
+  readonly leaving: readonly Task[];
+  readonly switches: readonly CopySwitch[];
+  /** The volumes that only a backup has, and the states of their new claims. */
+  readonly lost: readonly { readonly volume: string; readonly state: ClaimState }[];
+}
+
+/** The slot gets the target's copy instead of `home`. */
+interface CopySwitch {
+  readonly home: VolumeCopy;
+  readonly state: ClaimState;
+  /** The other consumers go along. */
+  readonly takesAll: boolean;
+}
+
+/**
+ * Plans `task move`: the slot's new node, the tasks that stop, and the claims that change. Errors:
+ * `invalid`, `not_found`, `conflict`, `failed_precondition`.
+ */
+export function planTaskMove(context: MoveContext, request: ControlRequest<'task.move'>): TaskMovePlan {
+  const { view } = context;
+  const { withoutData } = request;
+  if (request.node === undefined && !withoutData)
+    throw invalid('name a node that has a copy of the volume (--node), or start the task empty (--without-data)');
+  const consumer = findSlot(view, request.task);
+  const homes = findHomes(view, consumer);
+  refuseDuring(consumer.own.flatMap((volume) => listBlockingOperations(view, volume)));
+  const node = request.node === undefined ? undefined : lookup(view, 'node', request.node);
+  const lost = listAwaitedBackups(view, consumer).map(({ volume }) => volume);
+  if (node !== undefined && !withoutData && lost.length === 0 && homes.every((home) => isAt(view, home, node)))
+    return { consumer, target: node, isRepeated: true, leaving: [], switches: [], lost: [] };
+  const nodes =
+    node === undefined ? listEmptyNodes(view, consumer, homes, lost) : [checkTarget(view, consumer, node, withoutData)];
+  const target = chooseNode(context, nodes, consumer.task);
+  const leaving = view.tasksOfSlot(consumer.task.serviceId, consumer.task.slot).filter(isWanted).filter(isOnNode);
+  if (leaving.some(({ spec }) => effectiveRestartPolicy(spec.RestartPolicy).condition === 'none'))
+    throw refused(`${consumer.spec.Name} has the restart condition "none", so no task would follow: change it first`);
+  return {
+    consumer,
+    target,
+    isRepeated: false,
+    leaving,
+    switches: homes.filter((home) => !isAt(view, home, target)).map((home) => planSwitch(view, consumer, home, target)),
+    lost: lost.map((volume) => ({ volume, state: hasCopy(view, getCopy(view, target, volume)) ? 'bound' : 'chosen' })),
+  };
+}
+
+function isAt(view: ClusterView, home: VolumeCopy, node: Node): boolean {
+  return home.node.id === node.id && findDefect(view, home) === undefined;
+}
+
+/** Takes the other consumers along, unless they would give up files that they can still use. */
+function planSwitch(view: ClusterView, consumer: VolumeConsumer, home: VolumeCopy, node: Node): CopySwitch {
+  const target = getCopy(view, node, home.volume);
+  const state = hasCopy(view, target) ? 'bound' : 'chosen';
+  const writers = mayGiveUp(view, consumer, home) ? [] : listOtherWriters(view, consumer, home);
+  const isReturn = state === 'bound' && target.claim === undefined && writesTo(consumer.task, home.volume);
+  const takesAll = writers.length === 0 || isReturn;
+  if (takesAll || mayPartFrom(view, consumer, home)) return { home, state, takesAll };
+  const names = listed(writers.map(({ slot }) => slot));
+  throw refused(`${consumer.slot} has to stay with the files that ${names} writes: move the volume, or that task`);
+}
+
+function hasCopy(view: ClusterView, copy: VolumeCopy): boolean {
+  return hasFiles(view, copy) || copy.claim?.state === 'bound';
+}
+
+/** Finds the slot that `reference` names: `SERVICE.SLOT`, or the id of a task. */
+function findSlot(view: ClusterView, reference: string): VolumeConsumer {
+  const [, name, number] = /^([^.]+)\.(\d+)$/.exec(reference) ?? [];
+  const task = name === undefined ? find(view, 'task', reference) : undefined;
+  if (name === undefined && task === undefined)
+    throw new ClusterError('not_found', `task ${reference} not found: give its id, or a name such as db.1`);
+  const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
+  const current = currentTask(view.tasksOfSlot(service.id, task?.slot ?? Number(number)).filter(isKept));
+  const consumer = current && ownsVolume(view, service.spec) ? getConsumer(view, current) : undefined;
+  if (consumer === undefined || findHomes(view, consumer).length + listAwaitedBackups(view, consumer).length === 0)
+    throw refused(
+      `${reference} has no local volume of its own on any node, so there is no copy to choose: a constraint or a drain moves such a task`,
+    );
+  return consumer;
+}
+
+/**
+ * Lists the nodes on which a waiting task would start without the volumes that it waits for. `lost`
+ * has those that only a backup has.
+ */
+function listEmptyNodes(
+  view: ClusterView,
+  consumer: VolumeConsumer,
+  homes: readonly VolumeCopy[],
+  lost: readonly string[],
+): readonly Node[] {
+  // A leftover is no substitute for an awaited backup.
+  const gone = homes.filter((home) => isOutOfReach(view, home) || (lost.includes(home.volume) && !home.claim));
+  // A slot that has ended, or waits for its migration, will wait for its data next.
+  const willWait = !isOnNode(consumer.task) && gone.length + lost.length > 0;
+  // The command may be run after the node has returned.
+  if (!willWait && findDataWait(view, consumer) === undefined)
+    throw refused(`${consumer.slot} does not wait for its data: to leave the data all the same, add --node`);
+  // It keeps the volumes that it can reach.
+  const kept = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
+  if (kept !== undefined && kept.node.spec.Availability !== 'active') {
+    const host = hostnameOf(kept.node);
+    throw refused(
+      `${consumer.slot} keeps its volume "${kept.volume}" on node ${host}, which takes no tasks: use "tscluster node update --availability active ${host}" first`,
+    );
+  }
+  const left = kept === undefined ? homes : gone;
+  const candidates = kept === undefined ? [...view.list('node')] : [kept.node];
+  const open = candidates.filter(
+    (node) =>
+      findMarkedVolume(consumer.task, node) === undefined &&
+      ![...left.map(({ volume }) => volume), ...lost].some((volume) => hasCopy(view, getCopy(view, node, volume))),
+  );
+  // The copies are the obstacle then, and not the nodes that are down or drained.
+  if (open.length === 0 || (candidates.some(isReady) && !open.some(isReady)))
+    throw refused(`${displayName(consumer.task, undefined)} cannot move: ${describeCopies(candidates, consumer.task)}`);
+  // A disk that is mounted again would hide the new files.
+  const others = open.filter(
+    (node) => isReady(node) && mayLiveOn(consumer, node) && !left.some((home) => home.node.id === node.id),
+  );
+  return others.length > 0 ? others : open;
+}
+
+/** Returns the node, or refuses it unless it has what the user asked for: a copy, or none. */
+function checkTarget(view: ClusterView, { task, slot, own }: VolumeConsumer, node: Node, withoutData: boolean): Node {
+  const host = hostnameOf(node);
+  const marked = findMarkedVolume(task, node);
+  if (marked !== undefined)
+    throw refused(
+      `node ${host} has a copy of "${marked}" that a move left: to bring the data there, use tscluster volume move ${marked} ${host}`,
+    );
+  const hasAll = own.every((volume) => hasCopy(view, getCopy(view, node, volume)));
+  if (hasAll && withoutData)
+    throw refused(`node ${host} has a copy of volume "${own[0]}": to use it, leave out --without-data`);
+  if (!hasAll && !withoutData)
+    throw refused(`node ${host} has no copy of the volumes of ${slot}: to start it empty there, add --without-data`);
+  return node;
+}
+
+/** Chooses a node with room for the task's successor, before any task stops. */
+function chooseNode({ view, index, now }: MoveContext, nodes: readonly Node[], task: Task): Node {
+  const successor = imagineSuccessor(view, task, now);
+  const { placed, refusals } = scheduleGroup(
+    nodes.flatMap(({ id }) => index.get(id) ?? []),
+    [successor],
+    now,
+  );
+  for (const { nodeId } of placed) index.release(nodeId, successor.id);
+  const node = nodes.find(({ id }) => id === placed[0]?.nodeId);
+  if (node !== undefined) return node;
+  throw refused(`${displayName(task, undefined)} cannot move: ${explanation(refusals)}`);
+}
+
+/** Says what to do if each available node has a copy. One that a move left cannot be chosen. */
+function describeCopies(nodes: readonly Node[], task: Task): string {
+  const choose = 'no available node is without a copy of its volume: choose one with --node';
+  for (const node of nodes) {
+    const marked = isReady(node) ? findMarkedVolume(task, node) : undefined;
+    if (marked !== undefined)
+      return `${choose}, or delete a copy that a move left, if you need none of its files: tscluster volume rm --node ${hostnameOf(node)} ${marked}`;
+  }
+  return choose;
+}

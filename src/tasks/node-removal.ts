@@ -1,0 +1,23 @@
+/** How a user removes a node that is down. Pure. */
+
+import type { Node } from '../model/objects.ts';
+import type { ClusterView } from '../model/view.ts';
+import { hostnameOf, nodeReference } from './name.ts';
+
+/** Whether `node rm` refuses the node until it is demoted. */
+export function needsDemotion({ manager, role }: Node): boolean {
+  return manager !== undefined || role === 'manager';
+}
+
+export function describeRemoval(view: ClusterView, node: Node): string {
+  const reference = nodeReference(view, node);
+  const first = needsDemotion(node) ? `demote it with "tscluster node demote ${reference}", and ` : '';
+  return `${first}remove it with "tscluster node rm ${reference}"`;
+}
+
+/** Says what to do about the first of these nodes that is down. The others may yet answer. */
+export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): readonly string[] {
+  const node = nodes.find(({ status }) => status.state === 'down');
+  if (node === undefined) return [];
+  return [`start node ${hostnameOf(node)}, or if it is gone for good, ${describeRemoval(view, node)}`];
+}

@@ -1,0 +1,13 @@
+FROM docker.io/library/debian:13-slim AS base
+ENV DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8
+RUN apt-get update
+
+FROM base AS postgres
+RUN mkdir /etc/postgresql-common && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
+ && apt-get install -y --no-install-recommends postgresql-17
+# The volumes outlast this image, so their owner must not depend on the order of packages.
+RUN usermod --uid 5432 postgres && groupmod --gid 5432 postgres \
+ && install -d -o postgres -g postgres /data /run/postgresql \
+ && apt-get install -y --no-install-recommends patroni python3-etcd etcd-server etcd-client haproxy busybox curl
+ENV PATH=/usr/lib/postgresql/17/bin:/usr/sbin:/usr/bin PYTHONUNBUFFERED=1
+USER postgres

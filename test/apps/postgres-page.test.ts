@@ -1,0 +1,129 @@
+/** What stacks/postgres/README.md promises, by its own steps. Those that restore need the backup. */
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { writeFiles } from '../../scripts/package/tree.ts';
+import { envText, password } from '../e2e/backup-site.ts';
+import { nodeTable, running } from '../e2e/cluster.ts';
+import { type Host, until } from '../e2e/hosts.ts';
+import { PostgresSite, taskOf } from './postgres-site.ts';
+
+const postgres = PostgresSite.run({ prefix: 'aph', network: '10.204.18', spares: 4, hasRegistry: false });
+const ok = (...args: string[]) => postgres.site.manager.ok(args);
+const query = async (task: string, sql: string) => (await postgres.site.exec(task, 'psql', '-Atc', sql, 'app')).trim();
+
+async function destroy(...hosts: Host[]): Promise<void> {
+  await postgres.powerOff(...hosts);
+  for (const { dir } of hosts) rmSync(join(dir, 'data'), { recursive: true });
+}
+
+test("an application reaches neither etcd, Patroni's API nor the archive, and is no superuser", async () => {
+  const { site } = postgres;
+  for (const [name, rest] of Object.entries({ 'etcd-1': '2379/health', 'pg-1': '8008/patroni', archive: '8080/' })) {
+    const [address] = (await site.exec('postgres_pg.2', 'getent', 'hosts', name)).split(' ');
+    const request = ['curl', '-sS', '--connect-timeout', '3', `http://${address}:${rest}`];
+    await site.exec('postgres_pg.2', ...request);
+    await expect(site.exec('shop_web.1', ...request)).rejects.toThrow(/ended with (7|28):/);
+  }
+  expect(await query('postgres_pg.1', 'SELECT rolname FROM pg_roles WHERE rolsuper')).toBe('postgres');
+  expect(await ok('stack', 'services', '--format', '{{.Ports}}', 'postgres')).toMatch(/^\s*$/);
+});
+
+test('a deploy under another name is another database', async () => {
+  await postgres.onLaptop('tscluster stack deploy --detach=false second');
+  const identify = (task: string) => query(task, 'SELECT system_identifier FROM pg_control_system()');
+  expect(await identify('second_pg.2')).not.toBe(await identify('postgres_pg.2'));
+  await ok('stack', 'rm', '--volumes', 'second');
+  await postgres.expectWhole();
+});
+
+test('a deploy changes a setting and a password in all members', async () => {
+  const [primary] = await postgres.members();
+  await query(taskOf(primary.name), "ALTER USER postgres PASSWORD 'changed'");
+  const read = (name: string) => readFileSync(join(postgres.project, name), 'utf8');
+  writeFiles(postgres.project, {
+    'patroni.yml': read('patroni.yml').replace('128MB', '96MB'),
+    '.env': read('.env').replace(/(?<=ADMIN_PASSWORD=).*/, 'changed'),
+  });
+  postgres.ledger.takeLongestGapMs();
+  await postgres.onLaptop('tscluster stack deploy --detach=false postgres');
+  await postgres.expectWhole();
+  postgres.reportPause('an update');
+  for (const slot of [1, 2, 3]) expect(await query(`postgres_pg.${slot}`, 'SHOW shared_buffers')).toBe('96MB');
+});
+
+test('a backup under load pauses no member, and causes no failover', async () => {
+  const repository = join(postgres.site.hosts.dir, 'offsite');
+  writeFiles(postgres.project, { 'restic.env': envText({ RESTIC_REPOSITORY: repository, RESTIC_PASSWORD: password }) });
+  await ok('secret', 'create', 'offsite', join(postgres.project, 'restic.env'));
+  await ok('update', '--backup-to', 'offsite');
+  const [{ name, timeline }] = await postgres.members();
+  const pgbench = (...args: string[]) => postgres.site.exec(taskOf(name), 'pgbench', ...args, 'app');
+  await pgbench('--initialize', '--scale=3');
+  postgres.ledger.takeLongestGapMs();
+  const [output] = await Promise.all([postgres.follow('Back it up'), pgbench('--client=4', '--rate=100', '--time=30')]);
+  expect(output.match(/(?<=saved )\S+(?= from node)/g)).toEqual(['postgres_archive']);
+  await postgres.expectWhole();
+  postgres.reportPause('a backup');
+  expect((await postgres.members())[0]).toMatchObject({ name, timeline });
+});
+
+test('after a power cut of all hosts, the database returns by itself with every row', async () => {
+  const hosts = postgres.site.reachable;
+  await postgres.powerOff(...hosts);
+  await postgres.powerOn(...hosts);
+  await postgres.expectWhole();
+  postgres.reportPause('a power cut of all hosts');
+});
+
+test('a member that has missed too much is not healthy, until it has copied the primary', async () => {
+  const { site } = postgres;
+  const [primary, , { name }] = await postgres.members();
+  const findTask = async () => (await running(site.manager, 'postgres_pg')).find((task) => task.name === taskOf(name));
+  const { node } = await findTask();
+  const host = site.reachable.find((one) => one.name === node);
+  await postgres.powerOff(host);
+  const limitLog = (size: string) => [`ALTER SYSTEM SET max_slot_wal_keep_size = ${size}`, 'SELECT pg_reload_conf()'];
+  const fillLog = Array(12).fill("SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()");
+  const statements = [...limitLog('1'), ...fillLog, 'CHECKPOINT', ...limitLog('DEFAULT')];
+  await until('the log is gone', () => site.exec(taskOf(primary.name), 'psql', ...statements.map((sql) => `-c${sql}`)));
+  await postgres.powerOn(host);
+  const log = async () => (await site.manager.cli(['service', 'logs', '--tail', '20', taskOf(name)])).stderr;
+  await expect.poll(log, { interval: 2_000 }).toContain('has already been removed');
+  expect(await findTask()).toBeUndefined();
+  await site.exec(taskOf(primary.name), 'patronictl', 'reinit', '--force', 'postgres', name);
+  await postgres.expectWhole();
+});
+
+test('an empty host replaces a lost one', async () => {
+  const { site } = postgres;
+  const [lost] = await site.hostsOf('postgres_archive');
+  await destroy(lost);
+  const status = async () => (await nodeTable(site.manager)).find(({ hostname }) => hostname === lost.name).status;
+  await expect.poll(status, { interval: 2_000 }).toContain('Down');
+  await postgres.follow('Replace a host', [...site.reachable, lost, site.hosts.host(4)]);
+  await postgres.putFirst(site.manager);
+  await postgres.expectWhole();
+  const members = await site.exec('postgres_etcd.1', 'etcdctl', 'member', 'list');
+  expect(members.match(/\w*started/g)).toEqual(['started', 'started', 'started']);
+});
+
+test("with a new etcd, one member's copy wins against the older archive", async () => {
+  const copied = await postgres.ledger.progress();
+  await postgres.expectWhole();
+  await postgres.follow('Start again from one copy');
+  postgres.ledger.returnTo(copied);
+  await postgres.expectWhole();
+});
+
+test('all hosts are lost, and the database returns as of the backup', async () => {
+  const { site, ledger } = postgres;
+  const saved = await ledger.progress();
+  await postgres.follow('Back it up');
+  const lost = site.reachable;
+  await destroy(...lost);
+  ledger.returnTo(saved);
+  await postgres.follow('Bring everything back', [...lost, ...site.hosts.hosts.slice(4)]);
+  await postgres.putFirst(site.manager);
+  await postgres.expectWhole();
+});

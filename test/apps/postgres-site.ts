@@ -1,0 +1,229 @@
+/**
+ * `stacks/postgres` as its page sets it up: a laptop that knows all managers, and an application of
+ * another stack, to which a client writes through the floating address.
+ */
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, afterEach, beforeAll, expect } from 'vitest';
+import { parse, stringify } from 'yaml';
+import { writeFiles } from '../../scripts/package/tree.ts';
+import { blocksIn } from '../e2e/guide.ts';
+import { type Host, hangMs, projectDir, until } from '../e2e/hosts.ts';
+import { listHolders, startKeepalived } from '../e2e/keepalived.ts';
+import { SshHosts } from '../e2e/ssh-hosts.ts';
+import { commandsOf, missingLines } from '../support/markdown.ts';
+import { audit, type Entry, Ledger } from './ledger.ts';
+import { Site, type SiteOptions } from './site.ts';
+import { folderOf, readStack } from './stacks.ts';
+
+const page = 'stacks/postgres/README.md';
+const image = 'postgres/postgres';
+
+interface Member {
+  readonly name: string;
+  readonly role: string;
+  readonly state: string;
+  readonly timeline: number;
+}
+
+export class PostgresSite {
+  site: Site;
+  ledger: Ledger;
+  #ssh: SshHosts;
+  /** The laptop's addresses, in their order. */
+  #managers: readonly Host[] = [];
+  #keepaliveds: ChildProcess[] = [];
+
+  /** Sets everything up before the first test of the file. */
+  static run(options: SiteOptions): PostgresSite {
+    const postgres = new PostgresSite();
+    const report = async () => console.error(await postgres.#describe());
+    beforeAll(async () => {
+      postgres.site = await Site.up(options, ['postgres']);
+      await postgres.#setUp().catch((error) => report().then(() => Promise.reject(error)));
+    });
+    afterEach(({ task }) => (task.result?.state === 'fail' ? report() : undefined));
+    afterAll(async () => {
+      await postgres.ledger?.stop();
+      await postgres.site?.down();
+    });
+    return postgres;
+  }
+
+  async #setUp(): Promise<void> {
+    this.#managers = this.site.reachable;
+    this.#ssh = new SshHosts(this.site.hosts);
+    await this.#ssh.start(this.#managers);
+    this.#writeProject();
+    await this.follow('Deploy it');
+    await this.deployApp('first');
+    await this.putFirst(this.site.manager);
+    await until('the table exists', () => this.#ask('POST'));
+    this.ledger = new Ledger('row', (key, value) => this.#ask('PUT', `${key}/${value}`, 3_000));
+  }
+
+  #writeProject(): void {
+    const stack = readStack('postgres');
+    for (const service of Object.values(stack.services)) service['image'] = image;
+    const app = parse(blocksIn(page, 'Connect an application')[0].text);
+    Object.assign(app.services.web, {
+      image,
+      command: 'python3 /rows.py',
+      init: true,
+      env_file: 'release.env',
+      volumes: [`${join(projectDir, 'test/apps/rows.py')}:/rows.py:ro`],
+      'x-routes': [{ host: 'shop.internal', port: 8000, tls: 'internal' }],
+      deploy: { replicas: 2, update_config: { parallelism: 2, order: 'start-first' } },
+    });
+    cpSync(folderOf('postgres'), this.project, { recursive: true });
+    writeFiles(this.project, {
+      'compose.yaml': stringify(stack, { version: '1.1' }),
+      'shop.yml': stringify(app),
+      '.env': `DB_PASSWORD="it's a \\\\ test"\nADMIN_PASSWORD="it's: a \\\\ secret"\n`,
+    });
+  }
+
+  /** The laptop's copy of the stack's folder. */
+  get project(): string {
+    return join(this.site.hosts.dir, 'project');
+  }
+
+  get #floating(): string {
+    return `${this.site.hosts.options.network}.100`;
+  }
+
+  async #ask(method: string, path = '', limitMs = 10_000): Promise<{ release: string; rows: Entry[] }> {
+    const via = { name: 'the floating address', address: this.#floating };
+    return JSON.parse(await this.site.ask(`https://shop.internal/${path}`, { method, via, limitMs }));
+  }
+
+  read(): Promise<{ release: string; rows: Entry[] }> {
+    return until('the application answers', () => this.#ask('GET'));
+  }
+
+  /** Runs a line of the shell that begins with `tscluster`. A failure throws; gives all output. */
+  async onLaptop(line: string): Promise<string> {
+    const addresses = this.#managers.map((host) => this.#ssh.url(host)).join();
+    const script = `export TSCLUSTER_HOST=${addresses}; cd ${this.project}; ${line}`;
+    const { code, stdout, stderr } = await this.#ssh.run(script, '', 2 * hangMs);
+    if (code !== 0) throw new Error(`${line} ended with ${code}:\n${stdout.slice(-2_000)}${stderr}`);
+    return stdout + stderr;
+  }
+
+  deployApp(release: string): Promise<string> {
+    writeFiles(this.project, { 'release.env': `RELEASE=${release}\n` });
+    return this.onLaptop('tscluster stack deploy --detach=false -c shop.yml shop');
+  }
+
+  /** Runs the commands of a section of the page, whose `host1` is the first of `cast`, and so on. */
+  async follow(heading: string, cast: readonly Host[] = []): Promise<string> {
+    let output = '';
+    const blocks = blocksIn(page, heading);
+    const shown = blocks.find(({ kind }) => kind === 'text')?.text;
+    const commands = blocks.flatMap(commandsOf);
+    for (const command of commands) {
+      const line = command.line
+        .replace(/ +#.*/, '')
+        .replace('--build', '--detach=false')
+        .replace('restic.env', join(this.project, 'restic.env'))
+        .replaceAll(/\bhost(\d)/g, (_, number) => cast[number - 1].name)
+        .replaceAll(/192\.0\.2\.(\d)/g, (_, number) => cast[number - 1].address);
+      const run = () =>
+        command.host === 'laptop' ? this.onLaptop(line) : this.#onHost(cast[Number(command.host.at(-1)) - 1], line);
+      // A demotion takes a moment.
+      if (line.startsWith('tscluster node rm')) output += await until(line, run);
+      else if (shown === undefined || command !== commands.at(-1)) output += await run();
+      else await until(line, async () => missingLines(shown, await run()).length === 0 || undefined);
+    }
+    return output;
+  }
+
+  async #onHost(host: Host, line: string): Promise<string> {
+    if (!host.alive) await Promise.all([host.start(), this.#ssh.serve(host)]);
+    const token = line.includes('MANAGER_TOKEN') ? await this.site.manager.ok(['join-token', 'manager', '-q']) : '';
+    const output = await host.ok(line.replace('MANAGER_TOKEN', token.trim()).split(' ').slice(1));
+    this.site.unreachable.delete(host);
+    return output;
+  }
+
+  /** Gives the host the floating address, and the first place among the laptop's addresses. */
+  async putFirst(first: Host): Promise<void> {
+    const others = this.site.reachable.filter((host) => host !== first);
+    this.#managers = [first, ...others];
+    for (const child of this.#keepaliveds.splice(0)) if (child.kill()) await once(child, 'exit');
+    this.#float(first);
+    await until('the address floats', async () => (await listHolders([first], this.#floating))[0]);
+    for (const host of others) this.#float(host);
+  }
+
+  #float(host: Host): void {
+    this.#keepaliveds.push(startKeepalived(host, this.#managers, this.#floating));
+  }
+
+  async powerOff(...hosts: Host[]): Promise<void> {
+    for (const host of hosts) this.site.unreachable.add(host);
+    await Promise.all(hosts.map((host) => host.powerOff()));
+  }
+
+  async powerOn(...hosts: Host[]): Promise<void> {
+    await Promise.all(hosts.map((host) => host.powerOn()));
+    for (const host of hosts) {
+      await this.#ssh.serve(host);
+      this.#float(host);
+      this.site.unreachable.delete(host);
+    }
+  }
+
+  /** Waits until Patroni has a primary, and a replica of each kind. Gives them in that order. */
+  members(): Promise<readonly Member[]> {
+    return until('three members work', async () => {
+      const text = await this.site.exec('postgres_pg.1', 'curl', '-fsS', 'http://127.0.0.1:8008/cluster');
+      const members = ['leader running', 'sync_standby streaming', 'replica streaming'].map((wanted) =>
+        JSON.parse(text).members.find(({ role, state }) => `${role} ${state}` === wanted),
+      );
+      if (!members.includes(undefined)) return members;
+      await sleep(1_000);
+      throw new Error(text);
+    });
+  }
+
+  /** The application takes writes, and has each row that it has acknowledged, once. */
+  async expectRows(): Promise<void> {
+    const acknowledged = await this.ledger.progress();
+    expect(audit('rows', acknowledged, (await this.read()).rows)).toEqual([]);
+  }
+
+  /** Besides, all tasks run, and each of the three members has those rows. */
+  async expectWhole(): Promise<void> {
+    await this.site.settled(['postgres']);
+    const members = await this.members();
+    const settings = await this.site.exec('postgres_pg.1', 'curl', '-fsS', 'http://127.0.0.1:8008/config');
+    expect(JSON.parse(settings)).toMatchObject({ synchronous_mode_strict: true });
+    await this.expectRows();
+    const acknowledged = new Map(this.ledger.acknowledged);
+    const query = ['psql', '-Atc', 'SELECT json_agg(ARRAY[key, value]) FROM ledger', 'app'];
+    for (const { name } of members) {
+      const read = async () => JSON.parse(await this.site.exec(taskOf(name), ...query));
+      await expect.poll(async () => audit(name, acknowledged, await read())).toEqual([]);
+    }
+    await this.site.exec(taskOf(members[0].name), 'pg_amcheck', '--install-missing', '--heapallindexed', 'app');
+  }
+
+  reportPause(cause: string): void {
+    console.log(`${cause}: writes paused for ${(this.ledger.takeLongestGapMs() / 1_000).toFixed(1)} s`);
+  }
+
+  async #describe(): Promise<string> {
+    const logs = ['postgres', 'shop'].map((stack) => ['stack', 'logs', '--tail', '25', stack]);
+    const results = await Promise.all(logs.map((command) => this.site.manager.cli(command)));
+    return [await this.site.describe(), ...results.map(({ stdout, stderr }) => stdout + stderr)].join('\n');
+  }
+}
+
+/** `postgres_pg.1` for `pg-1`. */
+export function taskOf(member: string): string {
+  return `postgres_${member.replace('-', '.')}`;
+}

@@ -1,0 +1,240 @@
+/**
+ * Mutants for the checks of files, bystanders and advice. As in `mutants.test.ts`, each scene
+ * passes with the real product. None depends on what a seed draws.
+ */
+import { afterEach, expect, test, vi } from 'vitest';
+import { seededRandom } from '../../src/lib/random.ts';
+import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
+import * as handover from '../../src/manager/orchestrator/reconcile/handover.ts';
+import * as update from '../../src/model/update.ts';
+import * as problems from '../../src/problems/services.ts';
+import { isOnNode } from '../../src/tasks/task.ts';
+import * as home from '../../src/volumes/home.ts';
+import { DependencyStore } from '../../src/worker/agent/assignments.ts';
+import { NodeTasks } from '../../src/worker/agent/node-tasks.ts';
+import { BackupRun } from './backup-run.ts';
+import { BackupCommands } from './operator/backups.ts';
+import { Bystanders } from './operator/bystanders.ts';
+import { HostCommands } from './operator/hosts.ts';
+import { Overlaps } from './operator/overlaps.ts';
+import { Remedies } from './operator/remedies.ts';
+import { ServiceCommands } from './operator/services.ts';
+import { Terminal } from './operator/terminal.ts';
+import type { PoorAdvice } from './violations.ts';
+import type { WorldOptions } from './world.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const { serviceProblems } = problems;
+
+/** `db` runs on a1, and an operator does only what the script says. */
+class OperatedRun extends BackupRun {
+  readonly terminal = new Terminal(this.world, seededRandom(1));
+  readonly services = new ServiceCommands(this.terminal);
+  readonly backups = new BackupCommands(this.terminal, this.repository, new Overlaps(this.terminal));
+  readonly hosts = new HostCommands(this.terminal, this.backups);
+
+  static async make(options: WorldOptions = {}): Promise<OperatedRun> {
+    const run = await new OperatedRun(4, 5, options).setUp();
+    await run.deploy('db', ['data'], 'a1');
+    return run;
+  }
+
+  async watchBystanders(): Promise<void> {
+    await this.until('all is at rest', () => this.world.unfinished() === undefined);
+    const bystanders = new Bystanders(this.terminal);
+    const look = () => (bystanders.step(), this.world.clock.timer(20, look));
+    look();
+  }
+
+  async followAdvice(): Promise<void> {
+    let isDone = false;
+    this.world.run(new Remedies(this.terminal, this).follow(() => undefined).then(() => void (isDone = true)));
+    await this.until('the operator is done', () => isDone, 120_000);
+  }
+
+  async deployBroken(): Promise<void> {
+    this.world.run(this.services.deploy(this.view.serviceByName('db'), true));
+    await this.until('it pauses', () => this.view.serviceByName('db').updateStatus?.state === 'paused');
+    await this.world.pass(1_000);
+  }
+
+  /** Restores `data` on another node, while a1 is cut off. */
+  async replaceCopy(): Promise<void> {
+    await this.save();
+    this.world.network.cut('a1');
+    await this.until('a1 is down', () => this.view.get('node', 'a1').status.state === 'down');
+    expect((await this.restore('data')).Failures).toEqual([]);
+  }
+
+  async moveTo(node: string): Promise<void> {
+    expect(await this.move(node)).toBe('');
+    await this.until(`db runs on ${node}`, () => this.at() === node);
+    await this.world.pass(1_000);
+  }
+
+  reboot(name: string): void {
+    this.host(name).powerOff();
+    this.host(name).start();
+  }
+}
+
+/** From now on, this is all that `db` is told. */
+function advise(text: string): void {
+  vi.spyOn(problems, 'serviceProblems').mockImplementation(
+    (...args) =>
+      (service) =>
+        service.spec.Name === 'db'
+          ? [{ code: 'volume-unavailable', text, remedy: [] }]
+          : serviceProblems(...args)(service),
+  );
+}
+
+const ignoreAssignments = () => vi.spyOn(NodeTasks.prototype, 'apply').mockReturnValue();
+
+interface Mutant {
+  readonly name: string;
+  prepare?(run: OperatedRun): Promise<unknown>;
+  mutate(run: OperatedRun): unknown;
+  /** By default, the operator follows the advice. */
+  scenario?(run: OperatedRun): Promise<unknown>;
+  readonly complaint: RegExp;
+}
+
+const mutants: readonly Mutant[] = [
+  {
+    name: 'a host that boots a replaced task without waiting for a manager',
+    prepare: (run) => run.replaceCopy(),
+    mutate: () => vi.spyOn(DependencyStore.prototype, 'fullSet').mockResolvedValue(),
+    async scenario(run) {
+      run.reboot('a1');
+      await run.until('the host that is cut off starts its task', () => run.at() === 'a1');
+    },
+    complaint: /^revives: .* after a boot/,
+  },
+  {
+    name: 'a host that boots a replaced task although it hears a manager',
+    prepare: (run) => run.replaceCopy(),
+    mutate: ignoreAssignments,
+    async scenario(run) {
+      run.reboot('a1');
+      run.world.network.heal('a1');
+      await run.world.pass(12_000);
+    },
+    complaint: /^revives: .* hears the leader/,
+  },
+  {
+    name: 'a host that returns, and keeps its task on the replaced copy',
+    async prepare(run) {
+      await run.replaceCopy();
+      run.world.run(run.services.act('stop', run.view.serviceByName('db')));
+      await run.world.pass(4_000);
+    },
+    mutate: ignoreAssignments,
+    async scenario(run) {
+      run.world.network.heal('a1');
+      await run.until('it has stopped', () => run.at() === undefined);
+    },
+    complaint: /^lingers: /,
+  },
+  {
+    name: 'an empty start long after a command that allowed one, and had no effect',
+    async prepare({ world }) {
+      world.files.giveUp('data', { text: '' });
+      await world.pass(21_000);
+    },
+    mutate: () => vi.spyOn(home, 'findHomes').mockReturnValue([]),
+    scenario: (run) => run.powerOff('a1').then(() => run.world.pass(4_000)),
+    complaint: /^files: .* sees nothing/,
+  },
+  {
+    name: 'an outdated copy that silently takes the place of a removed node',
+    async prepare(run) {
+      await run.moveTo('a2');
+      run.world.files.giveUp('data', {});
+    },
+    mutate: (run) => run.host('a1').volumes.disk.moves.mark('data', undefined),
+    scenario: (run) => run.remove('a2'),
+    complaint: /^files: .* sees write \d+ on a1/,
+  },
+  {
+    name: 'a restore that stops all tasks of its node',
+    async prepare(run) {
+      await run.deploy('web', ['uploads'], 'a1');
+      await run.save();
+      await run.watchBystanders();
+    },
+    mutate: () =>
+      vi
+        .spyOn(restorePlan, 'listTasksInTheWay')
+        .mockImplementation((view, { to }) => [...view.tasksOfNode(to)].filter(isOnNode)),
+    scenario: (run) => run.restore('data', { force: true }),
+    complaint: /^stops: /,
+  },
+  {
+    name: 'an update that stops the old task before the new image is pulled',
+    prepare: (run) => run.watchBystanders(),
+    mutate: () => vi.spyOn(handover, 'decideHandover').mockReturnValue(undefined),
+    scenario: (run) => run.deployBroken(),
+    complaint: /^breaks: /,
+  },
+  {
+    name: 'a fault that gives a slot the release of a paused update',
+    prepare: (run) => run.watchBystanders().then(() => run.deployBroken()),
+    mutate: () => vi.spyOn(update, 'isUpdated').mockReturnValue(true),
+    scenario: (run) => run.powerOff('a1').then(() => run.world.pass(1_000)),
+    complaint: /^respecs: /,
+  },
+  {
+    name: 'advice that offers an empty start, but not the backup',
+    prepare: (run) => run.save().then(() => run.remove('a1')),
+    mutate: () => advise('tscluster task move --without-data db.1'),
+    complaint: /^loses: .* although it has a backup/,
+  },
+  {
+    name: 'advice to start empty while a living node has the data',
+    mutate: () => advise('tscluster task move --node a2 --without-data db.1'),
+    complaint: /^files: .* sees nothing/,
+  },
+  {
+    name: 'advice to delete the only copy',
+    prepare: async (run) => run.world.run(run.services.act('stop', run.view.serviceByName('db'))),
+    mutate: () => advise('tscluster volume rm --node a1 data'),
+    complaint: /^files: .* no disk has the last write/,
+  },
+  {
+    name: 'advice that names the older of two old copies',
+    async prepare(run) {
+      for (const node of ['a2', 'a3']) await run.moveTo(node);
+      await run.remove('a3');
+    },
+    mutate: () => advise('to use the old copy on node a1, delete worker/volumes/data/mark.json'),
+    complaint: /^loses: .* although a2 has a later one/,
+  },
+];
+
+test.each(mutants)('the checkers notice $name', async (mutant) => {
+  const play = async (isMutated: boolean) => {
+    const run = await OperatedRun.make();
+    await mutant.prepare?.(run);
+    if (isMutated) await mutant.mutate(run);
+    await (mutant.scenario?.(run) ?? run.followAdvice());
+    return 'no complaint';
+  };
+  await play(false);
+  expect(await play(true).catch(({ kind, message }) => `${kind}: ${message}`)).toMatch(mutant.complaint);
+});
+
+test.each([
+  { is: 'counted after a recovery', isRecovered: true, isStrict: false, outcome: ['refused'] },
+  { is: 'a failure without a recovery', isRecovered: false, isStrict: false, outcome: ['strands'] },
+  { is: 'a failure on a fixed seed', isRecovered: true, isStrict: true, outcome: ['strands'] },
+])('harmless advice that does not help is $is', async ({ isRecovered, isStrict, outcome }) => {
+  const found: string[] = [];
+  const run = await OperatedRun.make(isStrict ? {} : { onPoorAdvice: ({ family }: PoorAdvice) => found.push(family) });
+  if (isRecovered) await (await run.backUp())();
+  for (const manager of run.world.managers) run.world.run(manager.start());
+  advise('tscluster volume move data nowhere');
+  await run.followAdvice().catch(({ kind }) => found.push(kind));
+  expect(found).toEqual(outcome);
+});

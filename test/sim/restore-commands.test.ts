@@ -1,0 +1,78 @@
+/** What the commands that give up files tell their user, and whether it is true. */
+
+import { describe, expect, test } from 'vitest';
+import { withBackup } from './backup-run.ts';
+import { Scene } from './scene.ts';
+import { Shell } from './shell.ts';
+
+describe('a command that gives up the copy of a down node says that its task may still run there', () => {
+  const warning = 'node a1 is down, so db.1 may still run there';
+
+  test.each(['volume restore -d data', 'task move --without-data db.1', 'volume rm -f --node a1 data', 'node rm a1'])(
+    '%s',
+    async (line) => {
+      const run = await withBackup();
+      await new Shell(run.world).ok('service restart db');
+      await run.powerOff('a1');
+      await run.world.pass(2_000);
+      run.world.files.giveUp('data', { text: line.includes('restore') ? run.repository.archives()[0].text : '' });
+      expect(await new Shell(run.world).ok(line)).toContain(`WARNING: ${warning}`);
+    },
+  );
+
+  test('volume import', async () => {
+    const run = await withBackup();
+    await run.powerOff('a1');
+    run.world.files.giveUp('data', { text: 'the archive' });
+    run.host('a2').volumes.disk.import('data', 'the archive');
+    let answer: { warnings: string[] } | undefined;
+    const { backend } = run.world.leader().process.manager;
+    run.world.run(backend.call('volume.adopt', { name: 'data', node: 'a2' }).then((given) => (answer = given)));
+    await run.until('the leader answers', () => answer);
+    expect(answer.warnings).toContainEqual(expect.stringContaining(warning));
+  });
+});
+
+describe('the other volumes of a task', () => {
+  test('are named by the remedy for a lost one, and by its restore before the hold begins', async () => {
+    const run = await withBackup({ volumes: ['data', 'log'] });
+    const advice = new RegExp(`also use log: .* stop db first, .* --at ${run.repository.runs[0].id}`);
+    await run.powerOff('a1');
+    await run.world.pass(2_000);
+    expect(await new Shell(run.world).ok('service ls')).toMatch(advice);
+    for (const { volumes } of run.world.agents) volumes.passMs = 20_000;
+    const job = await run.begin({ kind: 'restore', of: { volume: 'data' } });
+    await run.step(job, 'restoring');
+    expect(job().Warnings).toContainEqual(expect.stringMatching(advice));
+  });
+
+  test('need no warning if the command restores them from the same backup', async () => {
+    const run = await withBackup({ volumes: ['data', 'log'] });
+    await run.powerOff('a1');
+    expect(await run.restore('all')).toMatchObject({ Failures: [], Warnings: [expect.stringContaining('is down')] });
+  });
+});
+
+test('a restore waits for the replica that it has restored, and for no other', async () => {
+  const scene = await Scene.make();
+  await scene.create('members', '--replicas 3 --mount source=d-{{.Task.Slot}},target=/data app');
+  await scene.runs('members', 3);
+  await scene.setUpBackups();
+  await scene.save();
+  const running = (slot: number) =>
+    scene.view
+      .tasksOfSlot(scene.view.serviceByName('members').id, slot)
+      .filter(({ id, nodeId }) => nodeId !== '' && scene.host(nodeId).executor.isRunning(id));
+  const crashThird = () => {
+    for (const { id, nodeId } of running(3)) scene.host(nodeId).executor.exit(id, 1);
+    scene.world.clock.timer(500, crashThird);
+  };
+  crashThird();
+  const restore = (volume: string) => {
+    scene.world.restores.begin({ kind: 'restore', of: { volume }, force: true });
+    return scene.shell.run(`volume restore --force --timeout 20s ${volume}`);
+  };
+  expect(await restore('d-2')).toMatchObject({ code: 0, stderr: expect.stringContaining('2/3: running') });
+  expect(running(2)).toHaveLength(1);
+  expect(await restore('d-3')).toMatchObject({ code: 1, stdout: expect.stringContaining('restored d-3') });
+});
