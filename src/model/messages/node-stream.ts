@@ -107,7 +107,7 @@ export interface SaveRequest {
 }
 
 /** The files and folders that changed or vanished while they were read for a live archive. */
-interface ChangedFiles {
+export interface ChangedFiles {
   readonly volume: string;
   readonly count: number;
 }
