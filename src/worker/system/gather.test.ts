@@ -1,0 +1,37 @@
+import { PassThrough } from 'node:stream';
+import { expect, test } from 'vitest';
+import { gather, gatheredBytes } from './gather.ts';
+
+/** Returns the size of the piece after the first, while three writes follow each other closely. */
+async function measureSecondPiece(writeBytes: number): Promise<number> {
+  const socket = new PassThrough({ highWaterMark: gatheredBytes });
+  const pieces = gather(socket);
+  socket.write(Buffer.alloc(writeBytes));
+  await pieces.next();
+  const second = pieces.next();
+  for (let count = 0; count < 3; count++) {
+    socket.write(Buffer.alloc(writeBytes));
+    // No timer fires between ticks.
+    for (let tick = 0; tick < 5; tick++) await new Promise((resolve) => process.nextTick(resolve));
+  }
+  return (await second).value.length;
+}
+
+test("tar's records are joined", async () => {
+  expect(await measureSecondPiece(10_240)).toBe(3 * 10_240);
+});
+
+test('the short messages of a dialogue pass at once', async () => {
+  expect(await measureSecondPiece(100)).toBe(100);
+});
+
+test('what comes during a pause arrives before the end', async () => {
+  const socket = new PassThrough({ highWaterMark: gatheredBytes });
+  const pieces = gather(socket);
+  socket.write(Buffer.alloc(10_240));
+  await pieces.next();
+  const last = pieces.next();
+  socket.end('the end');
+  expect(String((await last).value)).toBe('the end');
+  expect((await pieces.next()).done).toBe(true);
+});
