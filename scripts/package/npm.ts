@@ -26,6 +26,8 @@ rmSync(folder, { recursive: true, force: true });
 const all = await Promise.all((await bundles()).map(shrink));
 writeFiles(`${folder}/program`, {
   ...programFiles(all),
+  // A bundle of its own would take the package over 5 MB.
+  'dist/cli/daemon.js': "require('./full.js');\n",
   'dist/cli/full.js': unpacker,
   'dist/cli/full.js.gz': gzipSync(all.find(({ name }) => name === 'full')?.code ?? ''),
   'licenses.txt': licences(all.flatMap(({ inputs }) => inputs)),

@@ -151,12 +151,26 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
       expect(
         inputs.some((path) => path.includes('grpc-js')),
         name,
-      ).toBe(name === 'full');
+      ).toBe(name === 'full' || name === 'daemon');
       const own = inputs.filter((path) => !path.includes('node_modules'));
       expect(own.filter((path) => readFileSync(installedPath(path), 'utf8').includes('import.meta'))).toEqual([
         'src/lib/installation.ts',
       ]);
     }
+  });
+
+  test('give the daemon a bundle without other commands and unused libraries', async () => {
+    const { inputs = [] } = (await bundles()).find(({ name }) => name === 'daemon') ?? {};
+    expect(inputs).toContain('src/node/daemon/daemon.ts');
+    expect(inputs.filter((path) => /^src\/(cli\/stack|dashboard|dev)\/|\/protobufjs\//.test(path))).toEqual([]);
+  });
+
+  test("name the functions in the daemon's stack traces, and point into short lines", async () => {
+    writeFiles(dir, { 'trace.cjs': 'process.stdout.write = () => console.trace();' });
+    const NODE_OPTIONS = `--require ${dir}/trace.cjs --stack-trace-limit=50`;
+    const { stderr } = await execute('tscluster', ['daemon', '--help'], { env: { ...env, NODE_OPTIONS } });
+    for (const name of ['Session\\d*\\.execute', 'main'])
+      expect(stderr).toMatch(new RegExp(` ${name} \\(\\S+/daemon\\.js:\\d+:\\d{1,3}\\)`));
   });
 
   test('hold their bundles in ASCII, which V8 keeps in one byte per character', async () => {
