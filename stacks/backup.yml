@@ -1,4 +1,4 @@
-# PostgreSQL with a nightly backup by restic. docs/database-dumps.md has the commands, also for a restore.
+# PostgreSQL with a nightly backup by restic. docs/databases.md has the commands, also for a restore.
 services:
   db:
     image: postgres:17-alpine

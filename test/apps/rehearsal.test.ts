@@ -12,7 +12,7 @@ const sql = (text: string) => apps.site.exec('orders_db', 'psql', '-Atc', text);
 const ledgers = () => Object.values(apps.clients.get('orders').ledgers);
 
 function follow(heading: string): Promise<void> {
-  const blocks = blocksIn('docs/rehearsal.md', heading);
+  const blocks = blocksIn('docs/backup.md', heading);
   const guide = new Guide(apps.site.hosts);
   return guide.follow(blocks.map((block) => ({ ...block, text: block.text.replaceAll('shop_', 'orders_') })));
 }

@@ -166,7 +166,7 @@ for (const restic of ['this system', 'Debian 13'] as const) {
       const archive = createReadStream(join(directory, 'files.tar'));
       await repository.save({ ...header, path: '/volume-shop_data.tar' }, archive, signal);
       writeFileSync(join(directory, 'restic.env'), envText(variables).replaceAll('\n', '\r\n'));
-      await sh(blocksIn('docs/backup.md', 'Without tscluster')[0].text);
+      await sh(blocksIn('docs/reference/backups.md', 'Without tscluster')[0].text);
       const listing = await sh(`${tar} -cf - -C data tool | ${tar} -tvvf -`);
       for (const name of ['system.posix_acl_access', 'security.capability']) expect(listing).toContain(name);
     });

@@ -39,7 +39,7 @@ describe.skipIf(findProgram('docker') === undefined)('the guides', () => {
   });
   afterAll(() => hosts?.down());
 
-  test.for(['first-cluster', 'from-swarm', 'remote-access', 'runbook', 'maintenance', 'backup-files'])(
+  test.for(['first-cluster', 'from-swarm', 'remote-access', 'runbook', 'maintenance', 'reference/backup-files'])(
     '%s works as it is written',
     async (page, context) => {
       context.skip(hasFailed, 'it needs the cluster of the page before');

@@ -1,5 +1,5 @@
-/** docs/schedules.md and docs/database-dumps.md on real containers. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** docs/schedules.md and docs/databases.md on real containers. */
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { splitWords } from '../../src/stack/values.ts';
@@ -7,6 +7,7 @@ import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/i
 import { postgresImage } from '../fixtures/postgres.ts';
 import { serveRestic } from '../fixtures/restic-server.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
+import { blocksIn } from './guide.ts';
 import { execute, Hosts, hangMs } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
@@ -51,8 +52,9 @@ test('the commands of the page back up a database that is being written, and res
   await pushImage(registry, 'library/postgres:17-alpine', postgresImage());
   const repository = await serveRestic(hosts.outside);
   onTestFinished(repository.close);
-  const page = readFileSync('docs/database-dumps.md', 'utf8');
-  const [setUp, restore] = [...page.matchAll(/```sh\n(.*?)\n```/gs)].map(([, block]) => block.split('\n'));
+  const [setUp, restore] = ['Set up the job', 'Restore the database'].map((heading) =>
+    blocksIn('docs/databases.md', heading)[0].text.trim().split('\n'),
+  );
   const follow = async (lines: string[]) => {
     for (const line of lines)
       await ok(line.replace(/^.*?tscluster /, ''), /REPO/.test(line) ? `${repository.url}\n` : 'word\n');
