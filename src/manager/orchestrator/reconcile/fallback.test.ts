@@ -52,6 +52,13 @@ test('it does not after a release in between has started, whose task is deleted'
   expect(await failPull(world)).toEqual([]);
 });
 
+test('it does not after a recovery of the cluster, which may have forgotten a later release', async () => {
+  const world = await withDb();
+  await world.spec('db', release('missing'));
+  await world.store.transact((tx) => tx.update('cluster', { ...tx.cluster(), recoveredAt: tx.now }));
+  expect(await failPull(world)).toEqual([]);
+});
+
 test('after a migration, only a rollback brings the old release back', async () => {
   const world = await withDb();
   await world.spec('migrate', { Mode: { ReplicatedJob: {} } });

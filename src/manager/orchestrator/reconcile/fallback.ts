@@ -30,6 +30,8 @@ export function findLastRelease(kept: readonly Task[], service: Service): Task |
 }
 
 function mayHaveNewData(ran: Task, service: Service, view: ClusterView): boolean {
+  // A recovered store may have forgotten the releases that followed.
+  if ((ran.runningSince ?? 0) < (view.cluster()?.recoveredAt ?? 0)) return true;
   // The new task got its node only after its migrations.
   if (migrationsOf(service.spec.Labels).length > 0) return true;
   if ([...view.tasksOfService(service.id)].some((task) => supersedes(task, ran))) return true;
