@@ -58,7 +58,7 @@ export class Remedies {
   readonly #commands: Commands;
   readonly #outcomes: Outcomes;
   readonly #rolledBack = new Set<string>();
-  /** A run that was cut leaves the record of a backup, which the repository then does not have. */
+  /** The advice has doubted that their first run was completed, and the restore has said no. */
   readonly #unsaved = new Set<string>();
   /** The patterns ignore case, which `reworded.test.ts` changes. */
   readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
@@ -221,9 +221,11 @@ export class Remedies {
 
   async #restore(volume: string, { id }: Service): Promise<void> {
     const judge = this.#outcomes.beginRestore(volume);
+    const isInDoubt = this.#terminal.view?.get('backup', volume)?.folders.some(({ last }) => last === undefined);
     const job = await this.#commands.backups.work({ kind: 'restore', of: { volume } });
     this.#answers.set(id, job?.Failures.join('\n') ?? '');
-    if (job?.Failures.some((line) => /(no backup has|does not have) a volume/i.test(line))) this.#unsaved.add(volume);
+    if (isInDoubt && job?.Failures.some((line) => /(no backup has|does not have) a volume/i.test(line)))
+      this.#unsaved.add(volume);
     if (job?.Lines.some((line) => line.toLowerCase().startsWith(`restored ${volume} `))) judge();
   }
 
