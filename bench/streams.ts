@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Transport } from '../src/client/transport.ts';
+import { DaemonTransport } from '../src/client/transport.ts';
 import { formCluster } from '../test/e2e/cluster.ts';
 import { type Host, Hosts } from '../test/e2e/hosts.ts';
 import { serveLocalImages } from '../test/e2e/images.ts';
@@ -17,7 +17,7 @@ const heartbeatMs = 1_000;
 const floodMs = 15_000;
 
 /** Returns the MiB that the command wrote, until its end or for `limitMs`. */
-async function drain(api: Transport, Cmd: readonly string[], limitMs: number): Promise<number> {
+async function drain(api: DaemonTransport, Cmd: readonly string[], limitMs: number): Promise<number> {
   const { Id } = await api.json<{ Id: string }>('POST', '/containers/web.1/exec', {
     body: { Cmd, AttachStdout: true },
   });
@@ -31,7 +31,7 @@ async function drain(api: Transport, Cmd: readonly string[], limitMs: number): P
 }
 
 /** The leader asks each node for its volumes on the session, in line with the heartbeats. */
-async function roundTrips(api: Transport, spanMs: number): Promise<number[]> {
+async function roundTrips(api: DaemonTransport, spanMs: number): Promise<number[]> {
   const times: number[] = [];
   for (const end = performance.now() + spanMs; performance.now() < end; await pause(100)) {
     const start = performance.now();
@@ -48,7 +48,7 @@ function peakMb({ pid }: Host): number {
 
 const hosts = await Hosts.up({ prefix: 'bst', network: '10.76.9', count: 2 });
 const [manager, worker] = [hosts.host(1), hosts.host(2)];
-const api = new Transport({ kind: 'unix', path: manager.socket });
+const api = new DaemonTransport({ kind: 'unix', path: manager.socket });
 const printMemory = () => console.log(`  peak memory: manager ${peakMb(manager)} MB, worker ${peakMb(worker)} MB`);
 try {
   await serveLocalImages(hosts);

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ApiNode, ApiSwarm, ApiTask, ApiVersion } from '../../src/client/index.ts';
-import { Transport } from '../../src/client/transport.ts';
+import { DaemonTransport } from '../../src/client/transport.ts';
 import { findProgram, notInstalled } from '../../src/worker/system/programs.ts';
 import { execute, type Host, Hosts, type HostsOptions, projectDir, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
@@ -126,7 +126,7 @@ async function startDocker(hosts: Hosts, host: Host, image: string): Promise<voi
     'dockerd',
     Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
   );
-  const transport = new Transport({ kind: 'unix', path: host.socket });
+  const transport = new DaemonTransport({ kind: 'unix', path: host.socket });
   await transport.send('POST', '/images/create', { query: { fromImage: image } });
   transport.close();
   await get(host, `/images/${image}/json`); // a pull that fails is answered with status 200, too

@@ -274,6 +274,8 @@ describe.each(['current', 'released'])('logs of %s agents', (version) => {
     const last = follow();
     await cluster.clock.advance(100);
     expect(last.texts()).toEqual(['one\n']);
-    await expect(cluster.clock.settle(reader(cluster, query).done)).rejects.toThrow('node memory: it serves 200 readers');
+    await expect(cluster.clock.settle(reader(cluster, query).done)).rejects.toThrow(
+      'node memory: it serves 200 readers',
+    );
   });
 });
