@@ -12,6 +12,8 @@ export interface Problem {
   readonly text: string;
   /** Commands, in order. Empty: the text says what to do. */
   readonly remedy: readonly RemedyStep[];
+  /** The text and the remedy in parts, if the text names commands too. It is for people only. */
+  readonly outline?: Outline;
   /**
    * Some of the slots or volumes that it has reached, at most `partsMax`. With a further one it has
    * got worse.
@@ -31,6 +33,20 @@ export interface RemedyStep {
   /** A hostname. Absent: wherever the user runs commands. */
   readonly on?: string;
   readonly run: string;
+}
+
+export interface Outline {
+  /** What is wrong, without advice. */
+  readonly summary: string;
+  /** The safest comes first. Later ones may give data up. */
+  readonly ways: readonly Way[];
+}
+
+/** One way on, or without steps a remark. */
+export interface Way {
+  /** When or why to take the steps. It may be empty. */
+  readonly text: string;
+  readonly steps: readonly RemedyStep[];
 }
 
 export type Check =

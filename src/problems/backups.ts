@@ -90,9 +90,12 @@ export function* rehearsalProblems(view: ClusterView): Iterable<Found> {
 function* warnOfNoBackups(view: ClusterView): Iterable<Found> {
   const names = [...view.list('node')].flatMap((node) => listSavedVolumes(view, node));
   if (names.length === 0) return;
-  const text = `no backups are set up, so ${plural(names.length, 'volume')} would be lost with a host: ${listed(names.sort())}; "tscluster update --backup-to" takes a secret with the lines RESTIC_REPOSITORY=… and RESTIC_PASSWORD=…`;
+  const summary = `no backups are set up, so ${plural(names.length, 'volume')} would be lost with a host: ${listed(names.sort())}`;
+  const secret = 'a secret with the lines RESTIC_REPOSITORY=… and RESTIC_PASSWORD=…';
+  const text = `${summary}; "tscluster update --backup-to" takes ${secret}`;
   const remedy = [{ run: 'tscluster update --backup-to SECRET' }];
-  yield { code: 'no-backups', level: 'advice', check: 'backups', text, remedy };
+  const outline = { summary, ways: [{ text: `name ${secret}`, steps: remedy }] };
+  yield { code: 'no-backups', level: 'advice', check: 'backups', text, remedy, outline };
 }
 
 /** Sockets, devices and the like hold no data. */

@@ -1,5 +1,6 @@
 /** The certificates of the cluster and its nodes that are near their end. Pure. */
 
+import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -31,21 +32,29 @@ function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> 
   if (pem === undefined) return;
   const { from, until } = validityOf(pem);
   if (until - now > Math.min(rootMsMax, (until - from) * rootPart)) return;
-  const text = `the root certificate of the cluster expires on ${day(until)}: replace it before then with "tscluster ca --rotate"`;
-  yield { code: 'root-expiring', check: 'certificates', text, remedy: on(manager, 'tscluster ca --rotate') };
+  const summary = `the root certificate of the cluster expires on ${day(until)}`;
+  const text = `${summary}: replace it before then with "tscluster ca --rotate"`;
+  const remedy = on(manager, 'tscluster ca --rotate');
+  const outline = { summary, ways: [{ text: 'replace it before then', steps: remedy }] };
+  yield { code: 'root-expiring', check: 'certificates', text, remedy, outline };
 }
 
 function* ofNode({ node, name }: Examined, view: ClusterView, now: number): Iterable<Found> {
   if (node.description?.certificate === undefined) return;
   const { validFrom, expiresAt } = node.description.certificate;
   if (expiresAt - now > (expiresAt - validFrom) * overduePart) return;
+  const summary = `the certificate of node ${name} expires on ${day(expiresAt)} and was not renewed`;
+  const first = { text: 'start the node, and check that it can reach a manager', steps: on(name, restart) };
+  const later = 'long after that day it needs';
+  const readmit = `tscluster node readmit ${nodeReference(view, node)}`;
   yield {
     code: 'certificate-expiring',
     // That a node is down is its fault already. This only says how long it may stay so.
     level: node.status.state === 'down' ? 'advice' : 'warning',
     check: 'certificates',
-    text: `the certificate of node ${name} expires on ${day(expiresAt)} and was not renewed: start the node, and check that it can reach a manager; long after that day it needs "tscluster node readmit ${nodeReference(view, node)}"`,
-    remedy: on(name, restart),
+    text: `${summary}: ${first.text}; ${later} "${readmit}"`,
+    remedy: first.steps,
+    outline: { summary, ways: [first, makeWay(later, readmit)] },
   };
 }
 

@@ -1,6 +1,7 @@
 /** Traffic that crosses public networks in clear, and a change that cannot go on. Pure. */
 import { dataPathOf, isChanging, isTrial, tunnelPort } from '../model/data-path.ts';
 import { lateNodes } from '../model/data-path-order.ts';
+import { makeWay } from '../model/outline.ts';
 import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf } from '../tasks/name.ts';
@@ -22,10 +23,16 @@ function* publicPath(view: ClusterView): Iterable<Found> {
   );
   const open = [...addresses].find((address) => scopeOf(address) === 'public');
   if (open === undefined || addresses.size < 2) return;
+  const advice = `open udp/${tunnelPort} between the nodes, and run`;
+  const command = 'tscluster update --data-path encrypted';
   yield {
     code: 'data-path-plain',
     level: 'advice',
     check: 'encrypted',
-    text: `traffic between containers, and from routes and published ports to them, reaches the public address ${open} in clear text: open udp/${tunnelPort} between the nodes, and run "tscluster update --data-path encrypted"`,
+    text: `traffic between containers, and from routes and published ports to them, reaches the public address ${open} in clear text: ${advice} "${command}"`,
+    outline: {
+      summary: `traffic to containers reaches the public address ${open} in clear text`,
+      ways: [makeWay(advice, command)],
+    },
   };
 }

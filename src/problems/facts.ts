@@ -41,7 +41,9 @@ export function factsOf(backend: Pick<ManagerBackend, 'view' | 'members'>, own: 
 }
 
 /** A problem whose subject the caller knows. By default it is a warning. */
-export interface Found extends Pick<Problem, 'check' | 'text'>, Partial<Pick<Problem, 'level' | 'remedy' | 'parts'>> {
+export interface Found
+  extends Pick<Problem, 'check' | 'text'>,
+    Partial<Pick<Problem, 'level' | 'remedy' | 'outline' | 'parts'>> {
   readonly code: ProblemCode;
 }
 

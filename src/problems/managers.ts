@@ -30,18 +30,25 @@ export function noLeader({ nodes, members, manager }: ClusterFacts): Found {
   const others = members
     .map(({ nodeId }) => nodes.find(({ node }) => node.id === nodeId)?.name ?? nodeId)
     .filter((name) => name !== manager);
+  const summary = `${manager} knows no leader, so nothing can be changed: ${Math.floor(members.length / 2) + 1} of the ${members.length} managers have to run and reach each other`;
+  const ways = [
+    { text: 'start the others', steps: others.flatMap((name) => on(name, start)) },
+    { text: 'if they are lost for good, this shows the way on', steps: on(manager, 'tscluster recover') },
+  ];
   return {
     code: 'no-leader',
     level: 'critical',
     check: 'quorum',
-    text: `${manager} knows no leader, so nothing can be changed: ${Math.floor(members.length / 2) + 1} of the ${members.length} managers have to run and reach each other. Start the others. If they are lost for good, "tscluster recover" shows the way on`,
-    remedy: [...others.flatMap((name) => on(name, start)), ...on(manager, 'tscluster recover')],
+    text: `${summary}. Start the others. If they are lost for good, "tscluster recover" shows the way on`,
+    remedy: ways.flatMap(({ steps }) => steps),
+    outline: { summary, ways },
   };
 }
 
 function unreachableManager(one: Examined, facts: ClusterFacts): Found {
   const addr = facts.members.find(({ nodeId }) => nodeId === one.node.id)?.addr;
-  const text = `manager ${one.name} runs, but the other managers do not reach it at ${addr}: open that TCP port, or ${replaceIt}`;
+  // A host that has just lost power looks the same, until its node counts as down.
+  const text = `manager ${one.name} cannot be reached by the other managers at ${addr}: if its host and daemon run, open that TCP port, or ${replaceIt}`;
   return { code: 'manager-unreachable', check: 'quorum', text, remedy: replacement(one, facts) };
 }
 

@@ -5,6 +5,7 @@ import { usesTunnel } from '../model/data-path.ts';
 import { kindsReadBy } from '../model/kinds.ts';
 import type { NetworkProblem } from '../model/node.ts';
 import type { Node } from '../model/objects.ts';
+import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { undrainedCode, wholeCluster } from '../model/problem.ts';
 import { routesOf } from '../model/routing.ts';
@@ -12,9 +13,9 @@ import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { ReportedVolume } from '../model/volume.ts';
 import { hostnameOf, nodeReference } from '../tasks/name.ts';
-import { describeRemoval } from '../tasks/node-removal.ts';
+import { describeRemoval, offerRemoval } from '../tasks/node-removal.ts';
 import { isOnNode } from '../tasks/task.ts';
-import { describeUnneededImages } from '../tasks/unneeded-images.ts';
+import { describeUnneededImages, offerImageRemoval } from '../tasks/unneeded-images.ts';
 import { listBackupRecords } from '../volumes/backups.ts';
 import { hasFiles, listClaimedCopies } from '../volumes/claims.ts';
 import { listDependants } from '../volumes/home.ts';
@@ -60,15 +61,29 @@ function* ofNode(
     const hasData = node.volumes?.some((reported) => reported.mark === undefined && isUnsaved(reported)) === true;
     const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
     const text = `node ${name} is down. If it is gone for good, ${describeRemoval(view, node)}${loss}. Otherwise start it again`;
-    yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, start) };
+    const remedy = on(name, start);
+    const ways = [
+      { text: 'start it again', steps: remedy },
+      ...(hasData ? [makeWay('to see its volumes', 'tscluster volume ls')] : []),
+      offerRemoval(view, node, hasData ? ', which gives up its volumes without a backup' : ''),
+    ];
+    const outline = { summary: `node ${name} is down`, ways };
+    yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy, outline };
   } else yield* [...cloned(node), ...unrouted(node, view), ...undrained(node, view)];
   // The reports of a node that is down are out of date, unless it is this one.
   if (node.status.state === 'down' && node.id !== own?.nodeId) return;
   for (const found of reportedProblems(name, untoldReports(node, dead))) {
-    // That command is no remedy, because it may give data up.
     const hasImages = found.code === 'disk-full' && node.role === 'manager';
-    yield hasImages ? { ...found, text: found.text + describeUnneededImages(view, now) } : found;
+    yield hasImages ? addImageRemoval(found, view, now) : found;
   }
+}
+
+/** Offers to remove pushed images. That is no remedy, because it may give data up. */
+function addImageRemoval(found: Found, view: ClusterView, now: number): Found {
+  const removal = offerImageRemoval(view, now);
+  if (removal === undefined) return found;
+  const outline = { summary: found.text, ways: [{ text: '', steps: found.remedy ?? [] }, removal] };
+  return { ...found, text: found.text + describeUnneededImages(view, now), outline };
 }
 
 /** What concerns a service or a network is a problem of the services. */

@@ -7,6 +7,7 @@ import { isBetweenRuns } from '../model/job.ts';
 import { networksOf } from '../model/network.ts';
 import type { Service } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
+import type { Advised } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { worstFirst } from '../model/problem.ts';
 import { runProblemOf } from '../model/runs.ts';
@@ -121,6 +122,7 @@ function* stopped({ service }: ServiceFacts): Iterable<Found> {
     level: 'advice',
     check: 'services',
     text: `service ${Name} is stopped until "tscluster service start ${Name}"`,
+    outline: { summary: `service ${Name} is stopped`, ways: [{ text: '', steps: serviceCommands(service, 'start') }] },
   };
 }
 
@@ -170,13 +172,26 @@ function volumeProblem(consumer: VolumeConsumer, { view, planning, service, isDo
     // The ways on that the text offers give data up.
     const node = 'slot' in wait ? wait.node : undefined;
     const remedy = node?.status.state === 'down' ? on(hostnameOf(node), start) : [];
-    const text = 'slot' in wait ? explainDataWait(planning, consumer, wait) : wait.text;
-    return { code: 'volume-unavailable', level, check: 'volumes', text: `${consumer.slot} is ${text}`, remedy };
+    const told = 'slot' in wait ? explainDataWait(planning, consumer, wait) : wait;
+    return { code: 'volume-unavailable', level, check: 'volumes', ...describeSlot(consumer, told, remedy), remedy };
   }
   const [operation] = works;
   if (operation === undefined) return undefined;
   const code = operation.move === undefined ? 'volume-held' : 'volume-moving';
-  return { code, level: 'advice', check: 'volumes', text: `${consumer.slot} is ${operation.text}` };
+  return { code, level: 'advice', check: 'volumes', ...describeSlot(consumer, operation) };
+}
+
+/** Puts the slot's name before its wait. `restart` starts the node that has its files. */
+function describeSlot(
+  { slot }: VolumeConsumer,
+  { text, outline = { summary: text, ways: [] } }: Pick<Problem, 'text' | 'outline'>,
+  restart: Problem['remedy'] = [],
+): Advised {
+  const first = restart.length === 0 ? [] : [{ text: 'to keep all data, start that node', steps: restart }];
+  return {
+    text: `${slot} is ${text}`,
+    outline: { summary: `${slot} is ${outline.summary}`, ways: [...first, ...outline.ways] },
+  };
 }
 
 function* ofVolumes(facts: ServiceFacts): Iterable<Found> {
@@ -201,9 +216,9 @@ function* ofVolumes(facts: ServiceFacts): Iterable<Found> {
     describeOtherCopies(view, consumer).map((copy) => ({ consumer, copy })),
   );
   for (const { consumer, copy } of copies.slice(0, ofKindMax))
-    yield { code: 'second-copy', check: 'volumes', text: explainOtherCopy(planning, consumer, copy) };
+    yield { code: 'second-copy', check: 'volumes', ...explainOtherCopy(planning, consumer, copy) };
   for (const shared of warnOfSharedHosts(view, consumers).slice(0, ofKindMax))
-    yield { code: 'shared-host', level: 'advice', check: 'volumes', text: explainSharedHost(planning, shared) };
+    yield { code: 'shared-host', level: 'advice', check: 'volumes', ...explainSharedHost(planning, shared) };
 }
 
 function* ofNetworks({ view, service, reports }: ServiceFacts): Iterable<Found> {
@@ -251,7 +266,7 @@ function* ofUpgrade({ view, service, slots }: ServiceFacts): Iterable<Found> {
 function* ofPlacement({ view, service, slots }: ServiceFacts): Iterable<Found> {
   const { Name, TaskTemplate } = service.spec;
   const crowded = crowding(view, service);
-  if (crowded !== undefined) yield { code: 'crowded', level: 'advice', check: 'services', text: crowded };
+  if (crowded !== undefined) yield { code: 'crowded', level: 'advice', check: 'services', ...crowded };
   if (!isGlobal(service) || isBetweenRuns(service) || slots.some(({ tasks }) => tasks.some(isWanted))) return;
   if (
     [...view.list('node')].some((node) => isReady(node) && constraintsMatch(TaskTemplate.Placement?.Constraints, node))

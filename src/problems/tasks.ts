@@ -4,6 +4,7 @@ import { groupBy } from '../lib/group-by.ts';
 import { isBetweenRuns } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
+import { type Advice, addAdvice } from '../model/outline.ts';
 import { partsMax } from '../model/problem.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { stateName, TaskState } from '../model/task-state.ts';
@@ -13,6 +14,7 @@ import { isReady } from '../scheduler/index.ts';
 import { findMigrationWait } from '../tasks/migration.ts';
 import { describeTaskError, displayName, getHostname } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
+import { offerRemoval } from '../tasks/node-removal.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
 import { crashLoopRestarts, keepsCrashing, mayMove, restartPolicyOf } from '../tasks/restarts.ts';
 import { currentTask, slotOf } from '../tasks/slot.ts';
@@ -20,7 +22,7 @@ import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task
 import { getConsumer } from '../volumes/consumers.ts';
 import { findDataWait } from '../volumes/data-notes.ts';
 import type { ServiceFacts } from './facts.ts';
-import { type Found, serviceCommands } from './facts.ts';
+import { type Found, on, serviceCommands, start } from './facts.ts';
 
 /**
  * A node's excuse, such as a pull that is tried again, is a problem once it has lasted this long.
@@ -34,6 +36,7 @@ interface SlotProblem {
   /** The subcommand of `service` that shows more. */
   readonly verb: string;
   readonly level?: 'advice';
+  readonly advice?: Advice;
 }
 
 export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
@@ -48,13 +51,14 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
   });
   for (const [first, ...others] of groupBy(found, ({ code }) => code).values()) {
     if (first === undefined) continue;
-    const { code, task, text, verb, level } = first;
+    const { code, task, text, verb, level, advice } = first;
     const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+    const summary = `${displayName(task, view.get('node', task.nodeId))}${more} ${text}`;
     yield {
       code,
       level: level ?? (isDown ? 'critical' : 'warning'),
       check: 'services',
-      text: `${displayName(task, view.get('node', task.nodeId))}${more} ${text}`,
+      ...(advice === undefined ? { text: summary } : addAdvice(summary, [advice])),
       remedy: serviceCommands(service, verb),
       parts: [first, ...others].slice(0, partsMax).map((one) => String(slotOf(one.task))),
     };
@@ -117,15 +121,21 @@ function ofRepeated(task: Task, ended: Task | undefined): SlotProblem | undefine
   return { code: 'keeps-ending', level: 'advice', text, verb: 'logs' };
 }
 
-function ofLost(task: Task, { view }: ServiceFacts): SlotProblem | undefined {
+function ofLost(task: Task, { view, service }: ServiceFacts): SlotProblem | undefined {
   const consumer = getConsumer(view, task);
   // The node's own problem says it all for a global task, and that of the volume says more.
   if (task.pinned === true || (consumer !== undefined && findDataWait(view, consumer) !== undefined)) return undefined;
   const host = getHostname(view, task.nodeId);
-  const stays = mayMove(task)
-    ? ''
-    : `; its restart policy (none) allows no other task, so start that node, or if it is gone for good: tscluster node rm ${host}`;
-  return { code: 'node-lost', text: `is on node ${host}, which is down${stays}`, verb: 'explain' };
+  const lost: SlotProblem = { code: 'node-lost', text: `is on node ${host}, which is down`, verb: 'explain' };
+  if (mayMove(task)) return lost;
+  const stays = 'its restart policy (none) allows no other task, so start that node';
+  const node = view.get('node', task.nodeId);
+  const ways = [
+    { text: '', steps: serviceCommands(service, lost.verb) },
+    { text: stays, steps: on(host, start) },
+    ...(node === undefined ? [] : [offerRemoval(view, node)]),
+  ];
+  return { ...lost, advice: { text: `${stays}, or if it is gone for good: tscluster node rm ${host}`, ways } };
 }
 
 function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProblem | undefined {

@@ -6,6 +6,7 @@ import { plural } from '../lib/text.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
 import type { NodeForecast } from '../model/messages/explain.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
+import { addAdvice } from '../model/outline.ts';
 import type { NodeSpec } from '../model/spec.ts';
 import { listUnmetConstraints, nameConstraints } from '../model/values/constraint.ts';
 import { humanDuration } from '../model/values/duration.ts';
@@ -162,7 +163,7 @@ function waitWarning(wait: WaitingTask, context: MoveContext): string {
   const { volume } = waitsFor;
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
   if (until === Number.POSITIVE_INFINITY)
-    return [`${stops}${describeObstacle(obstacle)}`, ...adviseOnWait(context, task, wait)].join('; ');
+    return addAdvice(`${stops}${describeObstacle(obstacle)}`, adviseOnWait(context, task, wait)).text;
   return `${stops}. After ${humanDuration(until - context.now).toLowerCase()} it will start elsewhere without it.`;
 }
 
@@ -192,7 +193,7 @@ function lossText(
   const loses = `${consumer.slot} loses its volume "${volume}" with node ${hostnameOf(node)}`;
   const backup = matchesClaim(claim, next?.reported) ? undefined : findBackupRecord(view, { volume, node });
   if (backup !== undefined && consumer.own.includes(volume) && needsBackup(view, consumer, backup))
-    return `${loses}, and waits; ${offerRestore(view, backup, now)}`;
+    return addAdvice(`${loses}, and waits`, [offerRestore(view, backup, now)]).text;
   if (next === undefined) return `${loses}, and starts empty on another node.`;
   const host = hostnameOf(next.node);
   if (next.reported?.mark !== undefined) return `${loses}, and waits: only an old copy is left, on node ${host}.`;

@@ -7,6 +7,7 @@ import { safeUpdateConfig } from '../model/data-folders.ts';
 import { effectiveRestartPolicy, replicasOf } from '../model/defaults.ts';
 import { isExclusive } from '../model/lease.ts';
 import type { Service, Task } from '../model/objects.ts';
+import { type Advised, addAdvice, offerCommand } from '../model/outline.ts';
 import { movesMax, type RebalanceMove, type RebalancePlan } from '../model/rebalancing.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -60,7 +61,7 @@ function wantedOf(view: ClusterView, { id }: Service): Task[] {
 }
 
 /** Returns a warning if one node has all replicas, although rebalancing would change that. */
-export function crowding(view: ClusterView, service: Service): string | undefined {
+export function crowding(view: ClusterView, service: Service): Advised | undefined {
   let first: Task | undefined;
   for (const task of replicasOf(service.spec) > 1 ? view.tasksOfService(service.id) : []) {
     if (!isWanted(task)) continue;
@@ -71,7 +72,8 @@ export function crowding(view: ClusterView, service: Service): string | undefine
   if (first === undefined || node?.spec.Availability !== 'active') return undefined;
   if (whyStays(view, service) !== undefined || !fitsElsewhere(view, service, first)) return undefined;
   const { Name: name } = service.spec;
-  return `All replicas of ${name} are on node ${hostnameOf(node)}; to spread them: tscluster rebalance ${name}`;
+  const spread = offerCommand('to spread them', `tscluster rebalance ${name}`);
+  return addAdvice(`All replicas of ${name} are on node ${hostnameOf(node)}`, [spread]);
 }
 
 export interface RebalanceScope {

@@ -1,6 +1,8 @@
 /** How a user removes a node that is down. Pure. */
 
 import type { Node } from '../model/objects.ts';
+import { type Advice, makeWay } from '../model/outline.ts';
+import type { Way } from '../model/problem.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, nodeReference } from './name.ts';
 
@@ -15,9 +17,18 @@ export function describeRemoval(view: ClusterView, node: Node): string {
   return `${first}remove it with "tscluster node rm ${reference}"`;
 }
 
+/** Returns the same commands as a way on. `effect` continues "remove it". */
+export function offerRemoval(view: ClusterView, node: Node, effect = ''): Way {
+  const verbs = needsDemotion(node) ? ['demote', 'rm'] : ['rm'];
+  const commands = verbs.map((verb) => `tscluster node ${verb} ${nodeReference(view, node)}`);
+  return makeWay(`if ${hostnameOf(node)} is gone for good, remove it${effect}`, ...commands);
+}
+
 /** Says what to do about the first of these nodes that is down. The others may yet answer. */
-export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): readonly string[] {
+export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): readonly Advice[] {
   const node = nodes.find(({ status }) => status.state === 'down');
   if (node === undefined) return [];
-  return [`start node ${hostnameOf(node)}, or if it is gone for good, ${describeRemoval(view, node)}`];
+  const start = `start node ${hostnameOf(node)}`;
+  const text = `${start}, or if it is gone for good, ${describeRemoval(view, node)}`;
+  return [{ text, ways: [makeWay(start), offerRemoval(view, node)] }];
 }

@@ -6,6 +6,7 @@ import { listed } from '../lib/listed.ts';
 import type { BackupRecord, SavedClaim } from '../model/backup.ts';
 import { volumeBackupLabel } from '../model/backup-settings.ts';
 import type { Node } from '../model/objects.ts';
+import { type Advice, offerCommand } from '../model/outline.ts';
 import type { Labels } from '../model/spec.ts';
 import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -186,9 +187,10 @@ export function describeOtherVolumes(
   return `${uses}: if those files belong together, ${stop}restore each volume ${source}`;
 }
 
-export function offerRestore(view: ClusterView, record: BackupRecord, now: number): string {
+export function offerRestore(view: ClusterView, record: BackupRecord, now: number): Advice {
   const { volume, last } = record;
   const age = last === undefined ? '' : ` from ${formatAge(last.at, now)}`;
   const others = describeOtherVolumes(view, record, last?.id);
-  return `to restore its backup${age}${others === undefined ? '' : ` (${others})`}: tscluster volume restore ${volume}`;
+  const purpose = `to restore its backup${age}${others === undefined ? '' : ` (${others})`}`;
+  return offerCommand(purpose, `tscluster volume restore ${volume}`);
 }

@@ -7,10 +7,12 @@ import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Move } from '../model/move.ts';
 import type { Node } from '../model/objects.ts';
+import { type Advice, addAdvice, makeWay } from '../model/outline.ts';
+import type { Outline } from '../model/problem.ts';
 import type { ClusterView } from '../model/view.ts';
 import { listHeldNodeIds, type VolumeHold } from '../model/volume-hold.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
-import { describeRemoval } from '../tasks/node-removal.ts';
+import { describeRemoval, offerRemoval } from '../tasks/node-removal.ts';
 import { describeMove, listActiveMoves, locateFiles } from './moves.ts';
 
 /** A move or a hold, in the one form that callers need. */
@@ -21,6 +23,8 @@ export interface VolumeOperation {
   readonly nodeIds: readonly string[];
   /** Completes "the cluster is", and has the remedy if the operation waits for a dead node. */
   readonly text: string;
+  /** The text of a move in parts. */
+  readonly outline?: Outline;
   /** Absent: a restore or an import. */
   readonly move?: Move;
   /** The operation cannot go on until this node returns or is removed. */
@@ -76,8 +80,16 @@ export function toHoldOperation(view: ClusterView, hold: VolumeHold): VolumeOper
 function toMoveOperation(view: ClusterView, move: Move): VolumeOperation {
   const { id, volumes, from, to } = move;
   const deadNode = listNodesAwaitedByMove(view, move).find(isDead);
-  const text = `${describeMove(view, move)}${deadNode === undefined ? '' : adviseOnDeadNode(view, move, deadNode)}`;
-  return { id, volumes, nodeIds: [from, to], text, move, ...defined({ deadNode }), givesWay: !mayDeliver(view, move) };
+  const told = addAdvice(describeMove(view, move), deadNode ? [adviseOnDeadNode(view, move, deadNode)] : []);
+  return {
+    id,
+    volumes,
+    nodeIds: [from, to],
+    ...told,
+    move,
+    ...defined({ deadNode }),
+    givesWay: !mayDeliver(view, move),
+  };
 }
 
 /**
@@ -91,10 +103,12 @@ function listNodesAwaitedByMove(view: ClusterView, { from, to, phase, isRecovere
   return phase === 'undoing' ? nodes(from) : [];
 }
 
-function adviseOnDeadNode(view: ClusterView, { from, to, isRecovered }: Move, dead: Node): string {
+function adviseOnDeadNode(view: ClusterView, { from, to, isRecovered }: Move, dead: Node): Advice {
   const keepsAll = dead.id === to && !isRecovered && !isDead(view.get('node', from));
   const effect = keepsAll ? `, and node ${getHostname(view, from)} keeps all data` : '';
-  return `; node ${hostnameOf(dead)} is down: start it, or ${describeRemoval(view, dead)}${effect}`;
+  const start = `node ${hostnameOf(dead)} is down: start it`;
+  const text = `${start}, or ${describeRemoval(view, dead)}${effect}`;
+  return { text, ways: [makeWay(start), offerRemoval(view, dead, effect)] };
 }
 
 /** Whether a living node may have files that the move can still deliver. */

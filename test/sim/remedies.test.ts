@@ -4,6 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { isTrial } from '../../src/model/data-path.ts';
+import { outlineProblem } from '../../src/model/outline.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
 import { stepText } from '../../src/model/problem.ts';
 import { problemCodes } from '../../src/problems/codes.ts';
@@ -546,6 +547,9 @@ test.each(Object.entries(rows))('the remedy of %s ends it, and keeps the data', 
   await provoke(scene);
   await scene.waitFor('it is found', () => scene.found(code));
   const problem = scene.found(code);
+  const { summary, ways } = outlineProblem(problem);
+  const steps = ways.flatMap((way) => way.steps);
+  expect(steps).toEqual(expect.arrayContaining(problem.remedy));
   const step = firstCommand(problem);
   expect(step && stepText(step), problem.text).toEqual(
     prints instanceof RegExp ? expect.stringMatching(prints) : prints,

@@ -24,7 +24,7 @@ async function crowded(services: Record<string, object>, zones = ['a', 'a']) {
 
 test('the fewest tasks move, one at a time, and no replica is ever missing', async () => {
   const world = await crowded({ web: replicas(7) });
-  expect(crowding(world.store.view, world.get('web'))).toContain('All replicas of web are on node n1');
+  expect(crowding(world.store.view, world.get('web'))?.text).toContain('All replicas of web are on node n1');
   const { Moves } = await ask(world, true);
   expect([Moves.length, lastRun(world)]).toEqual([4, undefined]);
   const counts = new Set<number>();

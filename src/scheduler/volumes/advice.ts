@@ -5,6 +5,7 @@
 
 import { isJobSpec } from '../../model/job.ts';
 import type { Task } from '../../model/objects.ts';
+import { type Advice, type Advised, addAdvice } from '../../model/outline.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
 import { adviseOnSilentNodes } from '../../tasks/node-removal.ts';
@@ -52,24 +53,26 @@ export function prepareAdvice(view: ClusterView, now: number): MoveContext {
  * leaders of earlier releases store theirs with advice.
  */
 export function explainError(context: MoveContext, task: Task): string {
+  return waitOf(task)?.code === 'volume' ? adviseOnError(context, task).text : task.status.err;
+}
+
+function adviseOnError(context: MoveContext, task: Task): Advised {
   const { view } = context;
-  if (waitOf(task)?.code !== 'volume') return task.status.err;
+  if (waitOf(task)?.code !== 'volume') return addAdvice(task.status.err, []);
   const { wait } = decidePlacement(task, { ...context, spec: view.get('service', task.serviceId)?.spec });
-  return wait?.waitsFor.code === 'volume' ? join(wait.err, adviseOnWait(context, task, wait)) : task.status.err;
+  return wait?.waitsFor.code === 'volume'
+    ? addAdvice(wait.err, adviseOnWait(context, task, wait))
+    : addAdvice(task.status.err, []);
 }
 
 /** Returns the text of the slot's wait, with advice. */
-export function explainDataWait(context: MoveContext, consumer: VolumeConsumer, { text }: DataNote): string {
+export function explainDataWait(context: MoveContext, consumer: VolumeConsumer, { text }: DataNote): Advised {
   const task = context.view.get('task', consumer.task.id);
-  return task && waitOf(task) ? explainError(context, task) : join(text, adviseOnLosses(context, consumer));
-}
-
-function join(text: string, ways: readonly string[]): string {
-  return [text, ...new Set(ways)].join('; ');
+  return task && waitOf(task) ? adviseOnError(context, task) : addAdvice(text, adviseOnLosses(context, consumer));
 }
 
 /** Lists the ways to end the wait, the best first. */
-export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor }: VolumeWait): readonly string[] {
+export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor }: VolumeWait): readonly Advice[] {
   const { view } = context;
   const [consumer, node] = [getConsumer(view, task), view.get('node', waitsFor.nodeId ?? '')];
   if (consumer === undefined || cause === undefined) return [];
@@ -84,7 +87,7 @@ export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor
 }
 
 /** Advises a slot that the living node of its files does not take. */
-function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: VolumeCopy): readonly string[] {
+function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: VolumeCopy): readonly Advice[] {
   const { view, index } = context;
   // In a forecast, only the index has the change of the node.
   const update = offerFewerConstraints(consumer, index.get(home.node.id)?.node ?? home.node);
@@ -99,7 +102,7 @@ function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: V
 }
 
 /** Advises a slot whose volumes are on two nodes, and do not meet by themselves. */
-function adviseOnSplit(context: MoveContext, consumer: VolumeConsumer, stray: VolumeCopy): readonly string[] {
+function adviseOnSplit(context: MoveContext, consumer: VolumeConsumer, stray: VolumeCopy): readonly Advice[] {
   const { view } = context;
   const [home = stray] = findHomes(view, consumer);
   const routes = [
@@ -121,7 +124,7 @@ function adviseReunion(
   consumer: VolumeConsumer,
   home: VolumeCopy,
   other: VolumeCopy,
-): readonly string[] {
+): readonly Advice[] {
   const { view } = context;
   const written = [home, other].filter((copy) =>
     listOwners(view, copy).some((one) => isWritingOwner(one, copy.volume)),
@@ -145,7 +148,7 @@ function offerSwitch(
 }
 
 /** Offers to delete a copy only if another is known to be later. */
-function adviseDeletion(view: ClusterView, copy: VolumeCopy, name: string): readonly string[] {
+function adviseDeletion(view: ClusterView, copy: VolumeCopy, name: string): readonly Advice[] {
   const replacement = findReplacement(view, copy);
   if (replacement === undefined || compareCopies(replacement, copy) !== 'later') return [];
   return advise(`if you are sure that you need none of ${name}`, offerDeletion(view, copy));
@@ -156,23 +159,26 @@ export function explainOtherCopy(
   context: MoveContext,
   consumer: VolumeConsumer,
   { text, home, other }: OtherCopy,
-): string {
+): Advised {
   const { view } = context;
   const { volume, node } = other;
   // Two nodes of one name may have the very same folder.
-  if (node.status.state === 'down' || hostnameOf(node) === hostnameOf(home.node)) return text;
-  if (listOwners(view, other).length > 0) return join(text, adviseReunion(context, consumer, home, other));
+  if (node.status.state === 'down' || hostnameOf(node) === hostnameOf(home.node)) return addAdvice(text, []);
+  if (listOwners(view, other).length > 0) return addAdvice(text, adviseReunion(context, consumer, home, other));
   const look = `tscluster volume export --node ${nodeReference(view, node)} ${volume} | tar -tv`;
-  return join(text, [
-    ...advise('to return to that copy', offerSwitch(context, consumer, home, other)),
-    ...advise('to see what it holds', look),
-    // While the home is out of reach, this copy may be all that is left.
-    ...(isOutOfReach(view, home) ? [] : adviseDeletion(view, other, 'it')),
-  ]);
+  const back = advise('to return to that copy', offerSwitch(context, consumer, home, other));
+  const listing = advise('to see what it holds', look);
+  // While the home is out of reach, this copy may be all that is left.
+  const deletion = isOutOfReach(view, home) ? [] : adviseDeletion(view, other, 'it');
+  // Pipes get the text in the order that it has always had.
+  return {
+    text: addAdvice(text, [...back, ...listing, ...deletion]).text,
+    outline: addAdvice(text, [...listing, ...back, ...deletion]).outline,
+  };
 }
 
 /** Returns the text about slots that share a node, with the move that parts them. */
-export function explainSharedHost(context: MoveContext, { text, volume, free }: SharedHost): string {
+export function explainSharedHost(context: MoveContext, { text, volume, free }: SharedHost): Advised {
   const moves = free.slice(0, targetsMax).map((node) => offerVolumeMove(context, volume, node));
-  return join(text, advise('to part them', moves.find(Boolean)));
+  return addAdvice(text, advise('to part them', moves.find(Boolean)));
 }

@@ -8,6 +8,7 @@ import { listed } from '../../lib/listed.ts';
 import type { BackupRecord } from '../../model/backup.ts';
 import { isJobSpec } from '../../model/job.ts';
 import type { Node } from '../../model/objects.ts';
+import { type Advice, offerCommand } from '../../model/outline.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { adviseOnSilentNodes } from '../../tasks/node-removal.ts';
@@ -53,7 +54,7 @@ interface Loss {
 }
 
 /** Lists the ways on, the best first. */
-export function adviseOnLosses(context: MoveContext, consumer: VolumeConsumer): readonly string[] {
+export function adviseOnLosses(context: MoveContext, consumer: VolumeConsumer): readonly Advice[] {
   const { view } = context;
   const losses = listLosses(view, consumer);
   const leaders = losses.flatMap((loss) => listLeaders(view, consumer, loss));
@@ -104,7 +105,7 @@ function listLeaders(view: ClusterView, consumer: VolumeConsumer, { volume, home
 }
 
 /** Lists the ways on for a slot that may decide. */
-function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly string[] {
+function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly Advice[] {
   const { view } = context;
   const losses = listLosses(view, consumer);
   const ways = losses.flatMap((loss) => adviseOnFiles(context, consumer, loss));
@@ -127,7 +128,7 @@ function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly 
 }
 
 /** Lists the ways to what is left of the volume, the latest files first. */
-function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Loss): readonly string[] {
+function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Loss): readonly Advice[] {
   const { view, now } = context;
   const { volume, backup, survivors } = loss;
   // The mover undoes that move, as soon as no other has the volume.
@@ -143,7 +144,7 @@ function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Los
   return survivors.some((copy) => predatesBackup(copy, backup)) ? [...restore, ...copies] : [...copies, ...restore];
 }
 
-function adviseOnStuckMove(view: ClusterView, volume: string): readonly string[] {
+function adviseOnStuckMove(view: ClusterView, volume: string): readonly Advice[] {
   const awaited = listOperations(view, volume).flatMap(({ deadNode }) => deadNode ?? []);
   return adviseOnSilentNodes(view, awaited);
 }
@@ -152,7 +153,7 @@ function adviseOnSurvivors(
   context: MoveContext,
   consumer: VolumeConsumer,
   { home, survivors }: Loss,
-): readonly string[] {
+): readonly Advice[] {
   const { view } = context;
   const silent = view.unreportedNodes();
   const isLeft = ({ reported }: VolumeCopy) => (reported?.mark ?? reported?.stamp?.supersededBy) !== undefined;
@@ -198,7 +199,7 @@ function offerCopy(context: MoveContext, consumer: VolumeConsumer, { volume, nod
 }
 
 /** Offers an empty start, and names all who would lose their files by it. */
-function adviseEmptyStart(context: MoveContext, consumer: VolumeConsumer): readonly string[] {
+function adviseEmptyStart(context: MoveContext, consumer: VolumeConsumer): readonly Advice[] {
   const { view } = context;
   const offer = offerTaskMove(context, consumer);
   if (offer === undefined || !offer.switches.every(({ home }) => isOutOfReach(view, home))) return [];
@@ -206,10 +207,8 @@ function adviseEmptyStart(context: MoveContext, consumer: VolumeConsumer): reado
     takesAll ? listOtherWriters(view, consumer, home) : [],
   );
   const names = listed([...new Set(others.map(({ slot }) => slot))]);
-  return advise(
-    'to start it empty instead',
-    `${offer.command}${others.length === 0 ? '' : ` (then ${names} will start empty, too)`}`,
-  );
+  const cost = others.length === 0 ? undefined : `then ${names} will start empty, too`;
+  return [offerCommand('to start it empty instead', offer.command, cost)];
 }
 
 /** Chooses the living node that is closest to taking the slot. */
@@ -220,7 +219,7 @@ function chooseRefuge(view: ClusterView, consumer: VolumeConsumer): Node | undef
 }
 
 /** Says how to clear what keeps the slot from continuing on this node. */
-function adviseOnObstacles(view: ClusterView, consumer: VolumeConsumer, node: Node | undefined): readonly string[] {
+function adviseOnObstacles(view: ClusterView, consumer: VolumeConsumer, node: Node | undefined): readonly Advice[] {
   if (node === undefined) return [];
   const partial = consumer.own
     .map((volume) => getCopy(view, node, volume))

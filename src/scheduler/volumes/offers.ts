@@ -7,6 +7,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { BackupRecord } from '../../model/backup.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Node } from '../../model/objects.ts';
+import { type Advice, offerCommand } from '../../model/outline.ts';
 import { listUnmetConstraints, quoteConstraint } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
@@ -81,12 +82,12 @@ export function offerTask(view: ClusterView, { spec, task }: VolumeConsumer): st
 }
 
 /** Says how a node that is paused or drained takes tasks again. */
-export function adviseActivation(view: ClusterView, node: Node): readonly string[] {
+export function adviseActivation(view: ClusterView, node: Node): readonly Advice[] {
   const command = `tscluster node update --availability active ${nodeReference(view, node)}`;
   return node.spec.Availability === 'active' ? [] : advise(`to let node ${hostnameOf(node)} take tasks`, command);
 }
 
 /** Returns one piece of advice, or none if there is no command for it. */
-export function advise(purpose: string, command: string | undefined): readonly string[] {
-  return command === undefined ? [] : [`${purpose}: ${command}`];
+export function advise(purpose: string, command: string | undefined): readonly Advice[] {
+  return command === undefined ? [] : [offerCommand(purpose, command)];
 }

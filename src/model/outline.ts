@@ -1,0 +1,49 @@
+/**
+ * A problem as people read it: one short sentence, and then the ways on. Commands are never taken
+ * from a text, since texts quote users, nodes and registries. Pure.
+ */
+
+import type { Outline, Problem, Way } from './problem.ts';
+
+/** A piece of advice. If it names commands, it has them both in its text and apart. */
+export type Advice = string | { readonly text: string; readonly ways: readonly Way[] };
+
+/** What is wrong and what to do, in the two forms that a problem has. */
+export type Advised = Required<Pick<Problem, 'text' | 'outline'>>;
+
+/** With a label before it, this fills a line of 80. */
+const summaryCharsMax = 70;
+/** Fewer words only name the subject, as in `node n1: …`. */
+const summaryWordsMin = 3;
+
+/** Returns the outline of any problem. The rest of a long summary comes before the ways on. */
+export function outlineProblem({ text, remedy, outline }: Pick<Problem, 'text' | 'remedy' | 'outline'>): Outline {
+  const { summary, ways } = outline ?? { summary: text, ways: remedy.length > 0 ? [{ text: '', steps: remedy }] : [] };
+  const end = summary.length > summaryCharsMax ? findClauseEnd(summary) : undefined;
+  if (end === undefined) return { summary, ways };
+  return { summary: summary.slice(0, end), ways: [makeWay(summary.slice(end + 2)), ...ways] };
+}
+
+/** Finds the mark that ends the first clause, outside of quotes and brackets. */
+function findClauseEnd(text: string): number | undefined {
+  return [...text.matchAll(/"[^"]*"|\([^()]*\)|([:;.]) /g)].find(
+    ({ 1: mark, index }) => mark !== undefined && text.slice(0, index).split(' ').length >= summaryWordsMin,
+  )?.index;
+}
+
+/** Makes a way whose commands run wherever the user runs commands. */
+export function makeWay(text: string, ...commands: readonly string[]): Way {
+  return { text, steps: commands.map((run) => ({ run })) };
+}
+
+/** Makes the advice to run one command. `cost` is what else that does. */
+export function offerCommand(purpose: string, command: string, cost?: string): Advice {
+  const aside = cost === undefined ? '' : ` (${cost})`;
+  return { text: `${purpose}: ${command}${aside}`, ways: [makeWay(purpose + aside, command)] };
+}
+
+/** Adds each piece of advice once, in the given order. */
+export function addAdvice(summary: string, advice: readonly Advice[]): Advised {
+  const byText = new Map(advice.map((one) => (typeof one === 'string' ? [one, [makeWay(one)]] : [one.text, one.ways])));
+  return { text: [summary, ...byText.keys()].join('; '), outline: { summary, ways: [...byText.values()].flat() } };
+}
