@@ -6,7 +6,7 @@ import { routeSettings } from './route-settings.ts';
 import { type Route, routeAddress, routesMax } from './routes.ts';
 import { ownLabels } from './service-labels.ts';
 import type { ServiceSpec } from './spec.ts';
-import { constraintsMatch } from './values/constraint.ts';
+import { matcherOf } from './values/constraint.ts';
 import type { ChangeEvent, ClusterView } from './view.ts';
 
 export interface ServedRoute extends Route {
@@ -110,14 +110,18 @@ export function changesRouting(event: ChangeEvent): boolean {
   return event.before?.spec.Labels[ownLabels.routes.name] !== event.after?.spec.Labels[ownLabels.routes.name];
 }
 
-/** Only these nodes get keys and passwords. */
-export function isProxyNode(view: ClusterView, node: Node): boolean {
+/** Compiles the test for a proxy node. Only these nodes get keys and passwords. */
+export function matchProxyNodes(view: ClusterView): (node: Node) => boolean {
   const constraints = routeSettings.nodes.read(view.cluster()?.spec.Labels);
-  return constraints.length === 0 ? node.role === 'manager' : constraintsMatch(constraints, node);
+  return constraints.length === 0 ? ({ role }) => role === 'manager' : matcherOf(constraints);
+}
+
+export function isProxyNode(view: ClusterView, node: Node): boolean {
+  return matchProxyNodes(view)(node);
 }
 
 export function proxyNodes(view: ClusterView): readonly Node[] {
-  return [...view.list('node')].filter((node) => isProxyNode(view, node));
+  return [...view.list('node')].filter(matchProxyNodes(view));
 }
 
 /** Undefined unless the secret is one line `USER:PASSWORD`. */

@@ -109,11 +109,15 @@ export class Updates {
   async #send(): Promise<void> {
     if (this.#managersChanged) this.#sendManagers();
     this.#sendNetworks();
+    const { clock, networks } = this.#options;
+    const pace = new Pace(clock);
     const sendTo = (nodeId: string) => {
       this.#sendNetworks(); // a commit may have come during a pause of this round
+      pace.spend(networks.outbox.flush(nodeId));
       this.#sendTo(nodeId);
     };
-    await new Pace(this.#options.clock).each(this.#changedNodes, sendTo, stepsPerNode);
+    await pace.each(this.#changedNodes, sendTo, stepsPerNode);
+    if (!networks.outbox.isEmpty) await networks.outbox.flushAll(pace);
   }
 
   #sendNetworks(): void {

@@ -19,6 +19,7 @@ import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import type { NetworkAck } from '../session.ts';
 import { NetworkFeed } from './feed.ts';
 import { OpenRequests } from './open-requests.ts';
+import { Outbox } from './outbox.ts';
 import { type DelayStart, StopGate } from './stop-gate.ts';
 
 export interface NetworksOptions {
@@ -50,6 +51,8 @@ interface Problems {
 }
 
 export class Networks {
+  /** What `push` has not sent yet. */
+  readonly outbox: Outbox;
   readonly #options: NetworksOptions;
   #feed: NetworkFeed;
   /** The version of the store when `load` began. */
@@ -67,6 +70,7 @@ export class Networks {
     this.#options = options;
     const { view, clock, released } = options;
     this.#feed = new NetworkFeed(view);
+    this.outbox = new Outbox(options.send);
     this.#requests = new OpenRequests(view);
     this.#gate = new StopGate({ clock, released, isBusy: (taskId) => this.#requests.delaysStop(taskId) });
   }
@@ -113,7 +117,7 @@ export class Networks {
 
   push(): void {
     const { messages, withdrawals, deactivated, activated } = this.#feed.push();
-    for (const { nodeId, sets } of messages) for (const set of sets) this.#options.send(nodeId, set);
+    this.outbox.post(messages);
     for (const taskId of activated) this.#gate.release(taskId);
     for (const withdrawal of withdrawals) this.#gate.withdrawn(withdrawal);
     for (const taskId of deactivated) {
@@ -149,6 +153,7 @@ export class Networks {
   /** A node has registered: returns everything that it needs. */
   register(nodeId: string): readonly NetworkSet[] {
     this.push();
+    this.outbox.forget(nodeId);
     const sets = this.#feed.register(nodeId);
     this.#gate.registered(nodeId);
     return sets;
@@ -157,6 +162,7 @@ export class Networks {
   /** The session of the node has ended. */
   left(nodeId: string): void {
     this.#feed.unregister(nodeId);
+    this.outbox.forget(nodeId);
     this.#gate.left(nodeId);
   }
 

@@ -1,8 +1,16 @@
 /** The sites, with their keys and passwords, and which nodes have them: proxy nodes alone. Pure. */
 import { defined } from '../../../lib/defined.ts';
 import type { ProxyRecords } from '../../../model/network.ts';
+import type { Node } from '../../../model/objects.ts';
 import type { SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
-import { changesRouting, isProxyNode, type Routing, routingOf, type ServedRoute } from '../../../model/routing.ts';
+import {
+  changesRouting,
+  isProxyNode,
+  matchProxyNodes,
+  type Routing,
+  routingOf,
+  type ServedRoute,
+} from '../../../model/routing.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isWanted } from '../../../tasks/task.ts';
@@ -18,6 +26,7 @@ export class SiteFeed {
   #trust: TrustRecord = { blocks: [], proxyProtocol: false };
   /** By node. A site that has not changed stays the same object. */
   readonly #sent = new Map<string, { readonly sites: Sites; readonly trust: TrustRecord }>();
+  #isProxy: (node: Node) => boolean = () => false;
   #hasChanged = true;
   readonly #changedNodes = new Set<string>();
 
@@ -41,7 +50,8 @@ export class SiteFeed {
     if (this.#hasChanged) this.#refresh();
     this.#hasChanged = false;
     this.#changedNodes.clear();
-    return new Map(nodeIds.filter((id) => connected.has(id)).map((id) => [id, this.#news(id)]));
+    const concerned = nodeIds.filter((id) => connected.has(id) && (this.#sent.has(id) || this.#needsSites(id)));
+    return new Map(concerned.map((id) => [id, this.#news(id)]));
   }
 
   /** All that a newly connected node gets. */
@@ -58,11 +68,16 @@ export class SiteFeed {
     const routing = routingOf(this.#view);
     this.#sites = new Map(sitesOf(routing).map((site) => [site.host, kept(this.#sites.get(site.host), site)]));
     this.#trust = kept(this.#trust, trustOf(routing));
+    this.#isProxy = matchProxyNodes(this.#view);
+  }
+
+  #needsSites(nodeId: string): boolean {
+    const node = this.#sites.size === 0 ? undefined : this.#view.get('node', nodeId);
+    return node !== undefined && this.#isProxy(node);
   }
 
   #news(nodeId: string): readonly Part[] {
-    const node = this.#sites.size === 0 ? undefined : this.#view.get('node', nodeId);
-    const isProxy = node !== undefined && isProxyNode(this.#view, node);
+    const isProxy = this.#needsSites(nodeId);
     const sites = isProxy ? this.#sites : noSites;
     const sent = this.#sent.get(nodeId);
     if (isProxy) this.#sent.set(nodeId, { sites, trust: this.#trust });
