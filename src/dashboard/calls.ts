@@ -7,9 +7,12 @@ import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { invalid, isKind } from '../lib/errors.ts';
 import type { Random } from '../lib/random.ts';
+import { formatKeep } from '../live/backups.ts';
 import type { Status } from '../live/health.ts';
 import { withoutDigest } from '../live/rows.ts';
 import { outcomeText, shortenCommit } from '../live/update-text.ts';
+import { backupSettings } from '../model/backup-settings.ts';
+import type { ApiCluster } from '../model/messages/api-types.ts';
 import { isUnderWay, moveText } from '../model/rebalancing.ts';
 import { describeSpec } from '../model/spec-diff.ts';
 import { type Action, networkNames, prepareAction } from './actions.ts';
@@ -23,6 +26,7 @@ export type Params = Readonly<Record<string, string | undefined>>;
 type Handlers = { readonly [Name in keyof Calls]: (params: Params) => Promise<Calls[Name]['result']> };
 
 const plansMax = 64;
+const requestsMax = 100;
 /** `doctor` sends packets between all nodes, so all tabs share one report for this long. */
 const reportMs = { clean: 10 * 60_000, faulty: 2 * 60_000 };
 
@@ -41,6 +45,12 @@ export function createCalls(client: Client, clock: Clock, random: Random): Handl
       const known = listKinds.find((one) => one === kind);
       if (known === undefined) throw invalid('There is no such list.');
       return lists[known](client, { now: clock.now(), measure: true });
+    },
+    backups: async () => (await client.backups.list()).toReversed(),
+    async requests() {
+      const log = await client.routes.logs().catch(unless('not_found'));
+      if (log === undefined) throw invalid('This manager keeps no log of routes: upgrade it.');
+      return { requests: log.Requests.slice(-requestsMax).reverse(), warnings: log.Warnings };
     },
     async names() {
       const all = listKinds.map(async (kind) => {
@@ -85,7 +95,17 @@ async function about(client: Client): Promise<About> {
     clusterId: Swarm.Cluster?.ID ?? '',
     canChange: accesses !== undefined,
     routes: routes?.Routes ?? [],
+    backups: Swarm.Cluster ? readBackupSettings(Swarm.Cluster) : undefined,
   };
+}
+
+function readBackupSettings({ Spec, TsCluster }: ApiCluster): About['backups'] {
+  const { backupTo, backupSchedule, backupKeep } = backupSettings;
+  const labels = Spec?.Labels;
+  const secret = backupTo.read(labels);
+  if (secret === '') return undefined;
+  if (TsCluster?.RehearsalOf !== undefined) return { secret, schedule: 'none in a rehearsal', keep: '' };
+  return { secret, schedule: `${backupSchedule.read(labels)} (UTC)`, keep: formatKeep(backupKeep.read(labels)) };
 }
 
 function unless(kind: 'not_found' | 'permission_denied') {

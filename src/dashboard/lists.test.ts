@@ -22,3 +22,16 @@ test('a volume on a node that is down is marked, has no user and offers no move'
     { canMove: false, cells: { Node: { text: 'n1', level: 'critical' }, 'Used by': '(node is down)' } },
   ]);
 });
+
+const saved = { Node: 'n1', LastBackup: '2026-01-01T03:30:00Z', Claim: { Slots: ['db.1'] } };
+
+test.each([
+  ['on a dead node', true, { ...saved, NodeDown: true }],
+  ['whose folder is missing', true, { ...saved, Claim: { State: 'missing', Slots: [] } }],
+  ['that is at hand', false, saved],
+  ['without a backup', false, { ...saved, NodeDown: true, LastBackup: undefined }],
+  ['that its task has left', false, { ...saved, NodeDown: true, Claim: undefined }],
+])('a volume %s offers a restore: %s', async (_, canRestore, copy) => {
+  const list = async () => ({ Volumes: [{ Name: 'data', Status: { Nodes: [copy] } }] });
+  expect((await lists.volumes({ volumes: { list } }, { now: 0, measure: false })).rows).toMatchObject([{ canRestore }]);
+});

@@ -6,6 +6,7 @@ import { copiesText, originText } from '../live/images.ts';
 import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
 import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
+import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 import { routesOf } from '../model/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
@@ -41,10 +42,11 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         canMove:
           copy !== undefined &&
           !copy.Mark &&
-          !copy.NodeDown &&
+          !isOutOfReach(copy) &&
           Driver === 'local' &&
           Object.keys(Options ?? {}).length === 0 &&
           Labels?.[anonymousLabel] === undefined,
+        canRestore: copy?.LastBackup !== undefined && copy.Claim !== undefined && isOutOfReach(copy),
         cells: {
           Node: copy?.NodeDown ? ({ text: copy.Node, level: 'critical' } as const) : (copy?.Node ?? ''),
           Size: { text: formatSize(copy), order: copy?.Size ?? -1 },
@@ -85,6 +87,10 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
   secrets: (client) => files(client, 'secrets'),
   configs: (client) => files(client, 'configs'),
 };
+
+function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {
+  return NodeDown === true || Claim?.State === 'missing';
+}
 
 /** Never their content. */
 async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listing> {

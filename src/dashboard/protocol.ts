@@ -3,8 +3,9 @@
 import type { Level, Status } from '../live/health.ts';
 import type { Patch } from '../live/state.ts';
 import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
+import type { BackupRun } from '../model/messages/backups.ts';
 import type { ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
-import type { ApiRoute } from '../model/messages/routes.ts';
+import type { ApiLoggedRequest, ApiRoute } from '../model/messages/routes.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
 import type { Problem } from '../model/problem.ts';
 import type { FieldChange } from '../model/spec-diff.ts';
@@ -49,6 +50,8 @@ export interface Listing {
     /** By heading. */
     readonly cells: Readonly<Record<string, Cell | string>>;
     readonly canMove?: boolean;
+    /** The volume's files are out of reach, and it has a backup. */
+    readonly canRestore?: boolean;
   }[];
   readonly notes: readonly Status[];
 }
@@ -60,6 +63,8 @@ export interface About {
   /** False with read-only access. */
   readonly canChange: boolean;
   readonly routes: readonly ApiRoute[];
+  /** Undefined: none are set up. `secret` is a name. */
+  readonly backups: { readonly secret: string; readonly schedule: string; readonly keep: string } | undefined;
 }
 
 /** What an action would do. Nothing has changed yet. */
@@ -106,6 +111,13 @@ export interface Calls {
   /** Repeats a recent report, unless that is the one made at `not`. */
   doctor: { params: { not: string }; result: { readonly at: number; readonly problems: readonly Problem[] } };
   list: { params: { kind: ListKind }; result: Listing };
+  /** Newest first. It is not among the lists, so that a search does not open the repository. */
+  backups: { params: Record<string, never>; result: readonly BackupRun[] };
+  /** Of all routes, newest first. */
+  requests: {
+    params: Record<string, never>;
+    result: { readonly requests: readonly ApiLoggedRequest[]; readonly warnings: readonly string[] };
+  };
   /** Of the rows of all lists. */
   names: { params: Record<string, never>; result: readonly { readonly kind: ListKind; readonly name: string }[] };
   /** The moves of tasks or volumes that are under way or have failed. */

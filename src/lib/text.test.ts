@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ClusterError } from './errors.ts';
-import { printable, quote } from './text.ts';
+import { asSentence, printable, quote } from './text.ts';
 
 test('printable text contains no terminal control sequences', () => {
   expect(printable('a\u001b[2Jb\u009b1mc\u007f\u202ed é 漢 🚀')).toBe('a\\u001b[2Jb\\u009b1mc\\u007f\\u202ed é 漢 🚀');
@@ -13,4 +13,10 @@ test('an error quotes no more than people read', () => {
 test('a quotation is one short line', () => {
   expect(quote('a "b"\n')).toBe(String.raw`"a \"b\"\n"`);
   expect(quote('x'.repeat(1_000_000))).toBe(`"${'x'.repeat(60)}…"`);
+});
+
+test('a sentence gets a capital, but a name, an image or a URL at its start does not', () => {
+  expect(['node n1 is down', 'failed: no space'].map(asSentence)).toEqual(['Node n1 is down', 'Failed: no space']);
+  for (const text of ['app_db.1 waits', 'nginx:1.27 is missing', 'http://a.localhost is down'])
+    expect(asSentence(text)).toBe(text);
 });

@@ -17,9 +17,9 @@ export function printableText(text: string): string {
   return text.replaceAll('\r\n', '\n').replace(unprintable, (mark) => ('\t\n'.includes(mark) ? mark : printable(mark)));
 }
 
-/** Begins with a capital, unless it begins with a name such as `app_db.1`. */
+/** Begins with a capital, unless it begins with a URL or a name such as `app_db.1`. */
 export function asSentence(text: string): string {
-  return text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase());
+  return text.replace(/^[a-z](?=[a-z]*[,:]?\s)/, (first) => first.toUpperCase());
 }
 
 /** Quotes, escapes and truncates text for use in a message. */

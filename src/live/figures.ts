@@ -46,7 +46,7 @@ export function gauge(used: number, total: number, text: string): Gauge {
 /** What is not reported is absent. A disk is full when its node warns of it. */
 export function gaugesOf({ cores, memoryBytes }: Amount, rates: UsageRates | undefined): Gauges {
   if (rates === undefined) return {};
-  const CPU = gauge(rates.cpus, cores, `${percent(rates.cpus)} / ${Math.round(cores * 100)}%`);
+  const CPU = gauge(rates.cpus, cores, `${rates.cpus.toFixed(2)} / ${coresText(cores)}`);
   const Memory = gauge(rates.memoryBytes, memoryBytes, `${binarySize(rates.memoryBytes)} / ${binarySize(memoryBytes)}`);
   if (rates.disk === undefined) return { CPU, Memory };
   const { totalBytes, freeBytes } = rates.disk;

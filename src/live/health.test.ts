@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nodeStatus } from './health.ts';
+import { nodeStatus, taskStatus } from './health.ts';
 
 test.each([
   ['n1', 'Draining'],
@@ -7,4 +7,15 @@ test.each([
 ])('a node without tasks, while services need the data of %s, is %s', (id, text) => {
   const node = { id: 'n1', state: 'ready', availability: 'drain', manager: '' };
   expect(nodeStatus(node, [], [{ code: 'drain-unfinished', subject: { id } }]).text).toBe(text);
+});
+
+test.each([
+  ['shutdown', 1, 'Replaced'],
+  ['shutdown', 2, 'Unknown'],
+  ['running', 1, 'Unknown'],
+])('on a dead node, web.1 with the desired state %s and a newer web.%i is %s', (desired, slot, text) => {
+  const task = { serviceId: 'web', slot: 1, nodeId: 'n1', state: 'running', desired, createdAt: 1 };
+  const newer = { ...task, slot, nodeId: 'n2', desired: 'running', createdAt: 2 };
+  const state = { nodes: new Map([['n1', { state: 'down' }]]), tasks: new Map(Object.entries({ task, newer })) };
+  expect(taskStatus(task, state).text).toBe(text);
 });

@@ -3,7 +3,7 @@
 import { asSentence, capitalize, plural } from '../lib/text.ts';
 import type { Problem } from '../model/problem.ts';
 import { isFault, undrainedCode, worstFirst } from '../model/problem.ts';
-import { followsFailure, hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
+import { followsFailure, hasEnded, hasFailed, isReplaced, isStopping, sortedByName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
 /** `busy` passes by itself. `idle` is neither good nor bad. */
@@ -72,7 +72,8 @@ export function nodeStatus(
 export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Status {
   const text = capitalize(task.state);
   if (hasEnded(task)) return { level: hasFailed(task) ? 'critical' : 'idle', text };
-  if (nodes.get(task.nodeId)?.state === 'down') return { level: 'warning', text: 'Unknown' };
+  if (nodes.get(task.nodeId)?.state === 'down')
+    return isReplaced(tasks, task) ? { level: 'idle', text: 'Replaced' } : { level: 'warning', text: 'Unknown' };
   if (isStopping(task)) return { level: 'busy', text: 'Stopping' };
   if (task.state === 'running') return { level: 'ok', text };
   if (task.desired === 'ready' && followsFailure(tasks, task)) return { level: 'warning', text: 'Restarting' };

@@ -69,6 +69,13 @@ export function followsFailure(tasks: ClusterState['tasks'], task: TaskRow): boo
   return currentTasks(slot).some(hasFailed);
 }
 
+/** Says whether the managers have given the task up, and its slot has a newer one. */
+export function isReplaced(tasks: ClusterState['tasks'], task: TaskRow): boolean {
+  const isSuccessor = (other: TaskRow) =>
+    other.serviceId === task.serviceId && other.createdAt > task.createdAt && slotKey(other) === slotKey(task);
+  return isStopping(task) && [...tasks.values()].some(isSuccessor);
+}
+
 /** Why a task is still on a node that drains. */
 export function drainBlocker({ tasks, nodes }: ClusterState, task: TaskRow): string {
   if (nodes.get(task.nodeId)?.state === 'down') return 'The node is down and cannot confirm that it has stopped.';

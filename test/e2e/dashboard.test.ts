@@ -1,8 +1,9 @@
-/** The dashboard's shell, logs, usage, images and read-only access on a real host. */
+/** The dashboard's shell, logs, usage, images, backups and read-only access on a real host. */
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { envText, password } from './backup-site.ts';
 import {
   click,
   hasBrowser,
@@ -102,6 +103,17 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'images');
   });
 
+  test('a backup appears with its settings', async () => {
+    const host = hosts.host(1);
+    const env = envText({ RESTIC_REPOSITORY: join(hosts.dir, 'offsite'), RESTIC_PASSWORD: password });
+    await host.ok(['secret', 'create', 'offsite', '-'], env);
+    await host.ok(['update', '--backup-to', 'offsite', '--backup-keep', '3d']);
+    const [, id] = /backup (\S+) is complete/.exec(await host.ok(['backups', 'run']));
+    await click(page, 'link', 'Backups');
+    await sees(page.getByRole('row', { name: id }), 'Complete');
+    await sees(region(page, 'Settings'), '3d');
+  });
+
   test('read-only access sees the screens, and is offered no action and no shell', async () => {
     const { socket } = hosts.host(1);
     const world = { env: { TSCLUSTER_HOST: `unix://${socket}` }, cwd: hosts.dir };
@@ -116,6 +128,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       ['Overview', 'Fullest disk'],
       ['Nodes', 'Manager, leader'],
       ['Networks', 'overlay'],
+      ['Backups', 'cannot open the repository'],
       ['Services', 'nginx'],
       ['web', 'web.1'],
       ['web.1', 'Timeline'],

@@ -8,6 +8,35 @@ import { realClock, realRandom } from '../../src/lib/real.ts';
 import { apiNode, apiService, apiTask, MemorySource } from '../../src/live/testing/source.ts';
 import { noUsage } from '../../src/model/messages/usage.ts';
 
+const formatHoursAgo = (hours: number) => new Date(Date.now() - hours * 3_600_000).toISOString();
+const database = { Name: 'shop_data', Node: 'n99', Slots: ['shop_db.1'], Size: 2.1e9, PausedMs: 400 };
+const uploads = { Name: 'shop_uploads', Node: 'n2', Slots: ['shop_files.1'], Size: 6e8, PausedMs: 1_200 };
+const runs = [
+  { ID: '5c0e91ab', CreatedAt: formatHoursAgo(54), Size: 2.7e9, Failed: 0, Volumes: [database, uploads] },
+  { ID: 'd27f3a40', CreatedAt: formatHoursAgo(30), Size: 2.7e9, Failed: 0, Volumes: [database, uploads] },
+  { ID: '81b6c7e2', CreatedAt: formatHoursAgo(6), Size: 6e8, Failed: 1, Volumes: [uploads] },
+];
+const lostCopy = {
+  Node: 'n99',
+  NodeDown: true,
+  Size: -1,
+  Claim: { Slots: database.Slots },
+  LastBackup: formatHoursAgo(30),
+};
+const lostVolume = { Name: database.Name, Driver: 'local', Status: { Nodes: [lostCopy] } };
+const request = {
+  Time: formatHoursAgo(0),
+  Client: '203.0.113.7',
+  Method: 'GET',
+  Host: 'shop.example.com',
+  DurationMs: 12,
+};
+const requests = [
+  { ...request, Path: '/', Status: 200, Task: 'app1.4' },
+  { ...request, Path: '/favicon.ico', Status: 404, Task: 'app1.9' },
+  { ...request, Path: '/cart', Status: 503, Reason: 'no task accepts a connection' },
+];
+
 export async function largeDashboard() {
   const source = new MemorySource();
   const task = (at: number, state?: string) =>
@@ -29,6 +58,12 @@ export async function largeDashboard() {
   const routes = [
     { ...route, URL: 'https://shop.example.com', Certificate, Answers: { '2xx': 310, '5xx': 2 } },
     { ...route, URL: 'https://new.example.com', Pending: true },
+    {
+      ...route,
+      URL: 'https://staging.shop.example.com/api',
+      Certificate,
+      Answers: { '2xx': 120_310, '3xx': 4_077, '4xx': 1_290, '5xx': 12 },
+    },
   ];
   const sicken = () => {
     const Resources = { NanoCPUs: 4e9, MemoryBytes: 2 ** 33 };
@@ -58,13 +93,22 @@ export async function largeDashboard() {
       isMeasured: true,
     });
   };
+  const backups = { list: async () => runs };
   const connect = () =>
     Object.assign(createClient({ socketPath: '/nonexistent' }), {
       nodes,
       services,
       tasks,
-      info: async () => ({ Name: 'n1', Swarm: { Cluster: { ID: 'made-up' } } }),
-      routes: { list: async () => ({ Routes: routes, Warnings: [] }) },
+      info: async () => ({
+        Name: 'n1',
+        Swarm: { Cluster: { ID: 'made-up', Spec: { Labels: { 'tscluster.backup-to': 'offsite' } } } },
+      }),
+      routes: {
+        list: async () => ({ Routes: routes, Warnings: [] }),
+        logs: async () => ({ Requests: requests, Warnings: [] }),
+      },
+      backups,
+      volumes: { list: async () => ({ Volumes: [lostVolume] }), moves: async () => [] },
       access: { list: async () => [] },
       usage: async () => usage,
       doctor: async () => ({ problems: [...findings] }),
@@ -79,7 +123,7 @@ export async function largeDashboard() {
     source.put('task', task(at, 'failed'));
     await drawn(page, `[title="app0.${at + 1}: Failed"]`);
   };
-  return { dashboard, fail, sicken };
+  return { dashboard, fail, sicken, backups };
 }
 
 /**

@@ -78,7 +78,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await host.ok(['stack', 'deploy', '-d', '-c', join(projectDir, 'test/fixtures/shop.yml'), 'shop']);
     await sees(page, 'All is well: 5 services on 5 nodes.');
     await expect.poll(() => page.getByRole('link', { name: ': Running' }).count(), { timeout: 60_000 }).toBe(30);
-    await sees(region(page, 'Usage'), /\d% \/ \d+00%/);
+    await sees(region(page, 'Usage'), /\d \/ \d+ cores?/);
     await sees(region(page, 'Addresses'), /shop.localhost.*\/api/);
     await sees(region(page, 'Addresses'), 'shop_web');
     await sees(region(page, 'Recent changes'), 'Created');
@@ -187,6 +187,12 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, name.toLowerCase());
   });
 
+  test('a cluster without backups says how to set them up', async () => {
+    await click(page, 'link', 'Backups');
+    await sees(region(page, 'Set up backups'), 'tscluster update --backup-to offsite');
+    await screenshot(page, 'no-backups');
+  });
+
   test('lists sort and filter, and the search leads into them', async () => {
     await click(page, 'link', 'Services');
     await click(page, 'button', 'Tasks');
@@ -255,7 +261,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(page.getByRole('table', { name: 'Services' }), 'MiB');
     await screenshot(page, 'services');
     await page.keyboard.press('3');
-    for (const text of [/\d% \/ \d+00%/, /(128|256|384)MiB reserved/]) await sees(page, text);
+    for (const text of [/\d \/ \d+ cores?/, /(128|256|384)MiB reserved/]) await sees(page, text);
     await screenshot(page, 'nodes');
     await page.keyboard.press('5');
     await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), /socket.*@n1/);
@@ -305,6 +311,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       'Networks',
       'Secrets',
       'Configs',
+      'Backups',
       'Activity',
       'Stacks',
       'Services',
@@ -487,18 +494,50 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await expect
       .poll(() => wide.locator('.troubles code').allInnerTexts())
       .toEqual(['n99# systemctl start tscluster', 'n7# ufw allow 4789/udp']);
+    await wide.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+    await click(wide.locator('.troubles'), 'button', 'Copy');
+    await sees(wide.locator('.troubles'), 'Copied');
+    expect(await wide.evaluate('navigator.clipboard.readText()')).toBe('systemctl start tscluster');
     await sees(wide.locator('[aria-label="n6"]'), 'CPU, Disk full');
     await screenshot(wide, 'large');
     const colours = `[...document.querySelectorAll('.service-list .tile')].map((tile) => getComputedStyle(tile).backgroundColor)`;
     expect(new Set((await wide.evaluate<string[]>(colours)).slice(0, 18)).size).toBe(18);
     await wide.keyboard.press('3');
     await click(wide, 'button', 'Disk');
-    await sees(wide.locator('tbody tr:first-child .critical'), '396.00% / 400% full');
+    await sees(wide.locator('tbody tr:first-child .critical'), '3.96 / 4 cores full');
     await wide.keyboard.press('6');
     await sees(wide.getByRole('row', { name: 'shop.example.com' }), "Let's Encrypt, until 2099-03-01");
+    await expect.poll(() => wide.locator('[data-heading="Status"]').allInnerTexts()).toEqual(['503', '404', '200']);
+    const heights = await wide.locator('.site').evaluateAll((sites) => sites.map((site) => site.clientHeight));
+    expect(new Set(heights).size, 'no address takes a second line').toBe(1);
     await screenshot(wide, 'routes');
     await click(wide, 'button', 'Search');
     await wide.getByRole('combobox').fill('8080');
     await sees(wide.getByRole('option'), 'app7');
+    await wide.close();
+  });
+
+  test('backups show by volume and by run, a lost volume offers its restore, and a dead repository says why', async () => {
+    const large = await largeDashboard();
+    onTestFinished(() => large.dashboard.close());
+    const wide = await newPage(browser, errors);
+    await wide.goto(large.dashboard.newLink());
+    await click(wide.locator('.sidebar'), 'link', 'Backups');
+    await wide.getByRole('row', { name: 'shop_data 30 h ago shop_db.1 n99 2.1GB 2' }).waitFor();
+    await sees(region(wide, 'Runs').locator('tbody tr:first-child'), '1 not saved');
+    await sees(region(wide, 'Settings'), '30 3 * * * (UTC)');
+    await screenshot(wide, 'backups');
+    await wide.setViewportSize({ width: 375, height: 720 });
+    expect(await wide.evaluate('document.documentElement.scrollWidth')).toBe(375);
+    await screenshot(wide, 'phone-backups');
+    await wide.setViewportSize({ width: 1280, height: 720 });
+    await wide.keyboard.press('7');
+    await click(wide.getByRole('row', { name: 'node is down' }), 'button', 'Restore…');
+    await sees(wide.getByRole('dialog'), 'tscluster volume restore shop_data');
+    await screenshot(wide, 'restore');
+    await click(wide, 'button', 'Close');
+    large.backups.list = () => Promise.reject(new Error('wrong password'));
+    await click(wide, 'link', 'Backups');
+    await sees(wide.getByRole('alert'), 'The repository could not be read: wrong password');
   });
 });

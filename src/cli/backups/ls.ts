@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { humanSize } from '../../lib/text.ts';
+import { formatLongestPause, formatOutcome } from '../../live/backups.ts';
 import type { BackupOfVolume, BackupRun } from '../../model/messages/backups.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -72,15 +73,14 @@ function columns(now: number, isOneVolume: boolean): Column<Row>[] {
     shown,
     value,
   });
-  const pause = ({ volumes }: Row) => `${(Math.max(0, ...volumes.map(({ PausedMs }) => PausedMs)) / 1000).toFixed(1)}s`;
   return [
     column('ID', 'ID', ({ run }) => run.ID),
     column('CreatedSince', 'CREATED', ({ run }) => ago(run.CreatedAt, now)),
     column('CreatedAt', 'CREATED AT', ({ run }) => run.CreatedAt, false),
-    column('Status', 'STATUS', ({ run }) => (run.Failed === 0 ? 'complete' : `${run.Failed} not saved`), !isOneVolume),
+    column('Status', 'STATUS', ({ run }) => formatOutcome(run), !isOneVolume),
     column('Volumes', 'VOLUMES', ({ volumes }) => volumes.length, !isOneVolume),
     column('Node', 'NODE', ({ volumes }) => [...new Set(volumes.map(({ Node }) => Node))].join(', '), isOneVolume),
     column('Size', 'SIZE', ({ size }) => humanSize(size)),
-    column('Pause', isOneVolume ? 'PAUSE' : 'LONGEST PAUSE', pause),
+    column('Pause', isOneVolume ? 'PAUSE' : 'LONGEST PAUSE', ({ volumes }) => formatLongestPause(volumes)),
   ];
 }

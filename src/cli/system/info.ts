@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiCluster, ApiInfo } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
+import { formatKeep } from '../../live/backups.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import { tunnelPort } from '../../model/data-path.ts';
 import { changedSettings } from '../cluster/changed-settings.ts';
@@ -69,8 +70,8 @@ function backupsText({ Spec, TsCluster }: ApiCluster): string {
   const { backupTo, backupSchedule, backupKeep } = backupSettings;
   if (backupTo.read(labels) === '') return '';
   if (TsCluster?.RehearsalOf !== undefined) return row('Backups', `secret ${backupTo.read(labels)}, read-only`, 1);
-  const keep = Object.entries(backupKeep.read(labels)).map(([unit, count]) => `${count}${unit}`);
-  const text = `secret ${backupTo.read(labels)}, schedule "${backupSchedule.read(labels)}" (UTC), keep ${keep.join()}`;
+  const keep = formatKeep(backupKeep.read(labels));
+  const text = `secret ${backupTo.read(labels)}, schedule "${backupSchedule.read(labels)}" (UTC), keep ${keep}`;
   return row('Backups', text, 1);
 }
 

@@ -8,7 +8,8 @@ import { AboutContext, useCall, useCluster, useTick, useWindowEvent } from './ho
 import { Badge, Empty, Header } from './parts/basics.tsx';
 import { Events } from './parts/events.tsx';
 import { Search } from './parts/search.tsx';
-import { ListScreen, VolumesScreen } from './screens/lists.tsx';
+import { BackupsScreen } from './screens/backups.tsx';
+import { ListScreen, RoutesScreen, VolumesScreen } from './screens/lists.tsx';
 import { NodeScreen, NodesScreen } from './screens/nodes.tsx';
 import { Overview } from './screens/overview.tsx';
 import { ServiceScreen } from './screens/service.tsx';
@@ -27,6 +28,7 @@ const sections = [
   { path: 'networks', name: 'Networks', icon: 'M6 2h4v3H6zM2 11h4v3H2zM10 11h4v3h-4zM8 5v3M4 11V8h8v3' },
   { path: 'secrets', name: 'Secrets', icon: 'M3.5 7h9v7h-9zM5.5 7V4.5a2.5 2.5 0 015 0V7' },
   { path: 'configs', name: 'Configs', icon: 'M3.5 2h6l3 3v9h-9zM6 8h4M6 11h4' },
+  { path: 'backups', name: 'Backups', icon: 'M2.5 9a5.6 5.6 0 10.6-3.5M2.5 2.5v3.2h3.2M8 5.5v3l2 1' },
 ];
 
 export function App() {
@@ -63,7 +65,7 @@ export function App() {
           >
             <Icon path={icon} />
             {name}
-            <kbd aria-hidden="true">{at < 9 && at + 1}</kbd>
+            <kbd aria-hidden="true">{at < 9 && `key ${at + 1}`}</kbd>
           </a>
         ))}
         {state.loaded && <Connection isLive={state.error === ''} about={about} />}
@@ -111,8 +113,10 @@ function Screen({ state, section, id, tab }: { state: ClusterState; section: str
   const [service, task, node] = [state.services.get(id), state.tasks.get(id), state.nodes.get(id)];
   const kind = listKinds.find((one) => one === section);
   if (kind === 'volumes') return <VolumesScreen state={state} filter={decoded(id)} />;
+  if (kind === 'routes') return <RoutesScreen filter={decoded(id)} />;
   if (kind !== undefined) return <ListScreen kind={kind} filter={decoded(id)} />;
   if (section === '') return <Overview state={state} />;
+  if (section === 'backups') return <BackupsScreen state={state} />;
   if (section === 'activity')
     return (
       <>

@@ -2,15 +2,13 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { asSentence, plural } from '../../../lib/text.ts';
+import { plural } from '../../../lib/text.ts';
 import { allProblems, health, problemStatus, quorumText } from '../../../live/health.ts';
 import type { ClusterState } from '../../../live/state.ts';
-import { isFault, type Problem, stepText, withMeasured } from '../../../model/problem.ts';
-import { linkTo } from '../format.ts';
+import { isFault, type Problem, withMeasured } from '../../../model/problem.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Ago, Badge } from './basics.tsx';
-
-const problemsStep = 6;
+import { ProblemList } from './problems.tsx';
 
 /** Read-only access may not run `doctor`. */
 export function Health({ state }: { state: ClusterState }) {
@@ -45,7 +43,6 @@ function Problems({
   measured: readonly Problem[];
   children?: ComponentChildren;
 }) {
-  const [shown, setShown] = useState(problemsStep);
   const problems = withMeasured(allProblems(state), measured);
   const faults = problems.filter(isFault);
   const running = [...state.services.values()].reduce((sum, service) => sum + service.running, 0);
@@ -64,38 +61,7 @@ function Problems({
         </div>
         <p class="muted">{isLive && children}</p>
       </header>
-      {problems.length > 0 && (
-        <section class="troubles" aria-label="Problems">
-          <ol>{problems.slice(0, shown).map(item)}</ol>
-          {problems.length > shown && (
-            <button type="button" onClick={() => setShown(problems.length)}>
-              Show {problems.length - shown} more
-            </button>
-          )}
-        </section>
-      )}
+      <ProblemList problems={problems} />
     </>
-  );
-}
-
-function item(problem: Problem) {
-  const { subject, text, remedy } = problem;
-  const status = problemStatus(problem);
-  const href = subject.kind === 'cluster' ? '#/nodes' : linkTo(subject.kind, subject.id);
-  return (
-    <li class={`notice ${status.level}`}>
-      <div>
-        <a class="name" href={href}>
-          {subject.name}
-        </a>
-        <Badge status={status} />
-      </div>
-      <div>
-        <p>{asSentence(text)}</p>
-        {remedy.map(stepText).map((line) => (
-          <code key={line}>{line}</code>
-        ))}
-      </div>
-    </li>
   );
 }

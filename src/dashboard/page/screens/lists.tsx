@@ -4,9 +4,11 @@ import { capitalize } from '../../../lib/text.ts';
 import { sortedByName } from '../../../live/select.ts';
 import type { ClusterState } from '../../../live/state.ts';
 import type { Listing, ListKind } from '../../protocol.ts';
-import { useCall, useTick } from '../hooks.ts';
+import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
 import { Notes, Problem, Site } from '../parts/basics.tsx';
+import { Restore } from '../parts/commands.tsx';
+import { Requests } from '../parts/requests.tsx';
 import { List } from '../parts/table.tsx';
 
 type Row = Listing['rows'][number];
@@ -28,7 +30,7 @@ export function ListScreen({ kind, filter, revision, notes, action }: Props) {
   const columns = {
     Name: ({ name }: Row) => ({
       text: name,
-      view: <strong class="wrap">{kind === 'routes' ? <Site url={name} /> : name}</strong>,
+      view: <strong class="whole">{kind === 'routes' ? <Site url={name} /> : name}</strong>,
     }),
     ...Object.fromEntries(Object.keys(rows[0]?.cells ?? {}).map((key) => [key, (row: Row) => row.cells[key] ?? ''])),
   };
@@ -41,13 +43,24 @@ export function ListScreen({ kind, filter, revision, notes, action }: Props) {
   );
 }
 
+export function RoutesScreen({ filter }: { filter: string }) {
+  const routes = useAbout()?.routes ?? [];
+  return (
+    <>
+      <ListScreen kind="routes" filter={filter} />
+      {routes.length > 0 && <Requests />}
+    </>
+  );
+}
+
 export function VolumesScreen({ state, filter }: { state: ClusterState; filter: string }) {
   const [asked, setAsked] = useState(0);
   const notes = useCall('moves', { of: 'volumes' }, `${useTick(2_000)} ${asked}`).data;
   const nodes = sortedByName(state.nodes.values()).filter(
     (one) => one.state === 'ready' && one.availability === 'active',
   );
-  const action = ({ name, cells, canMove }: Row) => {
+  const action = ({ name, cells, canMove, canRestore }: Row) => {
+    if (canRestore) return <Restore volume={name} />;
     const choices = nodes.flatMap((node) => (node.name === cells['Node'] ? [] : node.name));
     if (!canMove || choices[0] === undefined) return null;
     const field = { label: 'To node', value: choices[0], choices };
@@ -56,7 +69,7 @@ export function VolumesScreen({ state, filter }: { state: ClusterState; filter: 
   return (
     <ListScreen
       kind="volumes"
-      revision={`${asked} ${notes?.length ?? 0}`}
+      revision={`${asked} ${notes?.length ?? 0} ${nodes.length}`}
       filter={filter}
       notes={notes}
       action={action}

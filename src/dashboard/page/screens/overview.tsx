@@ -2,7 +2,7 @@
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { groupBy } from '../../../lib/group-by.ts';
-import { coresText, fullText, gaugesOf, resources } from '../../../live/figures.ts';
+import { fullText, gaugesOf, resources } from '../../../live/figures.ts';
 import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../live/health.ts';
 import { currentTasks, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
@@ -16,6 +16,7 @@ import { Meter } from '../parts/usage.tsx';
 
 const tilesMax = 500;
 const addressesMax = 8;
+const legend = { ok: 'Running', busy: 'Changing', warning: 'Waiting or unknown', critical: 'Failed', idle: 'Replaced' };
 /** None is red or amber, which mean trouble, or the grey of the legend. */
 const palette = [0.66, 0.83, 0.5].flatMap((light) =>
   [255, 160, 345, 118, 302, 208].map((hue) => `oklch(${light} 0.13 ${hue})`),
@@ -64,8 +65,11 @@ export function Overview({ state }: { state: ClusterState }) {
             )}
           </div>
           <p class="legend muted" aria-hidden="true">
-            <i class="tile ok" /> Running <i class="tile busy" /> Changing <i class="tile warning" /> Waiting{' '}
-            <i class="tile critical" /> Failed
+            {Object.entries(legend).map(([level, text]) => (
+              <span key={level}>
+                <i class={`tile ${level}`} /> {text}
+              </span>
+            ))}
           </p>
         </Section>
         <Addresses state={state} />
@@ -88,7 +92,7 @@ function Totals({ nodes, usage }: { nodes: readonly NodeRow[]; usage: ClusterUsa
     .map(({ name, capacity, rates }) => ({ name, Disk: gaugesOf(capacity, rates).Disk }))
     .sort((a, b) => (b.Disk?.share ?? 0) - (a.Disk?.share ?? 0));
   const titles = {
-    CPU: used ? `CPU: ${coresText(sum('cores'))}` : 'CPU',
+    CPU: 'CPU',
     Memory: 'Memory',
     Disk: `Fullest disk: ${fullest?.name}`,
   };
@@ -117,7 +121,7 @@ function Addresses({ state: { services } }: { state: ClusterState }) {
       {all.length === 0 && <Empty>No routes or published ports.</Empty>}
       <ul class="service-list">
         {all.slice(0, addressesMax).map(({ address, id }) => (
-          <li key={address + id} class="spread">
+          <li key={address + id} class="spread address">
             <Site url={address} />
             <span class="muted wrap">
               <Link kind="service" to={services.get(id)} />

@@ -1,6 +1,6 @@
 import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize } from '../../../lib/text.ts';
-import { isTrouble, problemStatus, replicasText, serviceStatus } from '../../../live/health.ts';
+import { isTrouble, replicasText, serviceStatus } from '../../../live/health.ts';
 import { scheduleText } from '../../../live/schedule.ts';
 import { hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
@@ -10,10 +10,11 @@ import { clock } from '../clock.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Ago, Facts, Header, Notes, Problem, Section, Site, Tabs } from '../parts/basics.tsx';
+import { Ago, Facts, Header, Problem, Section, Site, Tabs } from '../parts/basics.tsx';
 import { Definition, Revisions, Runs } from '../parts/definition.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
+import { ProblemList } from '../parts/problems.tsx';
 import { Failure, TaskTable, Waiting } from '../parts/tasks.tsx';
 import { Usage } from '../parts/usage.tsx';
 
@@ -71,6 +72,7 @@ function Summary({ state, service, tasks, data }: Props & { tasks: TaskRow[]; da
     data?.currentTaskIds.includes(id) && (isTrouble(serviceStatus(service)) || clock.now() - since < recentMs);
   return (
     <>
+      <ProblemList problems={service.problems} />
       <Failures title="Failures" state={state} failures={failures.filter(matters)} />
       {data && <Rollout service={service} upToDate={data.upToDate} />}
       {data && <Pending state={state} explanation={data.explanation} />}
@@ -116,33 +118,18 @@ function Rollout({ service: { update, desired }, upToDate }: { service: ServiceR
   );
 }
 
-function Pending({
-  state,
-  explanation: { ID: serviceId, Tasks },
-}: {
-  state: ClusterState;
-  explanation: ServiceExplanation;
-}) {
-  const problems = state.services.get(serviceId)?.problems ?? [];
+function Pending({ state, explanation: { Tasks } }: { state: ClusterState; explanation: ServiceExplanation }) {
   const waiting = Tasks.filter(({ ID, WaitsFor }) => {
     const task = state.tasks.get(ID);
     return WaitsFor !== '' && task !== undefined && !hasEnded(task);
   });
+  if (waiting.length === 0) return null;
   return (
-    <>
-      {problems.length > 0 && (
-        <Section title="Problems">
-          <Notes notes={problems.map((one) => ({ ...problemStatus(one), text: one.text }))} />
-        </Section>
-      )}
-      {waiting.length > 0 && (
-        <Section title="Pending">
-          {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
-            <Waiting key={reason} tasks={tasks} />
-          ))}
-        </Section>
-      )}
-    </>
+    <Section title="Pending">
+      {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
+        <Waiting key={reason} tasks={tasks} />
+      ))}
+    </Section>
   );
 }
 

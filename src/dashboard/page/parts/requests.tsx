@@ -1,0 +1,39 @@
+/** The newest requests that the proxies have answered, as `route logs` lists them. */
+
+import type { Level } from '../../../live/health.ts';
+import { timeText } from '../format.ts';
+import { useCall, useTick } from '../hooks.ts';
+import { Problem, Section } from './basics.tsx';
+import { Table } from './table.tsx';
+
+export function Requests() {
+  const { data, error } = useCall('requests', {}, useTick(10_000));
+  return (
+    <Section title="Recent requests">
+      <Problem text={error} />
+      {data?.warnings.map((text) => (
+        <Problem key={text} text={text} />
+      ))}
+      {data && (
+        <Table
+          label="Recent requests"
+          rows={data.requests.map((request, at) => ({ ...request, id: `${at}` }))}
+          columns={{
+            Request: ({ Method, Host, Path }) => `${Method} ${Host}${Path}`,
+            Status: ({ Status }) => ({ text: `${Status}`, order: Status, level: rateStatus(Status) }),
+            'Answered by': ({ Task = 'the proxy', Reason }) => (Reason === undefined ? Task : `${Task} (${Reason})`),
+            Duration: ({ DurationMs }) => ({ text: `${DurationMs}ms`, order: DurationMs }),
+            Client: ({ Client }) => Client,
+            Time: ({ Time }) => ({ text: timeText(Date.parse(Time)), order: Date.parse(Time) }),
+          }}
+        />
+      )}
+    </Section>
+  );
+}
+
+/** Gives an HTTP status its colour. A client's mistake is no trouble of the cluster. */
+function rateStatus(status: number): Level {
+  if (status >= 500) return 'critical';
+  return status >= 100 && status < 400 ? 'ok' : 'idle';
+}

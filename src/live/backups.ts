@@ -1,0 +1,19 @@
+/** Backups in the words that the CLI and the dashboard share. Pure. */
+
+import type { Keep } from '../model/backup-settings.ts';
+import type { BackupOfVolume, BackupRun } from '../model/messages/backups.ts';
+
+export function formatOutcome({ Failed }: BackupRun): string {
+  return Failed === 0 ? 'complete' : `${Failed} not saved`;
+}
+
+export function formatLongestPause(volumes: readonly BackupOfVolume[]): string {
+  return `${(Math.max(0, ...volumes.map(({ PausedMs }) => PausedMs)) / 1000).toFixed(1)}s`;
+}
+
+/** Writes the rules as `--backup-keep` takes them: `7d,8w`. */
+export function formatKeep(keep: Keep): string {
+  return Object.entries(keep)
+    .map(([unit, count]) => `${count}${unit}`)
+    .join();
+}
