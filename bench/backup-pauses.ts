@@ -12,8 +12,11 @@ import { realClock } from '../src/lib/real.ts';
 import { settleMs } from '../src/worker/storage/changed-files.ts';
 import { Volumes } from '../src/worker/storage/volumes.ts';
 import { must, until } from '../test/e2e/hosts.ts';
+import { judge, median } from './swarm/report.ts';
 
 const rounds = 3;
+/** Without reflinks, the goal is the time of `cp -a`. */
+const reflinkGoalSeconds = 2;
 const data = 'disk/data/_data';
 const asPostgres = 'setpriv --reuid=postgres --regid=postgres --clear-groups';
 
@@ -160,5 +163,7 @@ async function measurePostgres(disk: Disk, { type, checkpoint, pause }: Database
   const size = await gbOf(data);
   const what = `PostgreSQL of ${size.toFixed(1)} GB on ${type}, of which ${changedGb.toFixed(1)} GB change`;
   const room = `room for ${(Math.max(...rooms) / size).toFixed(2)} copies`;
-  console.log(`${what}: pause ${spread(pauses)}; cp -a of those ${spread(copies)}; ${room}`);
+  const goalSeconds = type === 'ext4' ? (median(copies) ?? 0) : reflinkGoalSeconds;
+  const verdict = judge(median(pauses) ?? 0, 'less', goalSeconds);
+  console.log(`${what}: pause ${spread(pauses)}, ${verdict}; cp -a of those ${spread(copies)}; ${room}`);
 }

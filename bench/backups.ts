@@ -7,7 +7,7 @@ import { pauseOfPostgres, pauseWithFiles } from './backup-pauses.ts';
 import { transfers } from './backup-transfers.ts';
 
 const rows = new Map<string, { readonly size: number; run(size: number): Promise<void> }>([
-  ['large', { size: 0.5, run: (gb) => transfers(gb, '10MB') }],
+  ['large', { size: 1, run: (gb) => transfers(gb, '10MB') }],
   ['small', { size: 0.2, run: (gb) => transfers(gb, '100kB') }],
   ['ext4', { size: 2, run: (gb) => pauseOfPostgres('ext4', gb) }],
   ['xfs', { size: 10, run: (gb) => pauseOfPostgres('xfs', gb) }],

@@ -8,6 +8,17 @@ export function totalMs(pid: number | undefined): number {
   return sum(withDescendants((one) => one === pid).map((one) => ownMs(one) + statusOf(one).endedChildrenMs));
 }
 
+/** Returns how long `work` takes, and the processor time of these processes alone meanwhile. */
+export async function measureWork(
+  pids: readonly (number | undefined)[],
+  work: () => Promise<unknown>,
+): Promise<{ readonly ms: number; readonly cpuMs: number }> {
+  const usedBefore = sum(pids.map(ownMs));
+  const began = performance.now();
+  await work();
+  return { ms: performance.now() - began, cpuMs: sum(pids.map(ownMs)) - usedBefore };
+}
+
 /**
  * In MB (10^6 bytes), of every process whose command names the data directory, and of all that
  * those have started. A mapped file counts once, as in the process that has most of it resident.

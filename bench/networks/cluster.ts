@@ -47,7 +47,6 @@ async function creation(first: Host, say: (result: Result) => void): Promise<voi
       value: overlay,
       unit: 'ms',
       ratio: overlay / plain,
-      must: '≤ 1.5×',
     });
   }
 }

@@ -2,6 +2,7 @@
  * Networks, measured: `npm run bench:networks -- [driver|cluster|tunnel]`. Prints a table and a
  * JSON line per result. Needs root.
  */
+import { judge } from '../swarm/report.ts';
 import { measureCluster } from './cluster.ts';
 import { measureDriver } from './driver.ts';
 import type { Result } from './result.ts';
@@ -14,9 +15,10 @@ function say(result: Result): void {
   process.stderr.write(`${describe(result).join('  ')}\n`);
 }
 
-function describe({ case: name, value, unit, ratio, must, note }: Result): string[] {
+function describe({ case: name, value, unit, ratio, goal, note }: Result): string[] {
   const figure = value >= 100 ? String(Math.round(value)) : value.toPrecision(3);
-  const compared = ratio === undefined ? '' : `${ratio.toFixed(2)}×${must === undefined ? '' : ` (must ${must})`}`;
+  const verdict = goal === undefined ? '' : ` (goal ≥ ${goal}×: ${judge(ratio ?? 0, 'more', goal)})`;
+  const compared = ratio === undefined ? '' : `${ratio.toFixed(2)}×${verdict}`;
   return [name, unit === '1/s' ? `${figure}/s` : `${figure} ${unit}`, compared, note ?? ''];
 }
 

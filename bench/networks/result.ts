@@ -3,6 +3,7 @@ export interface Result {
   readonly value: number;
   readonly unit: 'ms' | '1/s' | 'Mbit/s';
   readonly ratio?: number;
-  readonly must?: string;
+  /** The least ratio that the project aims for. */
+  readonly goal?: number;
   readonly note?: string;
 }

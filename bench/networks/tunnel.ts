@@ -66,6 +66,7 @@ function report(samples: Readonly<Record<'alone' | 'encrypted' | 'plain', readon
         unit,
         note: [Math.min(...values), Math.max(...values)].map((value) => Number(value.toPrecision(3))).join(' to '),
         ...(way === 'encrypted' && { ratio }),
+        ...(way === 'encrypted' && key === 'megabits' && { goal: 0.9 }),
       };
     }),
   );

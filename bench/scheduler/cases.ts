@@ -16,11 +16,12 @@ export interface Case {
   readonly path: 'group' | 'one-off';
   /** SwarmKit's time, ms. */
   readonly peer?: number;
-  readonly must?: number;
-  readonly should?: number;
 }
 
-const group = { constrained: false, path: 'group', must: 1, should: 1 / 4 } as const;
+/** Of SwarmKit's time. */
+export const ratioGoal = 1 / 2;
+
+const group = { constrained: false, path: 'group' } as const;
 const constrained = { constrained: true, path: 'one-off' } as const;
 const oneOff = { constrained: false, path: 'one-off' } as const;
 
@@ -28,7 +29,7 @@ export const cases: readonly Case[] = [
   { ...group, name: '1k/1k', nodes: 1_000, tasks: 1_000, peer: 89 },
   { ...group, name: '1k/10k', nodes: 1_000, tasks: 10_000, peer: 490 },
   { ...group, name: '1k/100k', nodes: 1_000, tasks: 100_000, peer: 5_690 },
-  { ...group, name: '100k/1k', nodes: 100_000, tasks: 1_000, peer: 280, should: 1 / 2 },
+  { ...group, name: '100k/1k', nodes: 100_000, tasks: 1_000, peer: 280 },
   { ...group, name: '1k/1k constrained', nodes: 1_000, tasks: 1_000, constrained: true },
   { ...group, name: '1k/10k constrained', nodes: 1_000, tasks: 10_000, constrained: true },
   { ...group, name: '1k/100k constrained', nodes: 1_000, tasks: 100_000, constrained: true },

@@ -5,9 +5,9 @@
  */
 
 import { parseArgs } from 'node:util';
-import { markdown, median } from '../swarm/report.ts';
+import { judge, markdown, median } from '../swarm/report.ts';
 import { calibrationMs } from './calibration.ts';
-import { type Case, cases, scaled } from './cases.ts';
+import { type Case, cases, ratioGoal, scaled } from './cases.ts';
 import { measure } from './run.ts';
 
 const { values } = parseArgs({
@@ -41,18 +41,11 @@ const body = results.map(({ one, ms }) => [
   `${ms.toFixed(0)} ms`,
   one.peer === undefined ? '' : (ms / one.peer).toFixed(3),
   String(Math.round(one.tasks / (ms / 1000))),
-  verdict(one, ms),
+  one.peer === undefined ? '' : judge(ms / one.peer, 'less', ratioGoal),
 ]);
 console.log(markdown(head, body));
 console.log(`\n* recorded earlier, and scaled to this machine: the calibration took ${calibration.toFixed(0)} ms\n`);
 for (const { one, ms } of results) console.log(jsonLine(one, ms));
-
-function verdict({ peer, must, should }: Case, ms: number): string {
-  if (peer === undefined || must === undefined) return '';
-  const ratio = ms / peer;
-  if (ratio > must) return 'MISSED';
-  return should !== undefined && ratio <= should ? 'ok (should)' : 'ok (must)';
-}
 
 function jsonLine({ name, peer }: Case, ms: number): string {
   const result = { bench: 'scheduler', case: name, value: Number(ms.toPrecision(3)), unit: 'ms' };

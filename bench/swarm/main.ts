@@ -14,12 +14,10 @@ import { compare, figure, jsonLine, table } from './report.ts';
 import { clearHosts, type Orchestrator, type Setting, Subject, swarmObstacle } from './subject.ts';
 import { groups, type Test, tests } from './tests.ts';
 
-const usage =
-  'npm run bench -- [GROUP…] [--only tscluster|swarm] [--package] [--encrypted] [--rounds N] [--tests TEST,…]';
+const usage = 'npm run bench -- [GROUP…] [--only tscluster|swarm] [--encrypted] [--rounds N] [--tests TEST,…]';
 
 interface Options {
   readonly only: string | undefined;
-  readonly isPackaged: boolean;
   readonly isEncrypted: boolean;
   readonly rounds: number;
   readonly tests: readonly (readonly [string, Test])[];
@@ -42,7 +40,6 @@ function options(): Options {
     allowPositionals: true,
     options: {
       only: { type: 'string' },
-      package: { type: 'boolean', default: false },
       encrypted: { type: 'boolean', default: false },
       rounds: { type: 'string' },
       tests: { type: 'string' },
@@ -60,7 +57,7 @@ function options(): Options {
     ([name]) => words.length === 0 || words.includes(name) || words.includes(name.split(' ')[0] ?? ''),
   );
   if (chosen.length === 0) throw new Error(`--tests wants some of: ${Object.keys(tests).join(', ')}`);
-  return { only: values.only, isPackaged: values.package, isEncrypted: values.encrypted, rounds, tests: chosen };
+  return { only: values.only, isEncrypted: values.encrypted, rounds, tests: chosen };
 }
 
 /**
@@ -149,10 +146,10 @@ async function main(): Promise<number> {
       void clearHosts().then(() => process.exit(130));
     });
   }
-  const command = chosen.isPackaged ? await packagedCommand() : undefined;
+  const command = await packagedCommand();
   const setting = { command, isEncrypted: chosen.isEncrypted };
   const ours: Measured = { name: 'tscluster', setting, figures: new Map(), failures: [] };
-  const peer: Measured = { name: 'Docker Swarm', setting: {}, figures: new Map(), failures: [] };
+  const peer: Measured = { name: 'Docker Swarm', setting: { command }, figures: new Map(), failures: [] };
   const noNewest = chosen.only === 'tscluster' ? undefined : useNewestDocker();
   if (noNewest !== undefined) say(`THE PEER IS THIS MACHINE'S DOCKER, NOT THE NEWEST: ${noNewest}`);
   const obstacle = chosen.only === 'tscluster' ? 'not asked for' : swarmObstacle();
@@ -163,7 +160,7 @@ async function main(): Promise<number> {
   }
   const rows = compare(ours.figures, peer.figures);
   process.stdout.write(`\n${table(rows, { ours: ours.name, peer: peer.name })}\n\n`);
-  for (const row of rows) process.stdout.write(`${jsonLine(row, peer.name)}\n`);
+  for (const row of rows) process.stdout.write(`${jsonLine(row, peer.name, 'orchestrator')}\n`);
   const failures = [...ours.failures, ...peer.failures];
   for (const failure of failures) say(`FAILED ${failure}`);
   return failures.length > 0 ? 1 : 0;

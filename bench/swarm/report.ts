@@ -1,6 +1,6 @@
 /** From figures to verdicts: a table for people, a JSON line per result for programs. */
 import { defined } from '../../src/lib/defined.ts';
-import { type Bound, type Case, cases } from './targets.ts';
+import { type Case, cases } from './targets.ts';
 
 /** Case → one figure per round. */
 export type Figures = ReadonlyMap<string, readonly number[]>;
@@ -9,6 +9,9 @@ export interface Side {
   readonly name: string;
   readonly figures: Figures;
 }
+
+/** Empty without a goal, or without the figure that the goal is about. */
+type Verdict = 'ok' | 'MISSED' | '';
 
 export interface Row {
   readonly name: string;
@@ -21,7 +24,7 @@ export interface Row {
   readonly ratio?: number;
   /** What the machine allows at best. */
   readonly limit?: number;
-  readonly verdict: 'should' | 'must' | 'MISSED' | '';
+  readonly verdict: Verdict;
 }
 
 export function median(values: readonly number[]): number | undefined {
@@ -41,32 +44,30 @@ export function compare(ours: Figures, peer: Figures): readonly Row[] {
     if (value === undefined && !peer.has(name)) return [];
     const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
     const row = { name, case: one, rounds, peerRounds, ...defined({ value, peerValue, ratio, limit }) };
-    return [{ ...row, verdict: verdict(one, value, ratio) }];
+    return [{ ...row, verdict: judgeRow(row) }];
   });
 }
 
-function verdict(one: Case, value: number | undefined, ratio: number | undefined): Row['verdict'] {
-  if (one.must === undefined || value === undefined) return '';
-  if (one.must.against === 'peer' && ratio === undefined) return '';
-  const met = (bound: Bound) => {
-    const figure = bound.against === 'unit' ? value : ratio;
-    if (figure === undefined) return false;
-    return one.better === 'less' ? figure <= bound.value : figure >= bound.value;
-  };
-  if (!met(one.must)) return 'MISSED';
-  return one.should !== undefined && met(one.should) ? 'should' : 'must';
+function judgeRow({ case: { goal, better }, value, peerValue, limit }: Omit<Row, 'verdict'>): Verdict {
+  if (goal === undefined || value === undefined) return '';
+  const base = { unit: 1, peer: peerValue, limit }[goal.against];
+  return base === undefined ? '' : judge(value, better, goal.value * base);
+}
+
+export function judge(value: number, better: Case['better'], goal: number): Verdict {
+  return (better === 'less' ? value <= goal : value >= goal) ? 'ok' : 'MISSED';
 }
 
 export function table(rows: readonly Row[], names: { readonly ours: string; readonly peer: string }): string {
-  const head = ['work', names.peer, names.ours, 'limit', 'ratio', 'must', 'verdict'];
+  const head = ['work', names.peer, names.ours, 'limit', 'ratio', 'goal', 'verdict'];
   const body = rows.map((row) => [
     row.case.work,
     amount(row.peerValue, row.case) + range(row.peerRounds),
     amount(row.value, row.case) + range(row.rounds),
     row.limit === undefined ? '' : amount(row.limit, row.case),
     row.ratio === undefined ? '' : figure(row.ratio),
-    bound(row.case),
-    row.verdict === '' || row.verdict === 'MISSED' ? row.verdict : `ok (${row.verdict})`,
+    describeGoal(row.case),
+    row.verdict,
   ]);
   return markdown(head, body);
 }
@@ -77,10 +78,10 @@ export function markdown(head: readonly string[], body: readonly (readonly strin
   return [head, widths.map((width) => '-'.repeat(width)), ...body].map(line).join('\n');
 }
 
-export function jsonLine(row: Row, peerName: string): string {
+export function jsonLine(row: Row, peerName: string, bench: string): string {
   const { value, peerValue, ratio } = row;
   return JSON.stringify({
-    bench: 'orchestrator',
+    bench,
     case: row.name,
     ...(value === undefined ? {} : { value: rounded(value) }),
     unit: row.case.unit,
@@ -99,10 +100,10 @@ function range(rounds: readonly number[]): string {
   return rounds.length < 2 ? '' : ` (${figure(Math.min(...rounds))} to ${figure(Math.max(...rounds))})`;
 }
 
-function bound({ must, better, unit }: Case): string {
-  if (must === undefined) return '';
-  const sign = better === 'less' ? '≤' : '≥';
-  return must.against === 'peer' ? `${sign} ${figure(must.value)}×` : `${sign} ${must.value} ${unit}`;
+function describeGoal({ goal, better, unit }: Case): string {
+  if (goal === undefined) return '';
+  const base = { unit: ` ${unit}`, peer: '×', limit: '× the limit' }[goal.against];
+  return `${better === 'less' ? '≤' : '≥'} ${figure(goal.value)}${base}`;
 }
 
 export function figure(value: number): string {

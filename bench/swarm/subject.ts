@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { ApiNode, ApiSwarm, ApiTask, ApiVersion } from '../../src/client/index.ts';
 import { DaemonTransport } from '../../src/client/transport.ts';
 import { findProgram, notInstalled } from '../../src/worker/system/programs.ts';
-import { execute, type Host, Hosts, type HostsOptions, projectDir, until } from '../../test/e2e/hosts.ts';
+import { execute, type Host, Hosts, type HostsOptions, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { busyboxImage, pushImage } from '../../test/fixtures/images.ts';
 import { mountSlowDisk } from '../slow-disk.ts';
@@ -27,8 +27,8 @@ export interface Ground {
 }
 
 export interface Setting {
-  /** Runs tscluster instead of the checkout. */
-  readonly command?: readonly string[] | undefined;
+  /** Runs tscluster. */
+  readonly command: readonly string[];
   /** Each daemon keeps its data on a slow disk. */
   readonly hasSlowDisks?: boolean;
   /** tscluster's data path. Swarm cannot encrypt its published ports, so it stays as it is. */
@@ -63,7 +63,7 @@ export class Subject {
     this.#hosts = hosts;
   }
 
-  static async up(orchestrator: Orchestrator, setting: Setting = {}): Promise<Subject> {
+  static async up(orchestrator: Orchestrator, setting: Setting): Promise<Subject> {
     const { command, hasSlowDisks = false, isEncrypted = false } = setting;
     const hosts = await Hosts.up(options);
     try {
@@ -73,7 +73,7 @@ export class Subject {
       await pushImage(registry, 'library/bb:latest', busybox);
       hosts.mirrors = [registry];
       const image = `bb@${busybox.manifest.digest}`;
-      const [program = '', ...args] = command ?? [process.execPath, join(projectDir, 'bin/tscluster')];
+      const [program = '', ...args] = command;
       const start = (host: Host) =>
         orchestrator === 'swarm'
           ? startDocker(hosts, host, image)

@@ -1,8 +1,8 @@
-/** What is measured and what must be reached: the figures of the project's targets, as data. */
+/** What is measured and what the project aims for. A missed goal is marked, and fails nothing. */
 
-/** Ratios are ours over the peer's; fixed bounds are in the case's own unit. */
+/** A multiple of the peer's figure, of what the machine allows, or of the case's unit. */
 export interface Bound {
-  readonly against: 'peer' | 'unit';
+  readonly against: 'peer' | 'limit' | 'unit';
   readonly value: number;
 }
 
@@ -12,147 +12,83 @@ export interface Case {
   readonly better: 'less' | 'more';
   /** The peer's case to compare with, where it has no such case itself. */
   readonly peerCase?: string;
-  readonly must?: Bound;
-  readonly should?: Bound;
+  readonly goal?: Bound;
 }
 
 const peer = (value: number): Bound => ({ against: 'peer', value });
+const limit = (value: number): Bound => ({ against: 'limit', value });
 const fixed = (value: number): Bound => ({ against: 'unit', value });
 
-const withCrun = { unit: 'ms', better: 'less', must: peer(0.4), should: peer(1 / 4) } as const;
+const withCrun = { unit: 'ms', better: 'less', goal: limit(1.3) } as const;
 const atRest = { unit: '%', better: 'less' } as const;
 
 /** In the order of the table. */
 export const cases: Readonly<Record<string, Case>> = {
-  'create 3': {
-    work: 'create 3 replicas, all running',
-    unit: 'ms',
-    better: 'less',
-    must: peer(0.4),
-    should: peer(1 / 4),
-  },
-  'create 30': {
-    work: 'create 30 replicas, all running',
-    unit: 'ms',
-    better: 'less',
-    must: peer(0.4),
-    should: peer(1 / 3),
-  },
-  'create 100': { work: 'create 100 replicas, all running', unit: 'ms', better: 'less' },
+  'create 3': { work: 'create 3 replicas, all running', unit: 'ms', better: 'less', goal: limit(1.3) },
+  'create 30': { work: 'create 30 replicas, all running', unit: 'ms', better: 'less', goal: limit(1.3) },
+  'create 100': { work: 'create 100 replicas, all running', unit: 'ms', better: 'less', goal: limit(1.3) },
   'create 30 cpu': { work: 'CPU of daemons and their programs, each of 30', unit: 'ms', better: 'less' },
   'crun 3': { work: 'create 3 replicas with crun', ...withCrun, peerCase: 'create 3' },
   'crun 30': { work: 'create 30 replicas with crun', ...withCrun, peerCase: 'create 30' },
-  'update 6': {
-    work: 'update of 6 replicas, one at a time',
-    unit: 'ms',
-    better: 'less',
-    must: peer(0.33),
-    should: peer(1 / 5),
-  },
-  deploy: { work: 'stack of 10 services, 1 changed, with the wait', unit: 'ms', better: 'less', must: peer(1 / 4) },
-  'deploy unchanged': { work: '… none changed', unit: 'ms', better: 'less', must: fixed(1000) },
-  exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less', must: peer(2) },
+  'update 6': { work: 'update of 6 replicas, one at a time', unit: 'ms', better: 'less', goal: peer(1 / 5) },
+  deploy: { work: 'stack of 10 services, 1 changed, with the wait', unit: 'ms', better: 'less', goal: peer(1 / 10) },
+  'deploy unchanged': { work: '… none changed', unit: 'ms', better: 'less' },
+  exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less' },
   move: { work: 'move a volume of 1 GB', unit: 'ms', better: 'less' },
   'move rsync': { work: 'the same files with rsync over ssh', unit: 'ms', better: 'less' },
-  'move ratio': { work: 'the move, of rsync', unit: '%', better: 'less', must: fixed(200) },
+  'move ratio': { work: 'the move, of rsync', unit: '%', better: 'less', goal: fixed(110) },
+  'move cpu': { work: 'CPU of the three daemons meanwhile', unit: 'ms', better: 'less' },
+  'move memory': { work: 'most memory of a daemon until then', unit: 'MB', better: 'less' },
   'move down': { work: 'its task is down', unit: 'ms', better: 'less' },
-  'move down ratio': { work: 'its task is down, of the move', unit: '%', better: 'less', must: fixed(20) },
+  'move down ratio': { work: 'its task is down, of the move', unit: '%', better: 'less' },
   distant: { work: 'move 1 GB with 20 ms of delay', unit: 'ms', better: 'less' },
   'distant rsync': { work: '… with rsync over ssh', unit: 'ms', better: 'less' },
-  'distant ratio': { work: '… the move, of rsync', unit: '%', better: 'less', must: fixed(200) },
+  'distant ratio': { work: '… the move, of rsync', unit: '%', better: 'less' },
   'down busy': { work: 'a task is down for a move of 20 MB that it writes', unit: 'ms', better: 'less' },
   'down resting': { work: '… with 10 GB more at rest', unit: 'ms', better: 'less' },
-  'down ratio': { work: '… of the 20 MB alone', unit: '%', better: 'less', must: fixed(200) },
+  'down ratio': { work: '… of the 20 MB alone', unit: '%', better: 'less', goal: fixed(200) },
+  backup: { work: 'first backup', unit: 'ms', better: 'less', goal: peer(2) },
+  'backup cpu': { work: '… CPU of both daemons', unit: 'ms', better: 'less' },
+  'backup unchanged': { work: 'size of a second backup, of the first', unit: '%', better: 'less', goal: fixed(1) },
+  restore: { work: 'restore', unit: 'ms', better: 'less', goal: peer(2) },
+  'restore cpu': { work: '… CPU of both daemons', unit: 'ms', better: 'less' },
+  'backup memory': { work: 'most memory of a daemon in all three', unit: 'MB', better: 'less' },
   'rebalance lost': {
     work: 'lost while 4 of 6 replicas are rebalanced',
     unit: 'requests',
     better: 'less',
-    must: fixed(0),
+    goal: fixed(0),
   },
   'route rate': { work: 'HTTPS requests through a route, 64 clients', unit: '1/s', better: 'more' },
   'haproxy rate': { work: '… through HAProxy alone', unit: '1/s', better: 'more' },
   'traefik rate': { work: '… through Traefik', unit: '1/s', better: 'more' },
-  'route rate share': { work: "… the route's, of Traefik's", unit: '%', better: 'more', must: fixed(150) },
+  'route rate share': { work: "… the route's, of Traefik's", unit: '%', better: 'more', goal: fixed(150) },
   'route posts': { work: 'POSTs of 100 bytes through a route, 64 clients', unit: '1/s', better: 'more' },
   'haproxy posts': { work: '… through HAProxy alone', unit: '1/s', better: 'more' },
   'traefik posts': { work: '… through Traefik', unit: '1/s', better: 'more' },
-  'route posts share': { work: "… the route's, of Traefik's", unit: '%', better: 'more', must: fixed(100) },
+  'route posts share': { work: "… the route's, of Traefik's", unit: '%', better: 'more', goal: fixed(100) },
   'route memory': { work: "memory of the route's proxy after that", unit: 'MB', better: 'less' },
   'haproxy memory': { work: '… of HAProxy alone', unit: 'MB', better: 'less' },
   'traefik memory': { work: '… of Traefik', unit: 'MB', better: 'less' },
-  'route memory share': { work: "… the route's, of Traefik's", unit: '%', better: 'less', must: fixed(50) },
-  'route lost': { work: 'lost on a route in 50 updates', unit: 'requests', better: 'less', must: fixed(0) },
+  'route memory share': { work: "… the route's, of Traefik's", unit: '%', better: 'less', goal: fixed(25) },
+  'route lost': { work: 'lost on a route in 50 updates', unit: 'requests', better: 'less', goal: fixed(0) },
   'route sent': { work: '… of', unit: 'requests', better: 'more' },
-  failover: {
-    work: 'cable of a host cut, replacements running',
-    unit: 'ms',
-    better: 'less',
-    must: fixed(4000),
-    should: fixed(3000),
-  },
-  leader: {
-    work: 'cable of the leader cut, write taken',
-    unit: 'ms',
-    better: 'less',
-    must: fixed(3000),
-    should: fixed(1500),
-  },
-  'writes 1': {
-    work: 'small writes, 1 client',
-    unit: '1/s',
-    better: 'more',
-    must: peer(1.3),
-    should: peer(2),
-  },
+  failover: { work: 'cable of a host cut, replacements running', unit: 'ms', better: 'less', goal: peer(1 / 5) },
+  leader: { work: 'cable of the leader cut, write taken', unit: 'ms', better: 'less', goal: peer(1 / 10) },
+  'writes 1': { work: 'small writes, 1 client', unit: '1/s', better: 'more', goal: peer(2.5) },
   'writes 1 p50': { work: '… half of them within', unit: 'ms', better: 'less' },
-  'slow writes 1': {
-    work: 'small writes, 1 client, slow disk',
-    unit: '1/s',
-    better: 'more',
-    must: peer(1.3),
-    should: peer(2),
-  },
-  'writes 32': {
-    work: 'small writes, 32 clients',
-    unit: '1/s',
-    better: 'more',
-    must: peer(5),
-    should: peer(15),
-  },
+  'slow writes 1': { work: 'small writes, 1 client, slow disk', unit: '1/s', better: 'more' },
+  'writes 32': { work: 'small writes, 32 clients', unit: '1/s', better: 'more', goal: peer(15) },
   'writes 32 p99': { work: '… 99 of 100 within', unit: 'ms', better: 'less' },
-  'reads /services': {
-    work: 'GET /services, 16 clients',
-    unit: '1/s',
-    better: 'more',
-    must: peer(0.7),
-    should: peer(1),
-  },
-  'reads /tasks': {
-    work: 'GET /tasks, 16 clients',
-    unit: '1/s',
-    better: 'more',
-    must: peer(0.7),
-    should: peer(1),
-  },
-  'reads /nodes': {
-    work: 'GET /nodes, 16 clients',
-    unit: '1/s',
-    better: 'more',
-    must: peer(0.7),
-    should: peer(1),
-  },
-  'image deploy': { work: 'a changed file to 3 new running tasks', unit: 'ms', better: 'less', should: peer(0.5) },
-  'image memory': { work: 'more memory of a daemon, 1 GB pushed', unit: 'MB', better: 'less', should: fixed(50) },
+  'reads /services': { work: 'GET /services, 16 clients', unit: '1/s', better: 'more' },
+  'reads /tasks': { work: 'GET /tasks, 16 clients', unit: '1/s', better: 'more' },
+  'reads /nodes': { work: 'GET /nodes, 16 clients', unit: '1/s', better: 'more' },
+  'image deploy': { work: 'a changed file to 3 new running tasks', unit: 'ms', better: 'less', goal: peer(1 / 3) },
+  'image memory': { work: 'more memory of a daemon, 1 GB pushed', unit: 'MB', better: 'less' },
   'rest leader': { work: 'share of a core at rest, leader', ...atRest },
   'rest follower': { work: '… follower', ...atRest },
-  memory: {
-    work: 'memory of a host, new cluster',
-    unit: 'MB',
-    better: 'less',
-    must: fixed(120),
-    should: fixed(90),
-  },
-  'memory 10': { work: '… with 10 tasks in the cluster', unit: 'MB', better: 'less' },
-  'memory after': { work: '… three minutes after the load', unit: 'MB', better: 'less', must: peer(1) },
-  'memory peak': { work: 'most memory of a daemon under the load', unit: 'MB', better: 'less', must: peer(1.5) },
+  memory: { work: 'memory of a host, new cluster', unit: 'MB', better: 'less', goal: peer(1.2) },
+  'memory 10': { work: '… with 10 tasks in the cluster', unit: 'MB', better: 'less', goal: peer(1.2) },
+  'memory after': { work: '… three minutes after the load', unit: 'MB', better: 'less', goal: peer(1) },
+  'memory peak': { work: 'most memory of a daemon under the load', unit: 'MB', better: 'less' },
 };

@@ -1,16 +1,15 @@
 /** A volume moves between two hosts that do not lead. */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync } from 'node:fs';
-import { setTimeout as pause } from 'node:timers/promises';
-import { settleMs } from '../../src/worker/storage/changed-files.ts';
 import { running } from '../../test/e2e/cluster.ts';
 import { type Host, must, until } from '../../test/e2e/hosts.ts';
+import { measureWork, peakMb } from '../processes.ts';
+import { withRestingFiles } from '../resting-files.ts';
 import { delayConnections } from './delay.ts';
 import type { Ground } from './subject.ts';
 
-/** Files of 10 MB at rest, and one of 20 MB for the task to write. */
-const fill = `cd "$1"; for n in $(seq $2); do head -c 10MB /dev/urandom > $n; done
-head -c 20MB /dev/urandom > busy; sync -f .`;
+/** A file for the task to write. */
+const fill = 'cd "$1"; head -c 20MB /dev/urandom > busy; sync -f .';
 /** The longest gap between these lines is the time that the task was down. */
 const ticks =
   'while :; do read -r up _ < /proc/uptime; echo $up >> /data/ticks; echo $up 1<> /data/busy; sleep 0.02; done';
@@ -24,10 +23,12 @@ const inside = ({ namespace }: Host) => `--net=/run/netns/${namespace}`;
 /** 1 GB, beside rsync alone between the same hosts. */
 export async function volumeMove(ground: Ground): Promise<Record<string, number>> {
   if (ground.orchestrator === 'swarm') return {};
-  const { moveMs, aloneMs, downMs } = await timeMove(ground, { restingMb: 980, withRsync: true });
+  const { moveMs, cpuMs, aloneMs, downMs } = await timeMove(ground, { restingMb: 980, withRsync: true });
   return {
     move: moveMs,
     'move rsync': aloneMs,
+    'move cpu': cpuMs,
+    'move memory': Math.max(...ground.hosts.hosts.map(({ pid }) => peakMb(pid))),
     'move down': downMs,
     'move ratio': (100 * moveMs) / aloneMs,
     'move down ratio': (100 * downMs) / moveMs,
@@ -52,27 +53,33 @@ export async function moveDowntime(ground: Ground): Promise<Record<string, numbe
 async function timeMove(
   { leader, hosts, image }: Ground,
   { restingMb, withRsync }: { readonly restingMb: number; readonly withRsync: boolean },
-): Promise<Readonly<Record<'moveMs' | 'aloneMs' | 'downMs', number>>> {
+): Promise<Readonly<Record<'moveMs' | 'cpuMs' | 'aloneMs' | 'downMs', number>>> {
   const [source, target] = hosts.hosts.filter((host) => host !== leader);
   if (source === undefined || target === undefined) throw new Error('a move needs two hosts that do not lead');
   const here = `node.hostname==${source.name}`;
   const flags = `--name big --init --constraint ${here} --mount source=big,target=/data`.split(' ');
   await leader.ok(['service', 'create', ...flags, image, 'sh', '-c', ticks]);
   await leader.ok(['service', 'update', '--constraint-rm', here, 'big']);
-  await must('sh', ['-ec', fill, 'sh', dataOf(source), String(restingMb / 10)]);
-  const [aloneMs] = await Promise.all([withRsync ? rsyncAlone(source, target) : 0, pause(restingMb && settleMs)]);
-  const earlier = ticksOn(source).length;
-  const began = performance.now();
-  const moved = await leader.cli(['volume', 'move', 'big', target.name], '', moveLimitMs);
-  const moveMs = performance.now() - began;
-  if (moved.code !== 0) throw new Error(`the move failed: ${moved.stderr}`);
+  await must('sh', ['-ec', fill, 'sh', dataOf(source)]);
+  const move = async () => {
+    const moved = await leader.cli(['volume', 'move', 'big', target.name], '', moveLimitMs);
+    if (moved.code !== 0) throw new Error(`the move failed: ${moved.stderr}`);
+  };
+  const files = { mb: restingMb, fileSize: '10MB' };
+  const pids = hosts.hosts.map(({ pid }) => pid);
+  const { aloneMs, earlier, ms, cpuMs } = await withRestingFiles(files, dataOf(source), async () => {
+    const rsyncMs = withRsync ? await rsyncAlone(source, target) : 0;
+    await must('sync', ['-f', target.dir]); // the move does not pay for the removal of rsync's copy
+    const tickCount = ticksOn(source).length;
+    return { aloneMs: rsyncMs, earlier: tickCount, ...(await measureWork(pids, move)) };
+  });
   await until('the task runs', async () => (await running(leader, 'big')).find(({ node }) => node === target.name));
   await until('it ticks', async () => ticksOn(target)[ticksOn(source).length]);
   const times = ticksOn(target).slice(earlier);
   const downMs = Math.max(...times.map((time, at) => time - (times[at - 1] ?? time)));
   await leader.ok(['service', 'rm', 'big']);
   await until('the volume is removed', () => leader.ok(['volume', 'rm', 'big']));
-  return { moveMs, aloneMs, downMs };
+  return { moveMs: ms, cpuMs, aloneMs, downMs };
 }
 
 function ticksOn(host: Host): readonly number[] {
