@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** The `highWaterMark` of a socket for `gather`. One more read still fits a stream's widest chunk. */
+/** The `highWaterMark` of a socket for `gather`. With one more read, it fills two wide chunks. */
 export const gatheredBytes = 448 * 1024;
 /** Less is part of a dialogue, which must not wait. */
 const bulkBytesMin = 8 * 1024;
