@@ -2,7 +2,7 @@
 
 import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
@@ -35,7 +35,7 @@ function memoryRepository() {
     checkWritable: async () => repository.allow('lock'),
     unlock: async () => repository.allow('unlock'),
     ids: async () => repository.stored.map(({ id }) => id),
-    snapshots: async () => repository.stored,
+    snapshots: async () => (repository.allow('open'), repository.stored),
     async save(header: Omit<Snapshot, 'id'>, bytes: AsyncIterable<Uint8Array>) {
       repository.allow(`save ${header.path}`);
       const id = `snapshot-${files.size}`;
@@ -253,6 +253,39 @@ describe('the repository', () => {
     const { repository, asked, work } = await withBackup();
     repository.refused = [call];
     expect([(await work({ kind: 'run' })).Failures, asked]).toEqual([[`restic: no ${call}`], []]);
+  });
+
+  test('that lists its snapshots promptly is not opened once more', async () => {
+    const { repository, work } = await withBackup();
+    const open = vi.spyOn(repository, 'open');
+    expect([(await work({ kind: 'run' })).Failures, open.mock.calls]).toEqual([[], []]);
+  });
+
+  test('that hangs ends the run when it fails to open, and no call stays behind', async () => {
+    const { world, repository, asked, work } = await withBackup();
+    const signals: AbortSignal[] = [];
+    const hang = (signal: AbortSignal) => (signals.push(signal), sleep(world.clock, dayMs, signal));
+    Object.assign(repository, { snapshots: hang, unlock: hang, refused: ['open'] });
+    expect([(await work({ kind: 'run' })).Failures, asked]).toEqual([['restic: no open'], []]);
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true]);
+  });
+
+  test('that lists slowly takes a backup', async () => {
+    const { world, repository, work, savedVolumes } = await withBackup();
+    repository.snapshots = () => sleep(world.clock, minuteMs).then(() => repository.stored);
+    expect([(await work({ kind: 'run' })).Failures, savedVolumes().at(-1)]).toEqual([[], ['data']]);
+  });
+
+  test('that opens but lists nothing has no task paused', async () => {
+    const { repository, asked, work } = await withBackup();
+    repository.snapshots = () => Promise.reject(new Error('restic: no list'));
+    expect([(await work({ kind: 'run' })).Failures, asked]).toEqual([['restic: no list'], []]);
+  });
+
+  test('that gets a snapshot while it is listed does not count as damaged', async () => {
+    const { repository, work } = await withBackup();
+    vi.spyOn(repository, 'snapshots').mockResolvedValueOnce(repository.stored.slice(0, -1));
+    expect((await work({ kind: 'check' })).Failures).toEqual([]);
   });
 
   test('that is locked during the first copy ends the run before the pause', async () => {

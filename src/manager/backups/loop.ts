@@ -1,6 +1,6 @@
 /** The leader's work on the repository: scheduled runs, and what users ask for. */
 
-import { sleep } from '../../lib/clock.ts';
+import { deadline, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
@@ -43,6 +43,8 @@ interface Outcome {
 }
 
 const lookMs = 5_000;
+/** A repository that has not listed its snapshots by then may be away. */
+const promptListingMs = 3_000;
 const idChars = 12;
 /** For the commands that wait. */
 const endedKeptMax = 16;
@@ -167,7 +169,7 @@ export class BackupLoop implements LeaderLoop {
 
   /** Carries out a run: it saves, removes old backups, and records the outcome. */
   async #run(context: BackupContext, queue: SaveQueue): Promise<void> {
-    const { store, clock, repository, clusterId, progress, signal } = context;
+    const { store, clock, clusterId, progress, signal } = context;
     const run = { id: progress.id, at: clock.now() };
     await store.transact((tx) => changeBackupStatus(tx, (status) => ({ ...status, running: run })));
     let [isOpen, isCut] = [false, true];
@@ -176,10 +178,9 @@ export class BackupLoop implements LeaderLoop {
     try {
       // Before any task is paused.
       progress.begin('opening the repository');
-      await repository.open(signal);
-      // The lock of an earlier backup blocks no other, and some storage deletes nothing.
-      lockError = await repository.unlock(signal).then(() => undefined, messageOf);
-      const writer = new RunWriter(clusterId, run, await repository.snapshots(signal));
+      const opened = await openForRun(context);
+      lockError = opened.lockError;
+      const writer = new RunWriter(clusterId, run, opened.snapshots);
       isOpen = true;
       pauses = await new BackupSaver(context, writer, queue).run();
       isCut = false;
@@ -195,6 +196,31 @@ export class BackupLoop implements LeaderLoop {
     await store.transact((tx) =>
       endRun(tx, run, { failures: progress.failures, isCut, ...defined({ pruneError, pauses }) }),
     );
+  }
+}
+
+interface Opened {
+  readonly snapshots: readonly Snapshot[];
+  /** Why old locks are still there. They block no backup, and some storage deletes nothing. */
+  readonly lockError: string | undefined;
+}
+
+/**
+ * Lists the snapshots and removes old locks, both at once, since each start of restic derives the
+ * key for half a second. A prompt listing proves that the repository opens. Otherwise `open`
+ * decides, which gives up sooner and names the remedy.
+ */
+async function openForRun({ clock, repository, signal: given }: BackupContext): Promise<Opened> {
+  const ended = new AbortController();
+  const signal = AbortSignal.any([given, ended.signal]);
+  const unlocking = repository.unlock(signal).then(() => undefined, messageOf);
+  const listing = repository.snapshots(signal);
+  const makeLateError = () => new ClusterError('deadline', 'the listing is late');
+  try {
+    await deadline(clock, promptListingMs, listing, makeLateError).catch(() => repository.open(signal));
+    return { snapshots: await listing, lockError: await unlocking };
+  } finally {
+    ended.abort();
   }
 }
 
@@ -228,19 +254,30 @@ interface Catalogue {
  * repository is the truth about that.
  */
 async function readCatalogue(context: BackupContext): Promise<Catalogue> {
-  const { store, repository, clusterId, progress, signal } = context;
+  const { store, clusterId, progress } = context;
   progress.begin('reading the list of backups');
-  const unread = new Set(await repository.ids(signal));
-  const all = await repository.snapshots(signal);
-  for (const { id } of all) unread.delete(id);
-  const doubt = `restic cannot read the snapshot ${listed([...unread].map((id) => id.slice(0, 8)))}, so a backup may be missing: if that lasts, run "restic check"`;
+  const { all, unread } = await listSnapshots(context);
+  const doubt = `restic cannot read the snapshot ${listed(unread.map((id) => id.slice(0, 8)))}, so a backup may be missing: if that lasts, run "restic check"`;
   const snapshots = filterOwnSnapshots(all, clusterId);
   const runs = parseRuns(snapshots);
   const newest = new Map(listNewestBackups(runs).map(({ volume, lineage, run }) => [`${volume} ${lineage}`, run]));
   await store.batch([...store.view.list('backup')], (tx, { id }) =>
     noteNewest(tx, id, (lineage) => newest.get(`${id} ${lineage}`)),
   );
-  return { snapshots, runs, doubt: unread.size === 0 ? undefined : doubt };
+  return { snapshots, runs, doubt: unread.length === 0 ? undefined : doubt };
+}
+
+/** Lists the snapshots that restic can read, and the ids of the others. */
+async function listSnapshots(context: BackupContext): Promise<{ all: readonly Snapshot[]; unread: readonly string[] }> {
+  const { repository, signal } = context;
+  const [ids, first] = await Promise.all([repository.ids(signal), repository.snapshots(signal)]);
+  const listUnread = (snapshots: readonly Snapshot[]) => {
+    const read = new Set(snapshots.map(({ id }) => id));
+    return ids.filter((id) => !read.has(id));
+  };
+  // A snapshot may have been saved between the two. Only a later listing shows that it is damaged.
+  const all = listUnread(first).length === 0 ? first : await repository.snapshots(signal);
+  return { all, unread: listUnread(all) };
 }
 
 /** Removes the snapshots that retention does not keep, unless the catalogue is in doubt. */
