@@ -17,6 +17,7 @@ import { lacks } from '../support/ability.ts';
 import { isAll } from '../support/tier.ts';
 import { acl, setAttribute } from './attribute.ts';
 import { mapped } from './mapped.ts';
+import { startRandomWriter } from './random-writer.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'tsc-snapshots-'));
 const data = join(root, 'disk/data/_data');
@@ -25,6 +26,7 @@ const sh = (script: string, cwd = data, input?: Buffer) =>
 /** For the node, a file has settled after this time. */
 const soonMs = 30;
 const clock = { ...realClock, now: () => realClock.now() + settleMs - soonMs };
+const writerSeeds = Array.from({ length: isAll ? 25 : 2 }, (_, at) => at + 1);
 const nothing = (): unknown => {};
 
 /** `before` runs as the pause begins, and `after` as it ends. The files arrive in `back`. */
@@ -56,8 +58,8 @@ async function saved({ before = nothing, after = nothing, onWrite = nothing } = 
 }
 
 const back = (script: string) => sh(script, join(root, 'back'));
-const differences = () =>
-  sh(`for way in '${data}/ back' 'back/ ${data}'; do rsync -naHAXXci --modify-window=-1 $way; done`, root);
+const differences = (original = data) =>
+  sh(`for way in '${original}/ back' 'back/ ${original}'; do rsync -naHAXXci --modify-window=-1 $way; done`, root);
 const copiedInPause = () => sh('sort copies', root);
 const rewrite = (file: string, text: string) => `echo ${text} 1<>${file}; touch -d @1000 ${file}`;
 /** The task acts after the files are listed, around the next cp. */
@@ -121,6 +123,18 @@ for (const type of ['ext4', 'xfs', 'btrfs', 'tmpfs'])
       await saved({ before: () => sh(`rm b1 b2; ${rewrite('b1', 'two')}; cp -p a2 b2; ln -f a3 b3; mv d e`) });
       expect(back('stat -c %h a1 a2 a3 a4; cat a1 b1')).toBe('1\n1\n2\n2\none\ntwo\n');
       expect([differences(), copiedInPause()]).toEqual(['', expect.not.stringContaining('4')]);
+    });
+
+    test.each(writerSeeds)('the files of a random writer arrive as they were in the pause: seed %i', async (seed) => {
+      const tellWriter = startRandomWriter(data, seed);
+      const before = async () => {
+        await tellWriter('pause');
+        sh(`rm -rf paused; rsync -aHAXX --modify-window=-1 ${data}/ paused`, root);
+      };
+      await tellWriter('run');
+      await saved({ before, after: () => tellWriter('run') });
+      expect(differences('paused')).toBe('');
+      expect(back('find . -type f -printf x').length).toBeGreaterThan(0);
     });
 
     test('holes are neither read nor filled', async () => {
