@@ -142,6 +142,23 @@ test('a size of more than 8 GiB is kept, and an extended header of that size is 
   await expect(read(seal(header))).rejects.toThrow('an extended header has more than 1048576 bytes');
 });
 
+test('only a backup may have over 1 MB of attributes for a file, and the records around them hold', async () => {
+  const [some = expect.fail()] = fc.sample(entries, { seed: 1, numRuns: 1 });
+  const attribute = `${'60000 SCHILY.xattr.user.note='.padEnd(59_999, '\n1 ')}\n`;
+  const build = (records: string) => {
+    const header = tarHeader({ ...some, name: 'pax', target: '', size: records.length });
+    header.write('x', 156);
+    return Buffer.concat([seal(header), Buffer.from(records), padding(records.length), write([some])]);
+  };
+  const readFirst = (archive: Buffer) => readTar(pieces(archive, 7000), { isBackup: true }).next();
+  const archive = build(`9 uid=12\n${attribute.repeat(40)}9 gid=34\n`);
+  expect((await readFirst(archive)).value.entry).toEqual({ ...some, uid: 12, gid: 34 });
+  await expect(read(archive)).rejects.toThrow('an extended header has more than');
+  await expect(readFirst(archive.subarray(0, 100_000))).rejects.toThrow('it ends in the middle');
+  for (const damage of ['x', '0 ', '20 ', '2000000 '])
+    await expect(readFirst(build(damage + attribute.repeat(40)))).rejects.toThrow('an extended header');
+});
+
 test.each(['gnu', 'posix', 'ustar', 'v7'])('what tar makes is read: %s', async (format) => {
   const folder = mkdtempSync(join(tmpdir(), 'tscluster-tar-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

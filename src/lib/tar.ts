@@ -156,13 +156,14 @@ const sparseAdvice = 'make the archive without --sparse';
 
 /**
  * The entries of an archive. Content that the caller has not read is skipped. Errors: `invalid`,
- * also from the content. `offset` is where the content begins. With `acceptsSparse`, a sparse file
- * of pax comes as it is stored: a map, and the bytes between its holes. With `needsEnd`, an
- * archive without its two empty blocks is an error.
+ * also from the content. `offset` is where the content begins. `isBackup` accepts all that a volume
+ * may have: any amount of extended attributes, and sparse files, which come as pax stores them: a
+ * map, and the bytes between the holes. With `needsEnd`, an archive without its two empty blocks is
+ * an error.
  */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
-  { acceptsSparse = false, needsEnd = false } = {},
+  { isBackup = false, needsEnd = false } = {},
 ): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer>; readonly offset: number }> {
   const input = new Input(archive);
   const overrides = new Map<string, string>();
@@ -173,16 +174,13 @@ export async function* readTar(
     const flag = String.fromCharCode(block[156] || 48);
     if ('LKxg'.includes(flag)) {
       const size = numberOf(block, 'size') ?? Number.POSITIVE_INFINITY;
-      if (size > extensionBytesMax) throw damaged(`an extended header has more than ${extensionBytesMax} bytes`);
-      const records = extensionRecords(
-        flag,
-        (await input.read(size + padding(size).length)).toString('latin1', 0, size),
-        acceptsSparse,
-      );
-      if (records === undefined) throw damaged(`an extended header is not understood; ${sparseAdvice}`);
-      // Docker ignores global records, too. `git archive` writes one.
-      for (const [key, value] of flag === 'g' ? [] : records)
-        if (paxKeys.includes(key) && value !== '') overrides.set(key, value);
+      for await (const text of readExtension(input, size, isBackup && flag === 'x')) {
+        const records = extensionRecords(flag, text, isBackup);
+        if (records === undefined) throw damaged(`an extended header is not understood; ${sparseAdvice}`);
+        // Docker ignores global records, too. `git archive` writes one.
+        for (const [key, value] of flag === 'g' ? [] : records)
+          if (paxKeys.includes(key) && value !== '') overrides.set(key, value);
+      }
       continue;
     }
     const entry = entryOf(block, flag, overrides);
@@ -194,6 +192,25 @@ export async function* readTar(
   const restAt = input.position;
   while (await input.hasMore()) await input.read(input.buffered);
   if (needsEnd && input.position - restAt < blockBytes) throw damaged('it is cut off before its end');
+}
+
+/**
+ * Yields the text of an extended header. One that is too large for that comes record by record, if
+ * `canSplit`: Linux limits an attribute to 64 kB, but a file may have thousands.
+ */
+async function* readExtension(input: Input, size: number, canSplit: boolean): AsyncGenerator<string> {
+  const end = input.position + size;
+  const readText = async (count: number) => (await input.read(count)).toString('latin1');
+  while (end - input.position > extensionBytesMax) {
+    // A record begins with its length.
+    const head = canSplit ? await readText(8) : '';
+    const length = Number.parseInt(head, 10);
+    if (!(length >= head.length && length <= extensionBytesMax))
+      throw damaged(`an extended header has more than ${extensionBytesMax} bytes`);
+    yield head + (await readText(length - head.length));
+  }
+  yield await readText(end - input.position);
+  await input.read(padding(size).length);
 }
 
 function entryOf(block: Buffer, flag: string, overrides: ReadonlyMap<string, string>): TarEntry {

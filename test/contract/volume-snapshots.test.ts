@@ -53,7 +53,7 @@ async function saved({ before = nothing, after = nothing, onWrite = nothing } = 
   const archive = Buffer.concat(parts);
   sh(`rm -rf back; mkdir back; tar -xC back --numeric-owner --xattrs --xattrs-include='*'`, root, archive);
   // As `backups check` reads it.
-  for await (const _ of readTar(Readable.from([archive]), { acceptsSparse: true, needsEnd: true }));
+  for await (const _ of readTar(Readable.from([archive]), { isBackup: true, needsEnd: true }));
   return archive;
 }
 
@@ -267,6 +267,17 @@ for (const type of ['xfs', 'btrfs'])
       await upload;
     });
   });
+
+describe.skipIf(lacks('mkfs.xfs'))('on xfs, which has room for many attributes', () => {
+  useDisk('xfs');
+
+  test('the archive of a file with over 1 MB of them passes its check', async () => {
+    sh('echo one >file; echo two >later');
+    for (let at = 0; at < 20; at++) sh(setAttribute('file', `user.note${at}`, '0a00'.repeat(30_000)));
+    expect((await saved()).length).toBeGreaterThan(1_200_000);
+    expect(back('cat file later')).toBe('one\ntwo\n');
+  });
+});
 
 for (const type of isAll ? ['ext4', 'xfs', 'btrfs'] : ['ext4'])
   describe.skipIf(lacks('pg_ctlcluster', `mkfs.${type}`))(`a busy PostgreSQL on ${type}`, () => {

@@ -50,7 +50,7 @@ export async function check(context: BackupContext, run: Run | undefined): Promi
  */
 async function readToEnd(archive: AsyncGenerator<Uint8Array>): Promise<void> {
   try {
-    for await (const _ of readTar(archive, { acceptsSparse: true, needsEnd: true }));
+    for await (const _ of readTar(archive, { isBackup: true, needsEnd: true }));
   } finally {
     await archive.return(undefined);
   }

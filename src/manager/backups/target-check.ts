@@ -40,7 +40,7 @@ async function hasFilesOver(
   const archive = progress.count(repository.read(saved.snapshot, signal));
   let fileBytes = 0;
   try {
-    for await (const { entry, offset } of readTar(archive, { acceptsSparse: true })) {
+    for await (const { entry, offset } of readTar(archive, { isBackup: true })) {
       if (fileBytes + saved.bytes - offset <= bytesMax) return false;
       fileBytes += entry.size;
       if (fileBytes > bytesMax) return true;
