@@ -1,5 +1,6 @@
 /** What any manager does with the repository itself, whether it leads or not. */
 
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf, refused } from '../../lib/errors.ts';
 import type { BackupRun, ClusterBackups } from '../../model/messages/backups.ts';
 import { adviseOnResticEnv } from '../../model/restic-advice.ts';
@@ -42,12 +43,13 @@ export class RepositoryAccess implements ClusterBackups {
         CreatedAt: new Date(at).toISOString(),
         Size: volumes.reduce((sum, { bytes }) => sum + bytes, images?.bytes ?? 0),
         Failed: failed,
-        Volumes: volumes.map(({ volume, hostname, slots, bytes, pausedMs }) => ({
+        Volumes: volumes.map(({ volume, hostname, slots, bytes, pausedMs, changedFiles }) => ({
           Name: volume,
           Node: hostname,
           Slots: slots,
           Size: bytes,
           PausedMs: pausedMs,
+          ...defined({ ChangedFiles: changedFiles }),
         })),
       }),
     );

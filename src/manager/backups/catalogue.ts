@@ -24,6 +24,8 @@ export interface PartNote {
   readonly part: number;
   readonly bytes: number;
   readonly pausedMs: number;
+  /** How many files changed or vanished while a live backup read them. Absent: none are known. */
+  readonly changedFiles?: number;
 }
 
 export interface Part extends PartNote {
@@ -83,7 +85,9 @@ export class RunWriter {
   }
 
   manifest(parts: readonly PartNote[], failed: number): Header {
-    const contents = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
+    const contents = parts.map(({ part, bytes, pausedMs, changedFiles }) =>
+      [part, bytes, pausedMs, changedFiles ?? []].flat().join(':'),
+    );
     return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds: contents });
   }
 
@@ -116,9 +120,9 @@ function parseRun(snapshots: readonly Snapshot[]): Run | undefined {
   const byPart = new Map(snapshots.map((snapshot) => [readTag(snapshot, 'part'), snapshot]));
   const named = readTagValues(state, 'holds');
   const parts = named.flatMap((note): Part | [] => {
-    const [part = 0, bytes = 0, pausedMs = 0] = note.split(':').map(Number);
+    const [part = 0, bytes = 0, pausedMs = 0, changedFiles] = note.split(':').map(Number);
     const snapshot = byPart.get(String(part));
-    return snapshot === undefined ? [] : { part, bytes, pausedMs, snapshot };
+    return snapshot === undefined ? [] : { part, bytes, pausedMs, snapshot, ...defined({ changedFiles }) };
   });
   const images = parts.find(({ snapshot }) => snapshot.path === imagesPath);
   const volumes = parts

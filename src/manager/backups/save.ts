@@ -1,6 +1,7 @@
 /** One run: the volumes, the pushed images, and last the state, which is the manifest. */
 
 import { sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { isKind, messageOf, refused } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { unlessStalled } from '../../lib/stall.ts';
@@ -158,10 +159,12 @@ export class BackupSaver {
       stream.send({ kind: 'saveVolumes', names: notes.map(({ volume }) => volume), isLive, pauseLimitMs });
       wasAsked = true;
       const pausedMs = await this.#watchRepositoryDuring(this.#waitForCopy(stream));
+      const changedFiles = new Map<string, number>();
       stream.onMessage((message) => {
         if (message.kind !== 'working' || message.changed === undefined) return;
         progress.warn(describeChanges(message.changed));
         // Nobody follows a scheduled run.
+        changedFiles.set(message.changed.volume, message.changed.count);
         log.warn('a live backup may lack files', { reason: describeChanges(message.changed) });
       });
       // Retention would take the new files for the old folder, and remove the last backup of that.
@@ -172,7 +175,8 @@ export class BackupSaver {
         const part = ++this.#begunParts;
         progress.begin(`saving ${note.volume}`);
         await this.#upload(this.#writer.volume(part, note), readNextArchive(chunks));
-        parts.push({ part, bytes: progress.bytes, pausedMs, note });
+        const changes = defined({ changedFiles: changedFiles.get(note.volume) });
+        parts.push({ part, bytes: progress.bytes, pausedMs, note, ...changes });
       }
       return parts;
     }).catch((error: unknown) => {

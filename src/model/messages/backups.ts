@@ -50,6 +50,8 @@ export interface BackupOfVolume {
   readonly Slots: readonly string[];
   readonly Size: number;
   readonly PausedMs: number;
+  /** How many files changed or vanished while a live backup read them. Absent: none are known. */
+  readonly ChangedFiles?: number;
 }
 
 /** One manager's access to the repository. */
