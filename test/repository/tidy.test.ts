@@ -65,6 +65,15 @@ test('comments wrap at 100 columns', () => {
   expect(offenders(sources, /^(?=.{101})\s*(\/\/|\/\*|\* )/)).toEqual([]);
 });
 
+test('every embedded program is used, has the line that lint goes by, and loads only what every host has', () => {
+  const programs = files.filter((name) => /^src\/.*\/embedded\/.*\.(sh|pl|cjs)$/.test(name));
+  const used = sources.flatMap((name) => read(name).match(/(?<=\bembed\(')[^']+/g) ?? []);
+  expect(used.sort()).toEqual(programs.sort());
+  expect(programs.filter((name) => !/^(#!\/bin\/sh|'?use strict'?;)$/m.test(read(name)))).toEqual([]);
+  // Of Perl, a host may have only Debian's perl-base.
+  expect(offenders(programs, /^\s*(use|require) (?!strict;|Socket;)|require\((?!'node:)/)).toEqual([]);
+});
+
 test('no file is large', () => {
   expect(files.filter((name) => statSync(root + name).size > 400_000)).toEqual([]);
 });

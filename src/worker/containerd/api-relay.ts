@@ -10,39 +10,13 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import { embed } from '../system/embedded.ts';
 import { namesIn, removeTree, touch } from '../system/files.ts';
 import { runUnqueued } from '../system/run.ts';
 
-const connectionsMax = 1_000;
 const linksMax = 8;
 
-/**
- * No module of ours, because it also outlives upgrades. It listens on `sock`, and connects to the
- * link `daemon`, whose owner and mode it copies. It ends when `sock` is gone. It closes descriptor
- * 3 when it listens.
- */
-const program = `
-const fs = require('node:fs');
-const net = require('node:net');
-const copyRights = () => {
-  const daemon = fs.statSync('daemon', { throwIfNoEntry: false });
-  if (daemon === undefined) return;
-  fs.chownSync('sock', daemon.uid, daemon.gid);
-  fs.chmodSync('sock', daemon.mode & 0o777);
-};
-const server = net.createServer({ allowHalfOpen: true }, (client) => {
-  const daemon = net.connect({ path: 'daemon', allowHalfOpen: true });
-  client.on('error', () => {}).on('close', () => daemon.destroy()).pipe(daemon);
-  daemon.on('error', () => client.destroy()).on('end', () => client.destroySoon()).pipe(client);
-});
-server.maxConnections = ${connectionsMax};
-process.on('uncaughtException', (error) => server.listening || fs.writeSync(3, error.message));
-process.umask(0o117);
-server.listen('sock', () => {
-  const { ino } = fs.statSync('sock');
-  setInterval(() => (fs.statSync('sock', { throwIfNoEntry: false })?.ino === ino ? copyRights() : process.exit()), 1000);
-  try { copyRights(); } finally { fs.closeSync(3); }
-});`;
+const program = embed('src/worker/containerd/embedded/api-relay.cjs');
 
 /** Prints why the relay does not listen. Arguments: its folder, then its command. */
 const script = 'cd "$1" && shift && echo "$(setsid env -i "$@" 3>&1 </dev/null >/dev/null 2>&1 &)"';
@@ -102,7 +76,7 @@ export class ApiRelay {
   async #start(socket: string): Promise<void> {
     await rm(socket, { force: true });
     // The last word only shows in `ps` what this process is for.
-    const command = [process.execPath, '--max-semi-space-size=1', '-e', program.replace(/\n */g, ' '), socket];
+    const command = [process.execPath, '--max-semi-space-size=1', '-e', program, socket];
     const reason = await runUnqueued('sh', ['-c', script, 'sh', this.#folder, ...command]);
     if (await answers(socket)) return;
     throw new ClusterError('unavailable', `the relay of the API socket does not start: ${reason.trim() || 'it ended'}`);

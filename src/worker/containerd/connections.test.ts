@@ -15,7 +15,7 @@ test('the helper exits a minute after its last connection, also if earlier ones 
   const server = Object.assign(new EventEmitter(), { listen: () => {} });
   const createServer = (_: object, accept: () => void) => server.on('connection', accept);
   const exit = vi.fn();
-  runInNewContext(program, {
+  runInNewContext(program.text, {
     require: () => ({ createServer, connect: socket, rmSync: () => {} }),
     process: { argv: [], stdin: socket(), exit },
     setTimeout,
@@ -43,7 +43,7 @@ test('a connection that the server resets is not made again over IPv6', async ()
   const { port } = first.address() as AddressInfo;
   const second = createServer((socket) => socket.end('again')).listen(port, '::1');
   second.on('error', () => {}); // the machine may have no IPv6
-  const helper = spawn(process.execPath, ['-e', program, path, String(port)]);
+  const helper = spawn(process.execPath, ['-e', program.text, path, String(port)]);
   onTestFinished(() => {
     helper.kill();
     for (const server of [first, second]) server.close();

@@ -9,32 +9,10 @@ import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Connection } from '../executor/port.ts';
+import { type EmbeddedProgram, embed } from '../system/embedded.ts';
 import { start } from '../system/run.ts';
 
-/** The helper sends one byte once connected. It exits after an idle minute, or with the daemon. */
-export const program = `
-const { connect, createServer } = require('node:net');
-const { rmSync } = require('node:fs');
-const [path, port] = process.argv.slice(1);
-const end = () => { rmSync(path, { force: true }); process.exit(); };
-let count = 0;
-let idle = setTimeout(end, 60_000);
-const server = createServer({ allowHalfOpen: true }, (near) => {
-  count++;
-  clearTimeout(idle);
-  const reach = ([host, ...others]) => {
-    const far = connect({ host, port, allowHalfOpen: true });
-    far.once('connect', () => { others = []; near.write('+'); near.pipe(far); far.pipe(near); });
-    far.on('error', () => (others.length > 0 ? reach(others) : near.destroy()));
-    near.on('close', () => far.destroy());
-  };
-  near.on('error', () => near.destroy());
-  near.on('close', () => { if (--count === 0) idle = setTimeout(end, 60_000); });
-  reach(['127.0.0.1', '::1']);
-});
-rmSync(path, { force: true });
-server.listen(path, () => console.log('ready'));
-process.stdin.on('data', end).on('end', end);`;
+export const program: EmbeddedProgram = embed('src/worker/containerd/embedded/port-relay.cjs');
 
 export class Connections {
   readonly #directory: string;
@@ -66,7 +44,7 @@ export class Connections {
     await makeFolder(this.#directory, 0o700);
     const path = join(this.#directory, `${this.#started++}`);
     const ready = deferred<string>();
-    const node = [process.execPath, '--max-old-space-size=32', '-e', program.replaceAll('\n', ' ')];
+    const node = [process.execPath, '--max-old-space-size=32', '-e', program];
     const { ended } = start('nsenter', [network, ...node, path, port], () => ready.resolve(path));
     const forget = () => void this.#helpers.delete(key);
     ended.then(forget, (error: unknown) => {

@@ -15,18 +15,12 @@ import {
 import { join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import type { Watchdog } from '../executor/port.ts';
+import { embed } from '../system/embedded.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
 import { run } from '../system/run.ts';
 import { cgroupFolder } from './cgroups.ts';
 
-/** $1: the deadline's file. $2: the cgroup. Pid 0 is a process of another pid namespace. */
-const watch = [
-  'while [ -d "$2" ] && read -r due <"$1"; do',
-  'IFS=. read -r now _ </proc/uptime;',
-  'if [ "$now" -ge "$due" ]; then pids=$(grep -rhvx --include=cgroup.procs 0 "$2");',
-  '[ -n "$pids" ] || exit; kill -KILL $pids; fi;',
-  'sleep 1; done',
-].join(' ');
+const watch = embed('src/worker/containerd/embedded/watchdog.sh');
 /** The lock ends this shell if that of an earlier daemon still runs. */
 const detach =
   'command -v flock >/dev/null && setsid -f flock -n "$3" sh -c "$1" watchdog "$2" "$3" </dev/null >/dev/null 2>&1';

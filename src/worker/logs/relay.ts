@@ -7,6 +7,7 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import type { LogLimits } from '../../model/values/log-options.ts';
+import { embed } from '../system/embedded.ts';
 import { removeTree, writeSmallFile } from '../system/files.ts';
 import { run } from '../system/run.ts';
 import type { StreamName } from './line.ts';
@@ -18,39 +19,7 @@ const mebibyte = 1024 * 1024;
 const endLimitMs = 2_000;
 const endPollMs = 10;
 
-/**
- * The shim passes the pipes as descriptors 3 and 4, and waits until 5 is closed. After the exit it
- * sends SIGTERM, when the pipes may still hold output. Each `dd` copies at most 1 MiB, and writes
- * what it has read at once. If the disk is full, the second `dd` keeps the container running,
- * until there is room for the line that counts the loss. Without `notrunc`, the `dd` of Rust's
- * coreutils empties the file when it has nothing to write.
- */
-const script = `trap '' HUP INT TERM
-exec 5>&-
-copy() {
-  size=
-  while :; do
-    if dd bs=4096 count=256 conv=notrunc >&6; then
-      before=$size
-      size=$(stat -L -c %s /proc/self/fd/6)
-      [ "$size" != "$before" ] || return
-      [ "$size" -le "$1" ] || fallocate -p -l $((size - $1)) /proc/self/fd/6
-    else
-      lost=0
-      while :; do
-        read=$(dd bs=65536 count=1 | wc -c)
-        [ "$read" -gt 0 ] || return
-        lost=$((lost + read))
-        printf '\\ntscluster: more than %s bytes of output are lost here: the disk was full\\n' "$lost" >&6 && break
-      done
-    fi
-  done
-}
-copy "$1" <&4 6>>"\${0%/*}/stderr" &
-copy "$1" <&3 6>>"\${0%/*}/stdout"
-wait
-exec rm -f "$0"
-`;
+const script = embed('src/worker/logs/embedded/relay.sh');
 
 /** How many of the newest bytes of each raw file stay on disk until they are read. */
 export function keptBytes({ fileBytesMax, filesMax }: Limits): number {
@@ -107,7 +76,7 @@ export async function relayEnded(directory: string, clock: Clock): Promise<void>
 }
 
 async function writeScript(directory: string): Promise<string> {
-  await writeSmallFile(scriptPath(directory), script, { mode: 0o600 });
+  await writeSmallFile(scriptPath(directory), script.text, { mode: 0o600 });
   return scriptPath(directory);
 }
 

@@ -1,6 +1,7 @@
 /** Fills an empty volume with what the image has at the mount's target. */
 import { stat } from 'node:fs/promises';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import { embed } from '../system/embedded.ts';
 import type { FilePrograms } from './file-programs.ts';
 import { resolveInRoot } from './rootfs.ts';
 
@@ -14,18 +15,7 @@ interface Copy {
 /** Images may have gigabytes to copy. */
 const copyLimitMs = 10 * 60_000;
 
-/**
- * Other containers and nodes may write to the volume meanwhile. So `cp` overwrites nothing, and
- * works on a private mount where their symlinks (since Linux 5.10) and devices cannot lead it to
- * the host.
- */
-const script = [
-  'mount -i --bind -- "$2" "$2"',
-  'mount -i -o remount,bind,nosymfollow,nodev -- "$2"',
-  'cp -an -- "$1/." "$2"',
-  'chown "$3" -- "$2"',
-  'chmod "$4" -- "$2"',
-].join(' && ');
+const script = embed('src/worker/storage/embedded/copy-up.sh');
 
 /** Keeps owners and modes. The volume stays empty if the image has no directory at `target`. */
 export async function copyUp(programs: FilePrograms, { image, target, volume }: Copy): Promise<void> {

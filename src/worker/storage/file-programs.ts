@@ -9,6 +9,7 @@ import { defined } from '../../lib/defined.ts';
 import { codeOf } from '../../lib/user-file.ts';
 import { isMissing } from '../system/files.ts';
 import { runUnqueued } from '../system/run.ts';
+import type { Word } from '../system/shell.ts';
 import { isRemote, mountTable } from './mount-table.ts';
 
 export class FilePrograms {
@@ -19,7 +20,7 @@ export class FilePrograms {
   }
 
   /** As `runUnqueued`. */
-  run(program: string, args: readonly string[], limitMs?: number): Promise<string> {
+  run(program: string, args: readonly Word[], limitMs?: number): Promise<string> {
     return runUnqueued(program, args, { clock: this.#clock, ...defined({ limitMs }) });
   }
 

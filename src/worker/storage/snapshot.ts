@@ -4,10 +4,24 @@ import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
+import { embed } from '../system/embedded.ts';
+import { commonFunctions, formatSettledAt } from './changed-files.ts';
 import { checkRoom, measureRoom, runConfined } from './confined.ts';
 import type { DraftOf } from './drafts.ts';
 import { hasReflinks } from './own-disks.ts';
-import { afterPause, buildScriptBeforePause, inPause, measure } from './snapshot-scripts.ts';
+
+const script = embed('src/worker/storage/embedded/snapshot.sh');
+/** In the order of the script's arguments. */
+const subprograms = [
+  commonFunctions,
+  embed('src/worker/storage/embedded/plan-copy.pl'),
+  embed('src/worker/storage/embedded/make-links.pl'),
+  embed('src/worker/storage/embedded/match-copies.pl'),
+  embed('src/worker/storage/embedded/sum-bytes.pl'),
+];
+
+/** A function of the script. */
+type Step = 'measure' | 'copy_before_pause' | 'copy_in_pause' | 'verify';
 
 export interface Snapshot {
   /** It has a folder for each volume. */
@@ -27,7 +41,7 @@ export interface Snapshot {
  * `failed_precondition` without rsync or room; those of the pause.
  */
 export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
-  const { names, into, whilePaused, clock } = snapshot;
+  const { names, into, whilePaused } = snapshot;
   for (const name of names)
     for (const folder of ['_data', 'source/_data']) await makeFolder(join(into(name), name, folder));
   for (const [draft, onDisk] of groupBy(names, into)) {
@@ -35,9 +49,9 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
     for (const name of onDisk) bytes += await measureCertainBytes(snapshot, name);
     await checkRoom(draft, bytes);
   }
-  for (const name of names) await runStep(snapshot, name, buildScriptBeforePause(clock.now()));
+  for (const name of names) await runStep(snapshot, name, 'copy_before_pause');
   const finish = async () => {
-    for (const name of names) await runStep(snapshot, name, inPause);
+    for (const name of names) await runStep(snapshot, name, 'copy_in_pause');
   };
   let finishing = Promise.resolve();
   try {
@@ -47,7 +61,7 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
     await finishing.catch(() => {});
   }
   for (const name of names)
-    if ((await runStep(snapshot, name, afterPause)) !== 'equal')
+    if ((await runStep(snapshot, name, 'verify')) !== 'equal')
       throw new ClusterError('failed_precondition', `the copy of "${name}" differs from the original`);
 }
 
@@ -58,14 +72,15 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
 async function measureCertainBytes(snapshot: Snapshot, name: string): Promise<number> {
   const { directory, into } = snapshot;
   if ((await measureRoom(into(name))).compresses === true || (await hasReflinks(join(directory, name)))) return 0;
-  return Number(await runStep(snapshot, name, measure));
+  return Number(await runStep(snapshot, name, 'measure'));
 }
 
-/** Runs a script for one volume, and returns its last line. */
-async function runStep({ directory, into, onProgress, signal, clock }: Snapshot, name: string, script: string) {
+/** Runs a step for one volume, and returns its last line. */
+async function runStep({ directory, into, onProgress, signal, clock }: Snapshot, name: string, step: Step) {
   let result = '';
   const onLine = (line: string) => (result = line);
   const [folder, source] = [join(into(name), name), join(directory, name)];
-  await runConfined({ folder, source, script, onLine, fills: true, onProgress, signal, clock });
+  const args = [step, formatSettledAt(clock.now()), ...subprograms];
+  await runConfined({ folder, source, script, args, onLine, fills: true, onProgress, signal, clock });
   return result;
 }

@@ -19,9 +19,12 @@ import {
   type VolumeFileSystem,
   withAddress,
 } from '../../model/values/volume-options.ts';
+import { embed } from '../system/embedded.ts';
 import { isMissing, namesIn } from '../system/files.ts';
 import type { FilePrograms } from './file-programs.ts';
 import { listMountsIn, mountTable } from './mount-table.ts';
+
+const bindSubpath = embed('src/worker/storage/embedded/bind-subpath.sh');
 
 /** Limits how long an unreachable server delays the node's other tasks. */
 const serverLimitMs = 3_000;
@@ -60,16 +63,9 @@ export class VolumeMounts {
    * container cannot escape the volume by swapping a symlink.
    */
   useSubpath(taskId: string, at: number, { root, subpath }: { readonly root: string; readonly subpath: string }) {
-    const script = [
-      'cd -P -- "$1" && { test -d "./$2" || test -f "./$2"; } && exec 3<"./$2" || exit',
-      'open=/proc/self/fd/3',
-      'test -d $open || { rmdir -- "$3" && : >"$3"; } || exit',
-      'case "$(readlink $open)/" in "$(pwd -P)"/*) exec mount -c --bind $open "$3";; esac',
-      'echo outside >&2; exit 1',
-    ].join('; ');
     return this.#use(taskId, `${taskId}-${at}`, async (path) => {
       try {
-        await this.#options.programs.run('sh', ['-c', script, 'sh', root, subpath, path]);
+        await this.#options.programs.run('sh', ['-c', bindSubpath, 'sh', root, subpath, path]);
       } catch (error) {
         if (!isKind(error, 'internal')) throw error;
         const why =

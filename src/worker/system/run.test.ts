@@ -45,6 +45,12 @@ describe('a program', () => {
     await expect(run('echo', ['one\ntwo'])).rejects.toMatchObject({ kind: 'invalid' });
   });
 
+  test('gets all lines of an embedded program as one word, which an error calls by its path', async () => {
+    const program = { path: 'a.sh', text: '\n\n  one \\\n$two\n\n' };
+    expect(await run('printf', ['<%s>', program, '', program])).toBe(`<${program.text}><><${program.text}>`);
+    await expect(run('false', [program])).rejects.toThrow('false a.sh: exit code 1');
+  });
+
   test('costs this process no start of its own: the shells stay', async () => {
     const first = await shellOf();
     expect([await shellOf(), await shellOf()]).toEqual([first, first]);

@@ -8,7 +8,7 @@ import { realClock } from '../../lib/real.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import { activityOf } from './activity.ts';
 import { findProgram, notInstalled } from './programs.ts';
-import { type Result, Shell } from './shell.ts';
+import { type Result, Shell, type Word } from './shell.ts';
 
 /** Most programs take milliseconds. More of them at a time would only share the processors. */
 const atATime = 4;
@@ -44,13 +44,14 @@ export interface Running {
  * `failed_precondition` if it is not installed; `deadline` if it did not end and was killed;
  * `unavailable` if its shell ended: it may have done its work.
  */
-export async function run(program: string, args: readonly string[], options: RunOptions = {}): Promise<string> {
+export async function run(program: string, args: readonly Word[], options: RunOptions = {}): Promise<string> {
   try {
-    return await turns.run(() => finish([program, ...args], options));
+    return await turns.run(() => finish(program, args, options));
   } catch (cause) {
     const { kind, message } = toClusterError(cause);
     if (kind === 'failed_precondition') throw cause;
-    throw new ClusterError(kind, `${[program, ...args].join(' ')}: ${message}`, { cause });
+    const words = args.map((word) => (typeof word === 'string' ? word : word.path));
+    throw new ClusterError(kind, `${[program, ...words].join(' ')}: ${message}`, { cause });
   }
 }
 
@@ -59,8 +60,8 @@ export async function run(program: string, args: readonly string[], options: Run
  * Error messages are the program's own, without prefix. Errors: `exhausted` while too many programs
  * are unkillable.
  */
-export async function runUnqueued(program: string, args: readonly string[], options: RunOptions = {}): Promise<string> {
-  if (stuck < stuckMax) return finish([program, ...args], options);
+export async function runUnqueued(program: string, args: readonly Word[], options: RunOptions = {}): Promise<string> {
+  if (stuck < stuckMax) return finish(program, args, options);
   throw new ClusterError('exhausted', `${stuck} programs wait for file systems that do not answer`);
 }
 
@@ -68,7 +69,7 @@ export async function runUnqueued(program: string, args: readonly string[], opti
  * Starts a program that runs until `end` is called. It outlives the daemon, unless it also exits at
  * the end of its standard input.
  */
-export function start(program: string, args: readonly string[], onLine: (line: string) => void): Running {
+export function start(program: string, args: readonly Word[], onLine: (line: string) => void): Running {
   let shell: Shell | undefined;
   let state: 'running' | 'ending' | 'ended' = 'running';
   const follow = async () => {
@@ -99,7 +100,7 @@ export function start(program: string, args: readonly string[], onLine: (line: s
   return { ended: follow(), activity, end, kill };
 }
 
-async function finish(words: readonly string[], options: RunOptions): Promise<string> {
+async function finish(program: string, args: readonly Word[], options: RunOptions): Promise<string> {
   const { input = '', limitMs = 30_000, clock = realClock } = options;
   const shell = await takeShell();
   const cancel = clock.timer(limitMs, () => {
@@ -110,9 +111,8 @@ async function finish(words: readonly string[], options: RunOptions): Promise<st
     });
   });
   try {
-    return outputOf(await shell.run(words, input));
+    return outputOf(await shell.run([program, ...args], input));
   } catch (cause) {
-    const [program = ''] = words;
     if (findProgram(program) !== undefined) throw cause;
     throw new ClusterError('failed_precondition', notInstalled(program), { cause });
   } finally {

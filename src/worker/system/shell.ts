@@ -1,7 +1,7 @@
 /**
  * A long-lived `sh` that runs programs for the daemon, one at a time.
  *
- * Each word of a command is a line that the shell puts into a variable. It interprets none of them.
+ * The shell reads each word of a command into a variable. It interprets none of them.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,22 +15,12 @@ import { ClusterError, invalid, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { realRandom } from '../../lib/real.ts';
 import { quote } from '../../lib/text.ts';
+import { type EmbeddedProgram, embed } from './embedded.ts';
 
-/**
- * Request: the word count and stdin mode, then one word per line. Response: stdout, exit code and
- * stderr, each terminated by NUL.
- */
-const script = String.raw`
-exec 4>&1
-while read -r count input; do
-  set --
-  while [ $# -lt "$count" ]; do IFS= read -r word || exit; set -- "$@" "$word"; done
-  case $input in
-    file) errors=$(exec "$@" 2>&1 >&4 4>&- </proc/self/fd/3 3<&-) ;;
-    live) errors=$(exec "$@" 2>&1 >&4 4>&- 3<&-) ;;
-  esac
-  printf '\0%d\0%s\0' $? "$errors"
-done`;
+const script = embed('src/worker/system/embedded/serve-commands.sh');
+
+/** A word of a command. Only the text of an embedded program may have several lines. */
+export type Word = string | EmbeddedProgram;
 
 const environment = {
   LC_ALL: 'C', // some errors are told by their text
@@ -110,7 +100,7 @@ export class Shell {
    * Runs a program to its end, with `input` on its standard input. Rejects when the shell ends
    * first.
    */
-  async run(words: readonly string[], input: string): Promise<Result> {
+  async run(words: readonly Word[], input: string): Promise<Result> {
     if (input === '') return this.#start(words, 'file');
     const data = Buffer.from(input);
     try {
@@ -123,7 +113,7 @@ export class Shell {
   }
 
   /** Like `run`, but interactive: `say` writes to stdin, and output goes to `onLine`. */
-  talk(words: readonly string[], onLine: (line: string) => void): Promise<Result> {
+  talk(words: readonly Word[], onLine: (line: string) => void): Promise<Result> {
     return this.#start(words, 'live', onLine);
   }
 
@@ -147,13 +137,15 @@ export class Shell {
     this.#close(new ClusterError('cancelled', 'the shell is no longer needed'));
   }
 
-  #start(words: readonly string[], input: 'file' | 'live', onLine?: Job['onLine']): Promise<Result> {
+  #start(words: readonly Word[], input: 'file' | 'live', onLine?: Job['onLine']): Promise<Result> {
     assert(this.#isAlive && this.#job === undefined, 'a shell runs one program at a time');
-    const bad = words.find((word) => /[\n\0]/.test(word));
+    const bad = words.filter((word) => typeof word === 'string').find((word) => /[\n\0]/.test(word));
     if (bad !== undefined) throw invalid(`${quote(bad)} is more than one line`);
     const result = deferred<Result>();
     this.#job = { result, onLine, parts: [[]], bytes: 0 };
-    this.say([`${words.length} ${input}`, ...words].join('\n'));
+    const texts = words.map((word) => (typeof word === 'string' ? word : word.text));
+    const lineCounts = texts.map((text) => text.split('\n').length);
+    this.say([[input, ...lineCounts].join(' '), ...texts].join('\n'));
     return result.promise;
   }
 
@@ -198,7 +190,7 @@ function openMemoryFile(): number {
 
 async function spawnShell(file: number): Promise<ShellProcess> {
   // In a session of its own: Ctrl-C is for the daemon, which needs programs to stop cleanly.
-  const child = spawn('sh', ['-c', script], {
+  const child = spawn('sh', ['-c', script.text], {
     stdio: ['pipe', 'pipe', 'ignore', file],
     detached: true,
     env: { ...process.env, ...environment },
