@@ -55,6 +55,7 @@ describe.skipIf(lacks('restic'))('two services with one volume', () => {
         code: 0,
         stderr: expect.stringContaining('WARNING: 1 file changed or vanished while volume "data" was read'),
       });
+    expect((await host(1).cli(['backups', 'ls'])).stderr).toContain('incomplete or missing: 1 in backup');
   });
 
   test('the printed way back returns the replaced files, also after a second restore and a prune', async () => {

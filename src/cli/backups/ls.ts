@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { groupBy } from '../../lib/group-by.ts';
 import { humanSize } from '../../lib/text.ts';
 import { formatLongestPause, formatOutcome } from '../../live/backups.ts';
 import type { BackupOfVolume, BackupRun } from '../../model/messages/backups.ts';
@@ -37,6 +38,7 @@ export function define(command: Command, ctx: Context): void {
       if (volume !== undefined && rows.length === 0)
         throw new CliError([`Error: no backup has a volume "${volume}"`, ...names].join('\n'));
       printList(ctx, columns(ctx.clock.now(), volume !== undefined), rows, { format: format ?? (quiet && '{{.ID}}') });
+      printWarnings(ctx, { Warnings: describeChangedFiles(volume === undefined ? rows.slice(0, 1) : rows) });
       // Scripts read the table, so the names stay out of it.
       if (volume === undefined && format === undefined && quiet === undefined && names.length > 0)
         ctx.stderr.write(`\n${names.join('\n')}\n${nextSteps}\n`);
@@ -59,6 +61,19 @@ function listNames(runs: readonly BackupRun[]): readonly string[] {
     ...(newest.length === 0 ? [] : [`Volumes in the newest backup: ${newest.join(', ')}`]),
     ...(earlier.length === 0 ? [] : [`Volumes only in earlier backups: ${earlier.join(', ')}`]),
   ];
+}
+
+/** Says for each volume in which of these runs its files changed while they were read. */
+function describeChangedFiles(rows: readonly Row[]): readonly string[] {
+  const changes = rows.flatMap(({ run, volumes }) =>
+    volumes.flatMap(({ Name, ChangedFiles }) =>
+      ChangedFiles ? { Name, text: `${ChangedFiles} in backup ${run.ID}` } : [],
+    ),
+  );
+  return [...groupBy(changes, ({ Name }) => Name)].map(
+    ([name, ofVolume]) =>
+      `files changed or vanished while volume "${name}" was read without a pause, and may be incomplete or missing: ${ofVolume.map(({ text }) => text).join(', ')}`,
+  );
 }
 
 function toRows(run: BackupRun, volume: string | undefined): readonly Row[] {

@@ -63,6 +63,18 @@ describe('backups ls', () => {
       expect((await run(`backups ls ${rest}`)).stderr).not.toContain('Volumes');
   });
 
+  test('warns of files that changed under the newest backup, or under any of one volume', async () => {
+    const { run, list } = await cluster();
+    const count = (one, ChangedFiles) => ({
+      ...one,
+      Volumes: one.Volumes.map((volume) => ({ ...volume, ChangedFiles })),
+    });
+    list.mockResolvedValue([count(runs[0], 7), runs[1], count(runs[2], 2)]);
+    const warned = async (line: string) => (await run(line)).stderr.match(/(?<=or missing: ).*/g);
+    expect(await warned('backups ls')).toEqual(['2 in backup third']);
+    expect(await warned('backups ls logs')).toEqual(['2 in backup third, 7 in backup first']);
+  });
+
   test('names them when none has the given name', async () => {
     const { run } = await cluster();
     const stderr = expect.stringContaining(`Error: no backup has a volume "data"\n${names}`);
