@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib';
 import { installedPath, version, versionNumber } from '../../src/lib/installation.ts';
 import { hostPrograms, installCommand } from '../../src/worker/system/programs.ts';
 import { ar, below, tarGz } from './archives.ts';
+import { relinkPages } from './links.ts';
 import {
   type Content,
   commandLink,
@@ -84,11 +85,14 @@ export async function writeArchive(content: Content, { folder, fast }: Output): 
   return file;
 }
 
-/** What `npm pack` takes, without the scripts: npm would warn of `prepare` at each install. */
+/**
+ * Writes what `npm pack` takes, with a README that links to the packed manual. It leaves out the
+ * scripts, because npm would warn of `prepare` at each install.
+ */
 export async function writeNpmPackage(epochS: number, folder: string): Promise<void> {
   const { scripts: _, ...manifest } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8'));
   const files = {
-    ...copiesOf(['LICENSE', 'README.md', manifest.bin.tscluster, ...manifest.files]),
+    ...relinkPages(copiesOf(['LICENSE', 'README.md', manifest.bin.tscluster, ...manifest.files]), 'dist/npm'),
     'package.json': `${JSON.stringify(manifest, undefined, 2)}\n`,
   };
   writeFileSync(join(folder, `tscluster-${versionNumber}.tgz`), await tarGz(below('package', files), { epochS }));

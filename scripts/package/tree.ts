@@ -7,6 +7,7 @@ import { completionScripts } from '../../src/cli/completion/completion.ts';
 import { installedPath, version } from '../../src/lib/installation.ts';
 import { daemonFlags } from '../../src/node/daemon-options.ts';
 import { type Bundle, licences } from './bundle.ts';
+import { relinkPages } from './links.ts';
 import { manPage } from './man.ts';
 import type { Runtime } from './runtime.ts';
 
@@ -70,7 +71,17 @@ export function programFiles(bundles: readonly Bundle[]): Files {
 
 /** The manual, with the stacks that it deploys and the pages that it links to. */
 export function manual(): Files {
-  return copiesOf(['docs', 'stacks', 'CHANGELOG.md', 'LIMITS.md', 'design/threats.md', 'design/dashboard/dark.png']);
+  const pictures = ['design/dashboard/dark.png', 'design/dashboard/overview.png'];
+  const files = copiesOf([
+    'docs',
+    'stacks',
+    'CHANGELOG.md',
+    'LIMITS.md',
+    'bench/RESULTS.md',
+    'design/threats.md',
+    ...pictures,
+  ]);
+  return relinkPages(files);
 }
 
 /** These files and folders of the checkout, by their paths in it. */

@@ -20,6 +20,7 @@ import { writeFiles } from '../../scripts/package/tree.ts';
 import { installedPath, versionNumber } from '../../src/lib/installation.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { execute, until } from '../e2e/hosts.ts';
+import { findDeadLinksBelow } from '../support/links.ts';
 import { blocksOf } from '../support/markdown.ts';
 import { isAll } from '../support/tier.ts';
 
@@ -76,10 +77,13 @@ async function expectAsPacked(file: string): Promise<void> {
   expect(JSON.parse(await ok(dir, `tar -xzOf ${file} package/package.json`))).not.toHaveProperty('scripts');
 }
 
-test('that of a release has the same files, and no scripts', async () => {
+test('that of a release has the same files, working links, and no scripts', async () => {
   const write = `import('./scripts/package/formats.ts').then(({ writeNpmPackage }) => writeNpmPackage(0, 'dist'))`;
   await ok(clone, `node -C source --import tsx -e "${write}"`);
   await expectAsPacked(join(clone, `dist/tscluster-${versionNumber}.tgz`));
+  await ok(dir, `tar -xzf clone/dist/tscluster-${versionNumber}.tgz`);
+  expect(findDeadLinksBelow(join(dir, 'package'))).toEqual([]);
+  expect(readFileSync(join(dir, 'package/README.md'), 'utf8')).toContain('[the manual](dist/npm/docs/README.md)');
 });
 
 if (isAll)

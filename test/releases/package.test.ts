@@ -14,6 +14,7 @@ import { writeFiles } from '../../scripts/package/tree.ts';
 import { installedPath, version, versionNumber } from '../../src/lib/installation.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { execute, until } from '../e2e/hosts.ts';
+import { findDeadLinksBelow } from '../support/links.ts';
 
 let dir: string;
 let env: NodeJS.ProcessEnv;
@@ -89,10 +90,11 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(await ok(...dpkg, '--listfiles', 'tscluster')).toContain('\n/usr/bin/tscluster\n');
   });
 
-  test('carry the manual, and the stacks of its guides', () => {
+  test('carry the manual with working links, and the stacks of its guides', () => {
     for (const page of ['docs/README.md', 'docs/reference/commands.md', 'LIMITS.md', 'design/dashboard/dark.png'])
       expect(readFileSync(`${dir}/usr/share/doc/tscluster/${page}`)).toEqual(readFileSync(installedPath(page)));
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/stacks/backup.yml`, 'utf8')).toContain('pg_basebackup');
+    expect(findDeadLinksBelow(`${dir}/usr/share/doc/tscluster`)).toEqual([]);
   });
 
   test('recommend crun and a fitting HAProxy, and install without them', async () => {

@@ -1,12 +1,13 @@
 /** The documentation matches the code. `test/e2e/docs.test.ts` also runs the guides. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { referencePages } from '../../scripts/docs/reference.ts';
 import { type CommandInfo, commandTree } from '../../src/cli/command-tree.ts';
 import { translate } from '../../src/cli/habits.ts';
 import { firstSteps } from '../../src/cli/root-command.ts';
+import { findDeadLinks } from '../support/links.ts';
 import { blocksOf, commandsOf, missingLines, proseOf } from '../support/markdown.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -86,36 +87,17 @@ function unknownWords(page: string): readonly string[] {
   return callsIn(page).flatMap((args) => unknownWord(tree, translate(args, isKnown)) ?? []);
 }
 
-function anchorsOf(page: string): readonly string[] {
-  const headings = [...proseOf(page).matchAll(/^#+ (.*)$/gm)];
-  return headings.map(([, text = '']) =>
-    text
-      .toLowerCase()
-      .replace(/[^\w -]/g, '')
-      .replaceAll(' ', '-'),
-  );
-}
-
-function deadLinks(name: string, page: string): readonly string[] {
-  const links = [...proseOf(page).matchAll(/\]\((?!\w+:)([^)]+)\)/g)].map(([, link = '']) => link);
-  return links.filter((link) => {
-    const [path = '', anchor] = link.split('#');
-    const target = path === '' ? name : join(dirname(name), path);
-    return !existsSync(join(root, target)) || (anchor !== undefined && !anchorsOf(read(target)).includes(anchor));
-  });
-}
-
 test.each(forUsers)('%s shows only commands, flags and links that exist', (name) => {
-  expect([...unknownWords(read(name)), ...unknownFlags(read(name)), ...deadLinks(name, read(name))]).toEqual([]);
+  expect([...unknownWords(read(name)), ...unknownFlags(read(name)), ...findDeadLinks(root, name)]).toEqual([]);
 });
 
 test.each([...pagesIn('.'), ...pagesIn('design')])('%s has no dead link', (name) => {
-  expect(deadLinks(name, read(name))).toEqual([]);
+  expect(findDeadLinks(root, name)).toEqual([]);
 });
 
 test('a wrong command, flag, link or line of output is noticed', () => {
   const page = '`tscluster node lst` [a](no.md) [b](#no)\n```sh\nh1# true | tscluster init \\\n --fast\n```\n';
-  expect([...unknownWords(page), ...deadLinks('README.md', page)]).toEqual(['--fast', 'lst', 'no.md', '#no']);
+  expect([...unknownWords(page), ...findDeadLinks(root, 'README.md', page)]).toEqual(['--fast', 'lst', 'no.md', '#no']);
   expect(unknownWords('`volume mv`, `stack rm --all`, `node n3 is down`')).toEqual(['mv', '--all']);
   expect(unknownFlags('`--replicas 3`, `--copies 3`')).toEqual(['--copies']);
   expect(missingLines('… web  3/3\n… db  1/1\n', 'x web 3/3\ny db 0/1\n')).toEqual(['… db  1/1']);
