@@ -143,7 +143,9 @@ export class Guide {
   }
 
   #hostNamed(name: string): Host {
-    return this.#hosts.host(name === 'laptop' ? 4 : Number(name.replace('host', '')));
+    return this.#hosts.host(
+      name === 'laptop' ? Math.min(4, this.#hosts.hosts.length) : Number(name.replace('host', '')),
+    );
   }
 
   /** Replaces the names, addresses and paths of the pages by those of the test hosts. */
