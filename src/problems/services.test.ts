@@ -190,6 +190,13 @@ test('members with a volume each that share a host get advice once another host 
   await world.service('web', 3, members);
   expect(codes(world)).toEqual([]);
   await world.node('n3');
+  // A move is offered only if it would be accepted.
+  await world.store.transact((tx) => {
+    for (const node of [...tx.list('node')]) {
+      const volumes = (node.claims ?? []).map(({ volume, stamp }) => ({ name: volume, usedBy: '', usedAt: 1, stamp }));
+      tx.update('node', { ...node, volumes, description: { ...node.description, movesVolumes: true } });
+    }
+  });
   expect(problems(world)).toMatchObject([
     { code: 'shared-host', level: 'advice', text: expect.stringMatching(/volume move data\d n3$/) },
   ]);
