@@ -111,7 +111,9 @@ test('a web replica on a dead host loses its lock in the database', async () => 
     await expect.poll(holder, { interval: 3_000 }).toBe('');
     await order('paid', 0, 300_000);
     await expect
-      .poll(() => apps.messages.problems.slice(earlier).filter((line) => line.includes(`node ${host.name} is down.`)))
+      .poll(() =>
+        apps.messages.problems.slice(earlier).filter((line) => line === `critical: node ${host.name} is down`),
+      )
       .toHaveLength(1);
   });
   await apps.expectWhole();

@@ -63,7 +63,9 @@ test('a dead host gives one message within 90 s and one when it is back, whoever
   await run.put(web(5));
   run.host('a1').powerOff();
   expect(await after(90_000)).toEqual([
-    expect.stringMatching(/2 new.*a1 is down.*a1# systemctl start.*db\.1 is waiting for node a1/s),
+    expect.stringMatching(
+      /2 new.*a1 is down\n.*a1# systemctl start.*\n {2}tscluster node rm a1\n.*db\.1 is waiting for node a1/s,
+    ),
   ]);
   await elect();
   expect(await after(100_000)).toEqual([]);
@@ -149,7 +151,7 @@ test('a manager without a leader says so itself, and the ping stops', async () =
   outside.pings = 0;
   expect([await after(180_000), outside.pings]).toEqual([[expect.stringContaining('knows no leader')], 0]);
   for (const one of lost) world.run(one.start());
-  expect(await after(120_000)).toEqual([expect.stringContaining('over: cluster (no-leader)')]);
+  expect(await after(120_000)).toEqual([expect.stringMatching(/over: node m\d \(no-leader\)/)]);
 });
 
 test.each([

@@ -547,8 +547,7 @@ test.each(Object.entries(rows))('the remedy of %s ends it, and keeps the data', 
   await provoke(scene);
   await scene.waitFor('it is found', () => scene.found(code));
   const problem = scene.found(code);
-  const { summary, ways } = outlineProblem(problem);
-  const steps = ways.flatMap((way) => way.steps);
+  const steps = outlineProblem(problem).ways.flatMap((way) => way.steps);
   expect(steps).toEqual(expect.arrayContaining(problem.remedy));
   const step = firstCommand(problem);
   expect(step && stepText(step), problem.text).toEqual(

@@ -11,7 +11,7 @@ import type { Log } from '../../lib/log.ts';
 import type { NotifyStatus } from '../../model/cluster.ts';
 import { getReceiverUrl, type Receiver } from '../../model/notify.ts';
 import type { Problem } from '../../model/problem.ts';
-import { wholeCluster } from '../../model/problem.ts';
+import { type Subject } from '../../model/problem.ts';
 import { about, factsOf, hasLeader } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
 import { noLeader } from '../../problems/managers.ts';
@@ -111,7 +111,9 @@ export class Notifier {
     const facts = factsOf(backend, { nodeId, hostname: getHostname(view, nodeId) }, clock.now());
     // A message about failing messages could only arrive when it is no longer true.
     if (consensus.isLeader()) await this.#notify(problemsOf(facts).filter(({ code }) => code !== 'notify-failing'));
-    await this.#notifyOfOwn(hasLeader(facts) ? [] : about(wholeCluster, [noLeader(facts)]));
+    // It speaks only for itself: it may be cut off from others that have a leader.
+    const self: Subject = { kind: 'node', id: nodeId, name: facts.manager };
+    await this.#notifyOfOwn(hasLeader(facts) ? [] : about(self, [noLeader(facts)]));
   }
 
   /** Notifies of this manager's own problems. What it has sent is kept only in memory. */

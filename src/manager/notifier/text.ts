@@ -2,7 +2,8 @@
 import { Buffer } from 'node:buffer';
 import { listed } from '../../lib/listed.ts';
 import { ellipsis, plural, printable } from '../../lib/text.ts';
-import type { Problem } from '../../model/problem.ts';
+import { makeWay } from '../../model/outline.ts';
+import type { Problem, Way } from '../../model/problem.ts';
 import { stepText, worstFirst } from '../../model/problem.ts';
 import type { Message } from './decide.ts';
 
@@ -12,6 +13,7 @@ import type { Message } from './decide.ts';
  */
 const bytesMax = 1_900;
 const lineCharsMax = 400;
+const waysMax = 3;
 
 /** Formats a message within the limit. `sender` is the hostname of the manager. */
 export function formatMessage(sender: string, { begun, worse, lasting, ended, missed }: Message): string {
@@ -40,8 +42,16 @@ export function sign(sender: string, text: string): string {
   return sanitise(`tscluster on ${sender}: ${text}`);
 }
 
-function formatEntry({ level, text, remedy }: Problem): string {
-  return [`${level}: ${text}`, ...remedy.map((step) => `  ${stepText(step)}`)].map(sanitise).join('\n');
+/** Formats one problem. Its cause stays on the first line, which is all that a phone may show. */
+function formatEntry({ level, text, remedy, outline }: Problem): string {
+  const { summary, ways } = outline ?? { summary: text, ways: [{ text: '', steps: remedy }] };
+  const shown = ways.length > waysMax ? [...ways.slice(0, waysMax), makeWay('for more', 'tscluster doctor')] : ways;
+  return [`${level}: ${summary}`, ...shown.flatMap(formatWay)].map(sanitise).join('\n');
+}
+
+function formatWay({ text, steps }: Way): readonly string[] {
+  const commands = steps.map((step) => `  ${stepText(step)}`);
+  return text === '' ? commands : [`- ${text}${steps.length > 0 ? ':' : ''}`, ...commands];
 }
 
 /**
