@@ -14,7 +14,8 @@ export async function confirm(
   question: string,
   declined = 'Nothing was removed.',
 ): Promise<void> {
-  ctx.stderr.write(`${losses.map((line) => `WARNING: ${printable(line)}\n`).join('')}${printable(question)} [y/N] `);
+  for (const loss of losses) ctx.stderr.write(`WARNING: ${printable(loss)}\n`);
+  ctx.stderr.write(`${printable(question)} [y/N] `);
   let answer = '';
   // A terminal hands over one line at a time.
   for await (const line of ctx.terminal.read(new AbortController().signal)) {

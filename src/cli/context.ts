@@ -7,6 +7,8 @@ import type { TerminalSize } from '../model/messages/node-stream.ts';
 export interface Output {
   write(text: string | Uint8Array): unknown;
   readonly isTTY?: boolean | undefined;
+  /** The width of a terminal. */
+  readonly columns?: number | undefined;
 }
 
 /** The local terminal, for interactive commands. */

@@ -38,6 +38,9 @@ const advice: Readonly<Record<string, string>> = {
   pull: images,
   push: images,
   tag: images,
+  status: 'Did you mean "tscluster doctor" for what is wrong, or "tscluster service ls" for what runs?',
+  uninstall:
+    'To uninstall, run "tscluster leave" on the host, and remove its package: see "Uninstalling" in docs/install.md.',
 };
 
 /** Their verbs are top-level commands here. */

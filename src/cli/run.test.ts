@@ -444,6 +444,22 @@ describe('the cluster', () => {
     });
   });
 
+  test('join on a member succeeds, and warns of the role, availability and address that it has not used', async () => {
+    const RemoteManagers = [
+      { NodeID: 'm1', Addr: '10.0.0.2:2377' },
+      { NodeID: '', Addr: '10.0.0.2:9' },
+    ];
+    daemon.on('GET', '/_ping', () => ({})).on('POST', '/swarm/join', () => ({}));
+    daemon.on('GET', '/info', () => ({ Swarm: { LocalNodeState: 'active', NodeID: 'w1', RemoteManagers } }));
+    const line = ['join', '--token', `SWMTKN-1-${'a'.repeat(50)}-${'b'.repeat(25)}`];
+    expect(await daemon.run([...line, '--availability', 'drain', '10.0.0.2:9'])).toEqual({
+      code: 0,
+      stdout: 'This node is back in its cluster, as a worker.\n',
+      stderr: expect.stringMatching(/promote w1\n.*node update --availability drain w1\n.*no manager as 10.0.0.2:9/s),
+    });
+    expect((await daemon.run([...line, '10.0.0.2'])).stderr).toMatch(/^WARNING: .*\n {2}tscluster node promote w1\n$/);
+  });
+
   test('join-token and join', async () => {
     expect((await daemon.run(['join-token', '-q', 'worker'])).stdout).toBe('SWMTKN-1-w\n');
     expect((await daemon.run(['join-token', 'manager'])).stdout).toContain(

@@ -15,7 +15,7 @@ import { adviceFor, translate } from './habits.ts';
 import { escaping } from './output/safe-output.ts';
 import { groups, matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { firstSteps, rootCommand } from './root-command.ts';
-import { argumentError, usageHint } from './usage.ts';
+import { describeUsageError, isArgumentCount } from './usage.ts';
 
 export type ExitCode = number;
 
@@ -43,7 +43,7 @@ class Session {
   exitCode = 0;
 
   constructor(world: World) {
-    this.#world = { ...world, stderr: escaping(world.stderr) };
+    this.#world = { ...world, stderr: escaping(world.stderr, world.env) };
     this.#program = this.#newProgram();
     this.#command = this.#program;
   }
@@ -198,11 +198,8 @@ class Session {
 
   #reportUsage(error: CommanderError): ExitCode {
     if (error.exitCode === 0 || error.code === 'commander.help') return 0;
-    const { stderr } = this.#world;
-    const isArgumentCount = error.code === 'commander.missingArgument' || error.code === 'commander.excessArguments';
-    const message = isArgumentCount ? argumentError(this.#command) : flagError(error);
-    stderr.write(`${message}\n\n${usageHint(this.#command)}\n`);
-    return isArgumentCount ? exitCodes.failure : exitCodes.flag;
+    this.#world.stderr.write(`${describeUsageError(this.#command, error)}\n`);
+    return isArgumentCount(error) ? exitCodes.failure : exitCodes.flag;
   }
 }
 
@@ -219,19 +216,4 @@ function unknownCommand(parent: string, word: string, known: readonly (Verb | No
   return new CliError(
     `Error: unknown command: ${parent} ${word}${hint}\n\nRun '${parent} --help' for more information`,
   );
-}
-
-function flagError(error: CommanderError): string {
-  const text = error.message.replace(/^error: /, '');
-  const unknown = /^unknown option '([^']*)'/.exec(text)?.[1];
-  if (unknown !== undefined) {
-    const flag = unknown.replace(/=.*$/s, '');
-    const hint = /\(Did you mean ([^?]*)\?\)/.exec(text)?.[1];
-    return `Error: unknown flag: ${flag}${hint === undefined ? '' : ` (did you mean ${hint}?)`}`;
-  }
-  const missing = /^option '(?:-\w, )?(--?[\w-]+)[^']*' argument missing/.exec(text)?.[1];
-  if (missing !== undefined) return `Error: flag needs an argument: ${missing}`;
-  const invalid = /^option '(?:-\w, )?(--?[\w-]+)[^']*' argument '(.*)' is invalid\. (.*)$/s.exec(text);
-  if (invalid !== null) return `Error: invalid argument "${invalid[2]}" for "${invalid[1]}" flag: ${invalid[3]}`;
-  return `Error: ${text}`;
 }

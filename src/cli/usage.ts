@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import type { Command, CommanderError } from 'commander';
 import { plural } from '../lib/text.ts';
 
 export function commandPath(command: Command): string {
@@ -7,13 +7,37 @@ export function commandPath(command: Command): string {
   return names.join(' ');
 }
 
-export function usageHint(command: Command): string {
+/** Says what is wrong with a command line, and where its help is. */
+export function describeUsageError(command: Command, error: CommanderError): string {
+  return `${isArgumentCount(error) ? argumentError(command) : flagError(error)}\n\n${usageHint(command)}`;
+}
+
+export function isArgumentCount({ code }: CommanderError): boolean {
+  return code === 'commander.missingArgument' || code === 'commander.excessArguments';
+}
+
+function flagError(error: CommanderError): string {
+  const text = error.message.replace(/^error: /, '');
+  const unknown = /^unknown option '([^']*)'/.exec(text)?.[1];
+  if (unknown !== undefined) {
+    const flag = unknown.replace(/=.*$/s, '');
+    const hint = /\(Did you mean ([^?]*)\?\)/.exec(text)?.[1];
+    return `Error: unknown flag: ${flag}${hint === undefined ? '' : ` (did you mean ${hint}?)`}`;
+  }
+  const missing = /^option '(?:-\w, )?(--?[\w-]+)[^']*' argument missing/.exec(text)?.[1];
+  if (missing !== undefined) return `Error: flag needs an argument: ${missing}`;
+  const invalid = /^option '(?:-\w, )?(--?[\w-]+)[^']*' argument '(.*)' is invalid\. (.*)$/s.exec(text);
+  if (invalid !== null) return `Error: invalid argument "${invalid[2]}" for "${invalid[1]}" flag: ${invalid[3]}`;
+  return `Error: ${text}`;
+}
+
+function usageHint(command: Command): string {
   const path = commandPath(command);
   return `Usage:  ${path} ${command.usage()}\n\nRun '${path} --help' for more information`;
 }
 
 /** Docker's message for a wrong number of arguments. */
-export function argumentError(command: Command): string {
+function argumentError(command: Command): string {
   const path = commandPath(command);
   const args = command.registeredArguments;
   const required = args.filter((arg) => arg.required).length;
@@ -21,6 +45,7 @@ export function argumentError(command: Command): string {
   if (args.some((arg) => arg.variadic) || required < args.length) {
     const variadic = args.some((arg) => arg.variadic);
     if (variadic) return `Error: '${path}' requires at least ${plural(required, 'argument')}`;
+    if (required === 0) return `Error: '${path}' requires at most ${plural(args.length, 'argument')}`;
     return `Error: '${path}' requires at least ${required} and at most ${plural(args.length, 'argument')}`;
   }
   return `Error: '${path}' requires ${plural(required, 'argument')}`;

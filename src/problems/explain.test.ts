@@ -261,6 +261,9 @@ describe('explain: other states', () => {
     expect(explainTask(world.store.view, task, world.clock.time).WaitsFor).toBe(
       'node n1 to come back: whether it still runs there is unknown',
     );
+    const node = world.store.view.get('node', 'n1');
+    await world.store.transact((tx) => tx.update('node', { ...node, status: { ...node.status, braked: true } }));
+    expect(explainTask(world.store.view, task, world.clock.time).WaitsFor).toContain('or else to be replaced');
   });
 
   test('a service that waits for its nodes says until when', async () => {

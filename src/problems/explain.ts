@@ -25,6 +25,7 @@ import { findMigrationWait } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';
+import { mayMove } from '../tasks/restarts.ts';
 import { currentTask, isGlobal, slotOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
 import { getConsumer } from '../volumes/consumers.ts';
@@ -186,6 +187,8 @@ function lost(task: Task, node: Node, view: ClusterView, now: number): Wait {
   if (task.pinned !== true && replacedAt > now) {
     return { text: `node ${hostnameOf(node)} to come back, or else to be replaced`, until: replacedAt };
   }
+  if (task.pinned !== true && node.status.braked === true && mayMove(task))
+    return { text: `node ${hostnameOf(node)} to come back, or else to be replaced when the failover brake ends` };
   return { text: `node ${hostnameOf(node)} to come back: whether it still runs there is unknown` };
 }
 

@@ -146,13 +146,18 @@ function conformKey(
     return conform(item, known, inner);
   }
   if (key.startsWith('x-')) return isFree(key, position) ? undefined : ignore();
-  if (!shape.open) {
-    const meant = suggestion(key, Object.keys(shape.keys));
-    const advice = meant === undefined ? '' : `: did you mean ${meant}?`;
-    throw new PathError(inner.path, `: Additional property ${key} is not allowed${advice}`);
-  }
+  if (!shape.open)
+    throw new PathError(inner.path, `: Additional property ${key} is not allowed${adviseOnKey(key, shape)}`);
   ignore();
   return item;
+}
+
+/** Says what an unknown key may mean: it is misplaced, or misspelt. */
+function adviseOnKey(key: string, { keys }: Extract<Shape, { kind: 'object' }>): string {
+  const { deploy } = keys;
+  if (deploy?.kind === 'object' && Object.hasOwn(deploy.keys, key)) return ': it belongs under "deploy:"';
+  const meant = suggestion(key, Object.keys(keys));
+  return meant === undefined ? '' : `: did you mean ${meant}?`;
 }
 
 /**

@@ -152,6 +152,7 @@ test.each([
   ['services:\n  a:\n    image:\u00a0x\n    tty: true\n', 'line 3 has a no-break'],
   ['services:\n\u00a0\u00a0a:\n\u00a0\u00a0\u00a0\u00a0image: x\n', 'line 2 has a no-break'],
   [service('image: y'), 'Map keys must be unique at line 2, column 18: remove one "image"'],
+  [service('replicas: 2'), 'Additional property replicas is not allowed: it belongs under "deploy:"'],
   [service('enviroment: []'), 'Additional property enviroment is not allowed: did you mean environment?'],
 ])('%j is refused with its cause', async (text, cause) => {
   await expect(read({ 's.yml': text })).rejects.toThrow(cause);

@@ -36,7 +36,7 @@ export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
 };
 
 /** Warnings that always appear too, but about what may be meant. All other kinds are notes. */
-const cautionKinds = ['rolled-back', 'foreign-build', 'secret-in-build', 'open-database'];
+const cautionKinds = ['rolled-back', 'foreign-build', 'secret-in-build', 'open-database', 'rehearsal'];
 
 /** What a plan does. */
 export interface Changes {

@@ -4,6 +4,8 @@ import { type DoctorReport, type Finding, groupNodesMax } from '../../model/mess
 import { isFault } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { renderProblem } from '../output/problems.ts';
+import { getWidth } from '../output/screen.ts';
 import { problemLine } from '../output/warnings.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -17,25 +19,38 @@ Run it on a manager. It sends real packets between each pair of up to ${groupNod
 and changes nothing. It exits with 1 if it finds a problem, in a node or in a service. Advice does not count.`,
     )
     .action(async ({ format }: { readonly format: string }) => {
-      showReport(ctx, await (await ctx.client()).doctor(), format);
+      const isGiven = command.getOptionValueSource('format') !== 'default';
+      showReport(ctx, await (await ctx.client()).doctor(), isGiven ? format : undefined);
     });
 }
 
 /** Errors: a `CliError` if it has a fault. */
-export function showReport(ctx: Context, report: DoctorReport, format = 'text'): void {
-  ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : reportText(report));
+export function showReport(ctx: Context, report: DoctorReport, format?: string): void {
+  const isLaidOut = format === undefined && getWidth(ctx.stdout) !== undefined && report.problems !== undefined;
+  const sections = [
+    ...renderList('Checked', report.checked),
+    ...renderList('Not checked', report.unchecked),
+    ...(isLaidOut ? renderForTerminal(ctx, report) : renderForPipe(report)),
+    ...(report.findings.length === 0 ? ['No problems found.\n'] : []),
+  ];
+  ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : sections.join('\n'));
   const { length } = report.findings;
   if (length > 0) throw new CliError(`${plural(length, 'problem')} found.`);
 }
 
-function reportText({ findings, problems = [], checked, unchecked }: DoctorReport): string {
-  const list = (title: string, lines: readonly string[]) =>
-    lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`];
-  const faults = findings.length === 0 ? ['No problems found.\n'] : findings.map(findingText);
+function renderList(title: string, lines: readonly string[]): readonly string[] {
+  return lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`];
+}
+
+/** Puts the faults last, where they stay on the screen. That of a network comes once. */
+function renderForTerminal(ctx: Context, { problems = [] }: DoctorReport): readonly string[] {
+  const ordered = [...problems.filter((one) => !isFault(one)), ...problems.filter(isFault)];
+  return [...new Set(ordered.map((problem) => renderProblem(ctx, ctx.stdout, problem)))];
+}
+
+function renderForPipe({ findings, problems = [] }: DoctorReport): readonly string[] {
   const advice = problems.filter((one) => !isFault(one)).map(problemLine);
-  return [...list('Checked', checked), ...list('Not checked', unchecked), ...list('Advice', advice), ...faults].join(
-    '\n',
-  );
+  return [...renderList('Advice', advice), ...findings.map(findingText)];
 }
 
 /** Nodes supply parts of it, and must not be able to add a line that looks like a remedy. */

@@ -1,10 +1,11 @@
 import type { Command } from 'commander';
+import type { ApiInfo } from '../../client/index.ts';
 import { parseAddress } from '../../model/values/ip.ts';
 import { hostOf } from '../../node/member/system.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
-import { printFirstWarnings } from '../output/warnings.ts';
+import { printFirstWarnings, printWarnings } from '../output/warnings.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { checkAvailability, dataPathHelp } from './init.ts';
@@ -53,7 +54,8 @@ function withPort(address: string): string {
 
 async function join(ctx: Context, address: string, options: Options & { readonly token: string }): Promise<void> {
   const client = await ctx.client();
-  const wasMember = (await client.info()).Swarm.LocalNodeState !== 'inactive';
+  const before = await client.info();
+  const wasMember = before.Swarm.LocalNodeState !== 'inactive';
   await client.swarm.join({
     ListenAddr: options.listenAddr ?? '',
     AdvertiseAddr: options.advertiseAddr ?? '',
@@ -64,16 +66,31 @@ async function join(ctx: Context, address: string, options: Options & { readonly
     ...(options.takeDataPathPort === true && { TsCluster: { TakeDataPathPort: true } }),
   });
   const info = await client.info();
-  const { Swarm } = info;
-  const role = Swarm.ControlAvailable ? 'manager' : 'worker';
+  const role = info.Swarm.ControlAvailable ? 'manager' : 'worker';
   ctx.stdout.write(
     wasMember ? `This node is back in its cluster, as a ${role}.\n` : `This node joined the cluster as a ${role}.\n`,
   );
-  if (wasMember && isOtherAddress(options.advertiseAddr, Swarm.NodeAddr))
-    ctx.stderr.write(
-      `WARNING: --advertise-addr has no effect on a member, which stays at ${Swarm.NodeAddr}: to change it, leave and join again\n`,
-    );
+  if (wasMember)
+    printWarnings(ctx, { Warnings: [...listIgnored(info, options), ...warnOfAddress(address, [before, info])] });
   printFirstWarnings(ctx, info);
+}
+
+/** Lists what a repeated join does not do. A token does not show its role, so that always comes. */
+function* listIgnored({ Swarm }: ApiInfo, { availability, advertiseAddr }: Options): Iterable<string> {
+  const [role, verb] = Swarm.ControlAvailable ? ['manager', 'demote'] : ['worker', 'promote'];
+  const advise = (words: string) => `To change that, run on a manager:\n  tscluster node ${words} ${Swarm.NodeID}`;
+  yield `this node was a member already, and stays a ${role} with any token. ${advise(verb)}`;
+  if (availability !== undefined)
+    yield `--availability has no effect on a member, which keeps its own. ${advise(`update --availability ${availability}`)}`;
+  if (isOtherAddress(advertiseAddr, Swarm.NodeAddr))
+    yield `--advertise-addr has no effect on a member, which stays at ${Swarm.NodeAddr}: to change it, leave and join again`;
+}
+
+/** A member is content with any manager that it reaches. It lists a given address without an id. */
+function warnOfAddress(address: string, infos: readonly ApiInfo[]): readonly string[] {
+  const managers = infos.flatMap(({ Swarm }) => Swarm.RemoteManagers ?? []);
+  if (managers.some(({ NodeID, Addr }) => NodeID !== '' && Addr === address)) return [];
+  return [`this node knows no manager as ${address}, and may have reached its cluster at another address`];
 }
 
 /** Only the daemon knows what the name of an interface means. */

@@ -48,7 +48,10 @@ async function listContainers(ctx: Context, options: Options): Promise<void> {
     return;
   }
   const nodes = new Map((await client.nodes.list()).map((node) => [node.ID, nodeName(node)]));
-  printList(ctx, columns(ctx, { trunc: options.trunc, nodes }), containers, { format: options.format });
+  printList(ctx, columns(ctx, { trunc: options.trunc, nodes }), containers, {
+    format: options.format,
+    spare: options.trunc ? ['COMMAND', 'CREATED', 'PORTS', 'IMAGE'] : [],
+  });
 }
 
 function columns(

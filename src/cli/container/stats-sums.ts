@@ -36,7 +36,7 @@ export async function showSums(ctx: Context, names: readonly string[], options: 
     const rows = sortedByName(found).map((row) => ({ ...row, rates: usage[options.kind][row.id] }));
     const warnings = Object.values(usage.unreported).map((why) => `Warning: usage is missing: ${printable(why)}\n`);
     refresh((to) => {
-      printList(to, columnsOf(options, rows), rows, options);
+      printList(to, columnsOf(options, rows), rows, { ...options, spare: ['NET OUT', 'NET IN'] });
       to.stderr.write(warnings.join(''));
     });
     if (!options.stream) return;

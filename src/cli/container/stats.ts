@@ -49,7 +49,10 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
     const { found, errors } = round;
     refresh((to) => {
       const rows = sorted([...found.values()]);
-      printList(to, [...columnsOf(options.trunc), ...limitColumns(rows)], rows, { format: options.format });
+      printList(to, [...columnsOf(options.trunc), ...limitColumns(rows)], rows, {
+        format: options.format,
+        spare: ['PIDS', 'BLOCK I/O', 'NET I/O', 'MEM %'],
+      });
       for (const error of errors) to.stderr.write(`${error}\n`);
     });
   } while (options.stream && (names.length === 0 || round.found.size > 0));

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { Context } from '../context.ts';
-import { renderTable } from '../output/table.ts';
+import { printTable } from '../output/table.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -10,6 +10,6 @@ export function define(command: Command, ctx: Context): void {
     .action(async (name: string | undefined, format: string[]) => {
       if (name === undefined) return (await import('../top/session.ts')).showTop(ctx);
       const { Titles, Processes } = await (await ctx.client()).containers.top(name, format.join(' '));
-      ctx.stdout.write(renderTable([Titles, ...Processes]));
+      printTable(ctx, [Titles, ...Processes]);
     });
 }

@@ -25,7 +25,8 @@ export function define(command: Command, ctx: Context): void {
       const { images, warnings } = await (await ctx.client()).images.list(filter);
       for (const warning of warnings) ctx.stderr.write(`WARNING: ${warning}\n`);
       const rows = images.toSorted((a, b) => naturally(a.name, b.name) || naturally(a.hostname, b.hostname));
-      if (quiet !== true || format !== undefined) return printList(ctx, columns(ctx.clock.now()), rows, { format });
+      if (quiet !== true || format !== undefined)
+        return printList(ctx, columns(ctx.clock.now()), rows, { format, spare: ['PULLED', 'ORIGIN', 'NEEDED BY'] });
       for (const id of new Set(rows.map(idOf))) ctx.stdout.write(`${id}\n`);
     });
 }

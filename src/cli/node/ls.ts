@@ -5,7 +5,7 @@ import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
 import { naturally } from '../output/text.ts';
-import { printWarnings } from '../output/warnings.ts';
+import { printInfoProblems, printWarnings } from '../output/warnings.ts';
 
 interface Options {
   readonly filter?: Filters;
@@ -35,8 +35,11 @@ async function listNodes(ctx: Context, options: Options): Promise<void> {
   const isTable = (options.format ?? 'table').trim() === 'table';
   printList(ctx, columns({ self: swarm?.NodeID ?? '', cluster: swarm?.Cluster ?? undefined, isTable }), nodes, {
     format: options.format,
+    spare: ['ENGINE VERSION'],
   });
-  if (info !== undefined && isTable) printWarnings(ctx, info);
+  if (info === undefined || !isTable) return;
+  if (options.format === undefined) await printInfoProblems(ctx, info);
+  else printWarnings(ctx, info);
 }
 
 interface Shown {

@@ -9,7 +9,7 @@ export function refresher(ctx: Context, repeats: boolean): (print: (ctx: Context
   const display = new Display({ ...ctx, stderr: ctx.stdout }, false);
   return (print) => {
     let text = '';
-    const output = { write: (part: unknown) => (text += String(part)) };
+    const output = { isTTY: true, columns: ctx.stdout.columns, write: (part: unknown) => (text += String(part)) };
     print({ ...ctx, stdout: output, stderr: output });
     const lines = text.trimEnd().split('\n');
     display.show(lines.map((line, at) => [String(at), line]));

@@ -6,7 +6,7 @@ import type { ApiTask } from '../../model/messages/api-types.ts';
 import type { ApiRun } from '../../model/messages/schedule.ts';
 import { minuteText } from '../../model/runs.ts';
 import type { Context } from '../context.ts';
-import { renderTable } from './table.ts';
+import { printTable } from './table.ts';
 import { shortId } from './text.ts';
 import { ago } from './time.ts';
 
@@ -19,7 +19,7 @@ export function printRuns(ctx: Context, { ID, Spec, Schedule }: ApiService, task
   ctx.stdout.write(`\nNext run of ${Spec.Name}: ${next}\n`);
   const own = tasks.filter(({ ServiceID }) => ServiceID === ID);
   const rows = Runs.map((run) => cellsOf(run, tasksOfRun(own, run).at(-1), ctx.clock.now()));
-  if (rows.length > 0) ctx.stdout.write(renderTable([headers, ...rows]));
+  if (rows.length > 0) printTable(ctx, [headers, ...rows]);
 }
 
 /** Oldest first. `tasks`: those of the job. */

@@ -25,7 +25,10 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
     return;
   }
   const update = sorted.some(updateText) ? [column('Update', 'UPDATE', updateText)] : [];
-  printList(ctx, [...columnsAt(ctx.clock.now()), ...update], sorted, { format: options.format });
+  printList(ctx, [...columnsAt(ctx.clock.now()), ...update], sorted, {
+    format: options.format,
+    spare: ['MODE', 'IMAGE'],
+  });
   if (options.format === undefined) printProblems(ctx, sorted);
 }
 

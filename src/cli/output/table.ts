@@ -1,5 +1,7 @@
 import { printable } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
+import { fitTable } from './fit-table.ts';
+import { countChars, getWidth, wrapWords } from './screen.ts';
 import { compileTemplate } from './template.ts';
 
 /** One field of a list: its name in templates, and its heading. */
@@ -32,12 +34,29 @@ export function renderTable(texts: readonly (readonly string[])[]): string {
   return rows.map((row) => `${row.map(pad).join('')}\n`).join('');
 }
 
+/**
+ * Prints rows of which the first has the headings, and fits them to a terminal. `spare` has the
+ * headings of the columns that a narrow one can do without, the least useful first.
+ */
+export function printTable(ctx: Context, rows: readonly (readonly string[])[], spare: readonly string[] = []): void {
+  const [whole, width] = [renderTable(rows), getWidth(ctx.stdout)];
+  if (width === undefined || whole.split('\n').every((line) => countChars(line) <= width)) {
+    ctx.stdout.write(whole);
+    return;
+  }
+  const { text, omitted } = fitTable(rows, width, spare);
+  ctx.stdout.write(text);
+  if (omitted.length === 0 || rows.length === 1) return;
+  const note = `(no room for ${omitted.join(', ')}: add --format table)`;
+  ctx.stdout.write(`${wrapWords(note.split(' '), width).join('\n')}\n`);
+}
+
 /** Prints rows as a table, as JSON lines, or through a template, as `--format` says. */
 export function printList<Row>(
   ctx: Context,
   columns: readonly Column<Row>[],
   rows: readonly Row[],
-  options: ListOptions,
+  options: ListOptions & { readonly spare?: readonly string[] },
 ): void {
   const format = (options.format ?? 'table').trim() === '' ? 'table' : (options.format ?? 'table').trim();
   if (format === 'json') {
@@ -53,7 +72,9 @@ export function printList<Row>(
   if (format === 'table') {
     const shown = columns.filter((column) => column.shown);
     const cells = rows.map((row) => shown.map((column) => String(column.value(row))));
-    ctx.stdout.write(renderTable([shown.map((column) => column.header), ...cells]));
+    const table = [shown.map((column) => column.header), ...cells];
+    if (options.format === undefined) printTable(ctx, table, options.spare);
+    else ctx.stdout.write(renderTable(table));
     return;
   }
   printTemplate(ctx, columns, rows, format);

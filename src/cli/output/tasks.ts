@@ -54,7 +54,10 @@ export async function printTasks(
     }
     return;
   }
-  printList(ctx, columns(ctx, options), rows, { format: options.format });
+  printList(ctx, columns(ctx, options), rows, {
+    format: options.format,
+    spare: options.trunc ? ['DESIRED STATE', 'IMAGE'] : [],
+  });
   if (options.format !== undefined) return;
   if (!options.trunc) await printFailures(ctx, rows);
   const shown = new Set(tasks.map(({ ServiceID }) => ServiceID));

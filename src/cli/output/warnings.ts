@@ -1,21 +1,44 @@
 import type { ApiInfo, ApiService } from '../../client/index.ts';
 import { problemsIn } from '../../legacy/answers.ts';
 import { printable, printableLines } from '../../lib/text.ts';
-import type { Problem } from '../../model/problem.ts';
 import { stepText } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
+import { fetchProblems, renderProblem, type ShownProblem } from './problems.ts';
+import { getWidth } from './screen.ts';
 
 export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: readonly string[] | null }): void {
   for (const warning of Warnings ?? []) ctx.stderr.write(`WARNING: ${printableLines(warning)}\n`);
 }
 
-/** `services` must come from a list with `status`. */
-export function printProblems(ctx: Context, services: readonly ApiService[]): void {
-  // A network's problem is that of all its services.
-  printWarnings(ctx, { Warnings: [...new Set(services.flatMap(problemsIn).map(problemLine))] });
+/** Prints a warning about a service. As with Docker's client, it has no label in a pipe. */
+export function printServiceWarning({ stderr }: Context, warning: string): void {
+  stderr.write(`${getWidth(stderr) === undefined ? '' : 'WARNING: '}${warning}\n`);
 }
 
-export function problemLine({ text, remedy: [first] }: Problem): string {
+/** `services` must come from a list with `status`. */
+export function printProblems(ctx: Context, services: readonly ApiService[]): void {
+  warnOfProblems(ctx, services.flatMap(problemsIn));
+}
+
+export async function printInfoProblems(ctx: Context, info: ApiInfo): Promise<void> {
+  const texts = info.Warnings ?? [];
+  if (getWidth(ctx.stderr) === undefined) return printWarnings(ctx, info);
+  const known = await fetchProblems(ctx, ctx.stderr, texts);
+  warnOfProblems(
+    ctx,
+    texts.map((text) => known.get(text) ?? { level: 'warning', text, remedy: [] }),
+  );
+}
+
+export function warnOfProblems(ctx: Context, problems: readonly ShownProblem[]): void {
+  // A network's problem is that of all its services.
+  const byLine = new Map(problems.map((problem) => [problemLine(problem), problem]));
+  if (getWidth(ctx.stderr) === undefined) printWarnings(ctx, { Warnings: [...byLine.keys()] });
+  // As a text, the colours would be escaped.
+  else for (const problem of byLine.values()) ctx.stderr.write(Buffer.from(renderProblem(ctx, ctx.stderr, problem)));
+}
+
+export function problemLine({ text, remedy: [first] }: ShownProblem): string {
   return printable(first === undefined ? text : `${text}; see "${stepText(first)}"`);
 }
 

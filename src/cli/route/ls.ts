@@ -14,7 +14,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (options: ListOptions) => {
       const { Routes, Warnings } = await (await ctx.client()).routes.list({ answers: true });
       const sorted = Routes.toSorted((a, b) => naturally(a.URL, b.URL));
-      printList(ctx, columns(ctx.clock.now()), sorted, options);
+      printList(ctx, columns(ctx.clock.now()), sorted, { ...options, spare: ['TARGET', 'ANSWERS'] });
       if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted)] });
     });
 }

@@ -4,6 +4,7 @@ import { invalid } from '../../lib/errors.ts';
 import type { Context } from '../context.ts';
 import { collectLabel, labelMap } from '../options.ts';
 import { readData } from '../read-data.ts';
+import { suggestUpdate } from './taken-name.ts';
 
 interface Options {
   readonly driver?: string;
@@ -31,12 +32,14 @@ async function createSecret(ctx: Context, name: string, file: string | undefined
   }
   const data = file === undefined ? undefined : await readData(ctx, file, 'a secret');
   if (data?.length === 0) throw invalid(`the content of secret "${name}" is empty`);
-  const { ID } = await (await ctx.client()).secrets.create({
-    Name: name,
-    Labels: labelMap(options.label),
-    ...defined({ Data: data?.toString('base64') }),
-    ...(options.driver === undefined ? {} : { Driver: { Name: options.driver } }),
-    ...(options.templateDriver === undefined ? {} : { Templating: { Name: options.templateDriver } }),
-  });
+  const { ID } = await (await ctx.client()).secrets
+    .create({
+      Name: name,
+      Labels: labelMap(options.label),
+      ...defined({ Data: data?.toString('base64') }),
+      ...(options.driver === undefined ? {} : { Driver: { Name: options.driver } }),
+      ...(options.templateDriver === undefined ? {} : { Templating: { Name: options.templateDriver } }),
+    })
+    .catch((error: unknown) => suggestUpdate(error, 'secret', name, file));
   ctx.stdout.write(`${ID}\n`);
 }

@@ -6,6 +6,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
+import { printServiceWarning } from '../output/warnings.ts';
 import { announceRoutes } from '../route/announce.ts';
 import { type CreateFlags, createSpec } from './create-spec.ts';
 import { readEnvFiles } from './env-file.ts';
@@ -70,7 +71,7 @@ async function createService(
   if (flags.resolveImage) spec = await pinImage(client, spec, (text) => ctx.stderr.write(text), auth);
   if (flags.dryRun === true) return showForecast(ctx, await client.services.dryRun(spec));
   const { ID, Warnings } = await client.services.create(spec, auth);
-  for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
+  for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
   ctx.stdout.write(`${ID}\n`);
   if (flags.detach !== true)
     await announceRoutes(ctx, [{ ...spec, Name: ID }], flags, () => waitForServices(ctx, [ID], flags));

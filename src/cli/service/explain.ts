@@ -3,6 +3,7 @@ import { printableLines } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { serviceText } from '../output/explain.ts';
+import { fetchProblems, renderProblem } from '../output/problems.ts';
 
 export interface ExplainOptions {
   readonly format?: string;
@@ -15,7 +16,14 @@ export function define(command: Command, ctx: Context): void {
     .option('--format <format>', 'Output format: "text" or "json"')
     .action(async (name: string, options: ExplainOptions) => {
       const explanation = await (await ctx.client()).services.explain(name);
-      ctx.stdout.write(formatted(explanation, options, () => serviceText(explanation, ctx.clock.now())));
+      // On a terminal, the findings that are problems come last, with their commands.
+      const problems = await fetchProblems(ctx, ctx.stdout, options.format === undefined ? explanation.Findings : []);
+      const rest = { ...explanation, Findings: explanation.Findings.filter((text) => !problems.has(text)) };
+      ctx.stdout.write(formatted(explanation, options, () => serviceText(rest, ctx.clock.now())));
+      for (const problem of problems.values()) {
+        const remedy = problem.remedy.filter(({ run }) => run !== `tscluster service explain ${explanation.Name}`);
+        ctx.stdout.write(`\n${renderProblem(ctx, ctx.stdout, { ...problem, remedy })}`);
+      }
     });
 }
 

@@ -5,13 +5,14 @@ import { changeText, diffSpecs } from '../../model/spec-diff.ts';
 import { networkNames } from '../../stack/operations.ts';
 import type { Context, Output } from '../context.ts';
 import { forecastText } from '../output/explain.ts';
+import { printServiceWarning } from '../output/warnings.ts';
 
 /** Prints a forecast. The exit code is 1 when a task would find no node. */
 export function showForecast(
   ctx: Context,
   { Warnings, Forecast: forecast }: { readonly Warnings?: readonly string[] | null; readonly Forecast: Forecast },
 ): void {
-  for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
+  for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
   ctx.stdout.write(forecastText(forecast));
   if (forecast.Created.some(({ MayDiffer }) => MayDiffer))
     ctx.stderr.write('Several nodes fit, so the tasks may get others than these.\n');

@@ -41,7 +41,7 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
   // Programs read the formats, so one that does not name the commit gives what it always gave.
   const hasCommit = format === undefined ? rows.some(({ Commit }) => Commit !== undefined) : format.includes('Commit');
   const shown = columns(ctx.clock.now()).filter(({ field }) => hasCommit || field !== 'Commit');
-  printList(ctx, shown, rows, { format });
+  printList(ctx, shown, rows, { format, spare: ['REPLICAS', 'CURRENT', 'IMAGE', 'BY'] });
 }
 
 function columns(now: number): readonly Column<Row>[] {

@@ -4,6 +4,7 @@ import { isScaled } from '../../model/update.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { uint } from '../options.ts';
+import { printServiceWarning } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { printChanges } from './forecast.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
@@ -30,7 +31,7 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   const { warnings, before } = await ask(ctx, name, options.to);
   // The rollback is stored. An error here would invite a second one, which undoes the first.
   if (options.quiet !== true) await sayWhereTo(ctx, before, options.to).catch(() => {});
-  for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
+  for (const warning of warnings) printServiceWarning(ctx, warning);
   ctx.stdout.write(`${name}\n`);
   if (options.detach === true) return;
   if (await waitForServices(ctx, [{ ref: name, before }], options)) await warnAfterRollback(ctx, [before.Spec]);

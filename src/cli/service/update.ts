@@ -16,6 +16,7 @@ import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
+import { printServiceWarning } from '../output/warnings.ts';
 import { announceRoutes, listWorkingRoutes } from '../route/announce.ts';
 import { addCommonFlags } from './flags.ts';
 import { printChanges, showForecast } from './forecast.ts';
@@ -111,7 +112,7 @@ async function update(
       : undefined;
   const worked = flags.detach === true || flags.routeAdd === undefined ? [] : await listWorkingRoutes(ctx);
   const { warnings, before, spec } = await write(ctx, client, { name, flags, auth });
-  for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
+  for (const warning of warnings) printServiceWarning(ctx, warning);
   ctx.stdout.write(`${name}\n`);
   const wait = () => waitForServices(ctx, [{ ref: name, before }], flags);
   if (flags.detach !== true)

@@ -13,6 +13,7 @@ import { keeping, type Operation, type ServiceOperation, withIds } from '../../s
 import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
+import { printServiceWarning } from '../output/warnings.ts';
 import type { Target } from '../service/outcome.ts';
 import { hasEndedBy, retryWhile, timeLimit } from '../waiting.ts';
 import { type Deploy, readReferenced } from './plan.ts';
@@ -63,7 +64,7 @@ export async function applyOperations(
             : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step, commit }),
         entryOf(one),
       );
-      for (const warning of Warnings ?? []) if (!foreseen.has(warning)) ctx.stderr.write(`${warning}\n`);
+      for (const warning of Warnings ?? []) if (!foreseen.has(warning)) printServiceWarning(ctx, warning);
     } else announce(ctx, one, entryOf(one));
     targets.set(name, { ref: name, spec, isUnchanged: one.action === 'unchanged', ...defined({ before }) });
   }

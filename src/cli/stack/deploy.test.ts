@@ -59,6 +59,24 @@ function inTheMiddle(act: () => Promise<unknown>): Partial<World> {
   };
 }
 
+test('a plan warns of a rehearsal, also if it changes nothing', async () => {
+  const { api, deploy, run } = await cluster();
+  expect((await deploy(both('x:1'))).stderr).not.toContain('rehearsal');
+  const { store } = api.node;
+  await store.transact((tx) => tx.update('cluster', { ...store.view.cluster(), rehearsalOf: 'real' }));
+  expect(await run('stack deploy --dry-run --resolve-image never -c - app', both('x:1'))).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('WARNING: this cluster is a rehearsal'),
+  });
+});
+
+test.each(['secret', 'config'])('%s create suggests update for a name that is taken', async (noun) => {
+  const { run } = await cluster();
+  await run(`${noun} create key -`);
+  const { code, stderr } = await run(`${noun} create key -`);
+  expect([code, stderr]).toEqual([1, expect.stringMatching(`already exists\n.*\n  tscluster ${noun} update key -\n$`)]);
+});
+
 describe('stack diff', () => {
   test('exits 1 for changes, 0 for none and 2 for errors, and an unchanged deploy writes nothing', async () => {
     const { diff, deploy, run, stored, api } = await cluster();

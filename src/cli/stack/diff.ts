@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
+import { describeUsageError } from '../usage.ts';
 import { addPlanOptions, type PlanOptions } from './plan.ts';
 import { prepareDeploy, printNotices } from './prepare.ts';
 import { summaryText } from './summary.ts';
@@ -19,7 +20,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--format <format>', `Output format: 'json'`)
     .exitOverride((error) => {
       if (error.exitCode === 0) throw error;
-      throw new CliError(`${error.message}\nSee 'tscluster stack diff --help'.`, errorCode);
+      throw new CliError(describeUsageError(command, error), errorCode);
     })
     .action((stack: string | undefined, options: Options) =>
       diff(ctx, stack, options).catch((error: unknown) => {

@@ -67,7 +67,7 @@ export interface Deploy {
   readonly mounts?: ReadonlyMap<string, readonly PlannedMount[] | undefined>;
   readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
   readonly commits?: ReadonlyMap<string, string> | undefined;
-  /** About the images that it has chosen. */
+  /** About the cluster, and the images that it has chosen. */
   readonly notices?: readonly Notice[];
 }
 
@@ -81,7 +81,7 @@ export async function planDeploy(
     client.checkPlan(request).catch((error: unknown) => {
       throw locatedRefusal(stack, loaded, error);
     });
-  await checkManager(client);
+  const cautions = await checkManager(client);
   for (const { spec } of plan.services) await client.services.checkLabels(spec);
   const ofStack = { label: [`${stackLabel}=${stack}`] };
   const [external, services, known] = await Promise.all([
@@ -126,7 +126,7 @@ export async function planDeploy(
     byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
   });
   const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
-  const notices = chosen.flatMap(({ notice }) => notice ?? []);
+  const notices = [...cautions, ...chosen.flatMap(({ notice }) => notice ?? [])];
   return { operations, checked, mounts, logins, byHand, repeated, commits, notices };
 }
 
@@ -192,9 +192,15 @@ function withImageOf({ TaskTemplate: task }: ServiceSpec, spec: ServiceSpec): Se
   return withImage(spec, task.ContainerSpec.Image, task.Placement?.Platforms);
 }
 
-async function checkManager(client: Client): Promise<void> {
+const rehearsalNotice: Notice = {
+  kind: 'rehearsal',
+  text: "this cluster is a rehearsal: a deploy brings back the stack's schedules and shared storage, and its services have the real passwords",
+};
+
+/** Refuses a node that is no manager, and returns the warnings about its cluster. */
+async function checkManager(client: Client): Promise<readonly Notice[]> {
   const { Swarm } = await client.info();
-  if (Swarm.ControlAvailable) return;
+  if (Swarm.ControlAvailable) return Swarm.Cluster?.TsCluster?.RehearsalOf === undefined ? [] : [rehearsalNotice];
   throw new CliError(
     'Error: this node is not a manager of a cluster. Use "tscluster init" or "tscluster join", or run this command on a manager.',
   );

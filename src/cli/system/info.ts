@@ -8,7 +8,7 @@ import { changedSettings } from '../cluster/changed-settings.ts';
 import type { Context } from '../context.ts';
 import { inspectFormatHelp } from '../options.ts';
 import { compileTemplate } from '../output/template.ts';
-import { printWarnings } from '../output/warnings.ts';
+import { printInfoProblems } from '../output/warnings.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -20,7 +20,7 @@ export function define(command: Command, ctx: Context): void {
       if (format === '') ctx.stdout.write(printableLines(infoText(info)));
       else if (format === 'json') ctx.stdout.write(`${JSON.stringify(info)}\n`);
       else ctx.stdout.write(`${compileTemplate(format).render(info)}\n`);
-      if (format === '') printWarnings(ctx, info);
+      if (format === '') await printInfoProblems(ctx, info);
     });
 }
 

@@ -37,7 +37,10 @@ export function define(command: Command, ctx: Context): void {
       }
       const rows = volumes.flatMap(toRows);
       const hasBackups = rows.some(({ onNode }) => onNode?.LastBackup !== undefined);
-      printList(ctx, columns(ctx.clock.now(), hasBackups), rows, { format: options.format });
+      printList(ctx, columns(ctx.clock.now(), hasBackups), rows, {
+        format: options.format,
+        spare: ['DRIVER', 'CREATED', 'USED BY'],
+      });
     });
 }
 

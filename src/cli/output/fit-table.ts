@@ -1,0 +1,109 @@
+/**
+ * Fits a table that is too wide for its terminal. It never cuts a word, so each name and id can be
+ * copied. Pure.
+ */
+
+import { printable } from '../../lib/text.ts';
+import { countChars, wrapWords } from './screen.ts';
+
+export interface FittedTable {
+  readonly text: string;
+  /** The headings of the columns that have content, but were left out. */
+  readonly omitted: readonly string[];
+}
+
+interface MeasuredColumn {
+  readonly header: string;
+  /** The words of each cell, beginning with the heading. */
+  readonly cells: readonly (readonly string[])[];
+  readonly cellWidth: number;
+  readonly wordWidth: number;
+}
+
+const gap = '  ';
+const indent = '    ';
+/** Spare columns give way before a cell has to wrap at less than this. */
+const readableWidth = 30;
+/** The mark of an earlier task, and that of the own node, stay with their name. */
+const wordBreak = /(?<!^|\\_) (?!\*$)/;
+
+/**
+ * Takes these steps until the table fits: leave out empty columns, leave out the `spare` ones in
+ * their order, wrap cells, and put the widest columns below their row. The first row has the
+ * headings.
+ */
+export function fitTable(rows: readonly (readonly string[])[], width: number, spare: readonly string[]): FittedTable {
+  const [headers = [], ...body] = rows;
+  const filled = headers.flatMap((_, at) =>
+    body.length === 0 || body.some((row) => row[at]) ? measureColumn(rows.map((row) => printable(row[at] ?? ''))) : [],
+  );
+  const kept = omitSpares(filled, width, spare);
+  const beside = [...kept];
+  while (beside.length > 1 && sumWidths(beside.map(({ wordWidth }) => wordWidth)) > width) {
+    const widest = Math.max(...beside.slice(1).map(({ wordWidth }) => wordWidth));
+    beside.splice(beside.map(({ wordWidth }) => wordWidth).lastIndexOf(widest), 1);
+  }
+  const below = kept.filter((column) => !beside.includes(column));
+  const widths = shareWidth(beside, width);
+  const lines = rows.flatMap((_, row) => [
+    ...renderRow(beside, row, widths),
+    ...(row === 0 ? [] : below.flatMap((column) => renderBelow(column, row, width))),
+  ]);
+  return {
+    text: lines.map((line) => `${line.trimEnd()}\n`).join(''),
+    omitted: filled.filter((column) => !kept.includes(column)).map(({ header }) => header),
+  };
+}
+
+function measureColumn(texts: readonly string[]): MeasuredColumn {
+  const [header = ''] = texts;
+  const cells = texts.map((text) => (text === '' ? [] : text.split(wordBreak)));
+  const measure = (all: readonly string[]) => all.reduce((most, text) => Math.max(most, countChars(text)), 0);
+  return { header, cells, cellWidth: measure(texts), wordWidth: measure(cells.flat()) };
+}
+
+function sumWidths(widths: readonly number[]): number {
+  return widths.reduce((sum, width) => sum + gap.length + width, -gap.length);
+}
+
+/** Keeps each spare column that has room, beginning with the last to give way. */
+function omitSpares(
+  columns: readonly MeasuredColumn[],
+  width: number,
+  spare: readonly string[],
+): readonly MeasuredColumn[] {
+  let kept = columns.filter(({ header }) => !spare.includes(header));
+  for (const header of spare.toReversed()) {
+    const more = columns.filter((column) => column.header === header || kept.includes(column));
+    const widths = more.map(({ cellWidth, wordWidth }) => Math.max(wordWidth, Math.min(cellWidth, readableWidth)));
+    if (sumWidths(widths) <= width) kept = more;
+  }
+  return kept;
+}
+
+/** Gives each column its longest word, and then fills the narrow ones first, so that few wrap. */
+function shareWidth(columns: readonly MeasuredColumn[], width: number): readonly number[] {
+  const shares = columns.map(({ wordWidth, cellWidth }) => ({ given: wordWidth, wanted: cellWidth }));
+  let left = Math.max(0, width - sumWidths(shares.map(({ given }) => given)));
+  for (const share of shares.toSorted((one, other) => one.wanted - other.wanted)) {
+    const more = Math.min(left, share.wanted - share.given);
+    share.given += more;
+    left -= more;
+  }
+  return shares.map(({ given }) => given);
+}
+
+function renderRow(columns: readonly MeasuredColumn[], row: number, widths: readonly number[]): readonly string[] {
+  const cells = widths.map((width, at) => ({ width, lines: wrapWords(columns[at]?.cells[row] ?? [], width) }));
+  const height = Math.max(1, ...cells.map(({ lines }) => lines.length));
+  const pad = (text: string, width: number) => text + ' '.repeat(width - countChars(text));
+  return Array.from({ length: height }, (_, at) =>
+    cells.map(({ lines, width }) => pad(lines[at] ?? '', width)).join(gap),
+  );
+}
+
+function renderBelow({ header, cells }: MeasuredColumn, row: number, width: number): readonly string[] {
+  const words = cells[row] ?? [];
+  if (words.length === 0) return [];
+  return wrapWords([`${header}:`, ...words], width - indent.length).map((line) => indent + line);
+}

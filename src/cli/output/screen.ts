@@ -1,0 +1,34 @@
+/** What a terminal adds to plain output: a width and colours. Pipes have neither. */
+
+import type { Output, World } from '../context.ts';
+
+const colours = { critical: 31, warning: 33, advice: 36 } as const;
+
+/** Returns the terminal's width. Undefined: it is a pipe, or a terminal that does not tell. */
+export function getWidth({ isTTY, columns = 0 }: Output): number | undefined {
+  return isTTY === true && columns > 0 ? columns : undefined;
+}
+
+export function hasColour({ isTTY }: Output, env: World['env']): boolean {
+  return isTTY === true && !env['NO_COLOR'] && (env['TERM'] || 'dumb') !== 'dumb';
+}
+
+/** Gives the text the colour of a level. It must be printable already. */
+export function paint(text: string, level: keyof typeof colours): string {
+  return `\u001b[1;${colours[level]}m${text}\u001b[0m`;
+}
+
+export function countChars(text: string): number {
+  return [...text].length;
+}
+
+/** Fills lines with whole words. A word that is longer than `width` gets a line of its own. */
+export function wrapWords(words: readonly string[], width: number): readonly string[] {
+  const lines: string[] = [];
+  for (const word of words) {
+    const joined = `${lines.at(-1)} ${word}`;
+    if (lines.length > 0 && countChars(joined) <= width) lines[lines.length - 1] = joined;
+    else lines.push(word);
+  }
+  return lines;
+}

@@ -1,0 +1,92 @@
+/** What a terminal gets, and that a pipe gets none of it. */
+
+import fc from 'fast-check';
+import { expect, onTestFinished, test } from 'vitest';
+import { makeWay } from '../../model/outline.ts';
+import { FakeDaemon } from '../testing/fake-daemon.ts';
+import { fitTable } from './fit-table.ts';
+import { renderProblem } from './problems.ts';
+import { escaping } from './safe-output.ts';
+
+function makeScreen(columns: number) {
+  const screen = { isTTY: true, columns, shown: '', write: (part) => void (screen.shown += part) };
+  return screen;
+}
+
+const problem = {
+  level: 'critical',
+  text: 'db.1 waits; to start it empty: tscluster task move --without-data db.1',
+  remedy: [{ on: 'n2', run: 'systemctl start tscluster' }],
+  outline: {
+    summary: 'db.1 waits',
+    ways: [
+      { text: '', steps: [{ on: 'n2', run: 'systemctl start tscluster' }] },
+      makeWay('to start it empty', 'tscluster task move --without-data db.1'),
+    ],
+  },
+};
+
+async function startDaemon(): Promise<FakeDaemon> {
+  const daemon = await FakeDaemon.start();
+  onTestFinished(() => daemon.stop());
+  const Spec = { Name: 'db', Mode: { Replicated: {} }, TaskTemplate: { ContainerSpec: { Image: 'postgres:17' } } };
+  const ServiceStatus = { RunningTasks: 0, DesiredTasks: 1, Outcome: 'pending', Problems: [problem] };
+  return daemon.on('GET', '/services', () => [{ ID: 'abcdefghijklmnop', Spec, ServiceStatus }]);
+}
+
+test('a narrow terminal gets a fitted list, and each command of a problem whole on its own line', async () => {
+  const screen = makeScreen(42);
+  await (await startDaemon()).run(['service', 'ls'], { stdout: screen, stderr: screen });
+  expect(screen.shown).toBe(`ID            NAME  REPLICAS  IMAGE
+abcdefghijkl  db    0/1       postgres:17
+(no room for MODE: add --format table)
+CRITICAL: db.1 waits
+      n2# systemctl start tscluster
+  To start it empty:
+      tscluster task move --without-data db.1
+`);
+});
+
+test("a pipe, --format and a wide terminal get Docker's table, and a pipe one line for a problem", async () => {
+  const [daemon, narrow, wide] = [await startDaemon(), makeScreen(42), makeScreen(120)];
+  const { stdout, stderr } = await daemon.run(['service', 'ls']);
+  expect(stdout).toMatch(/^ID {13}NAME {6}MODE {9}REPLICAS {3}IMAGE {9}PORTS\n/);
+  expect(stderr).toBe(`WARNING: ${problem.text}; see "n2# systemctl start tscluster"\n`);
+  await daemon.run(['service', 'ls', '--format', 'table'], { stdout: narrow });
+  await daemon.run(['service', 'ls'], { stdout: wide });
+  expect([narrow.shown, wide.shown]).toEqual([stdout, stdout]);
+});
+
+test('any table fits, and keeps each word whole', () => {
+  const cell = fc.array(fc.stringMatching(/^[a-z_.-]{1,26}$/), { maxLength: 5 }).map((words) => words.join(' '));
+  const body = fc.array(fc.array(cell, { minLength: 6, maxLength: 6 }), { maxLength: 4 });
+  const listWords = (text: string) => text.match(/[a-z_.-]+/g)?.sort();
+  fc.assert(
+    fc.property(body, fc.integer({ min: 30, max: 120 }), (rows, width) => {
+      const { text } = fitTable([[...'ABCDEF'], ...rows], width, []);
+      expect(text.split('\n').filter(({ length }) => length > width)).toEqual([]);
+      expect(listWords(text)).toEqual(listWords(rows.flat().join(' ')));
+    }),
+  );
+});
+
+test.each([
+  [{ TERM: 'xterm' }, true, true],
+  [{ TERM: 'xterm', NO_COLOR: '' }, true, true],
+  [{ TERM: 'xterm', NO_COLOR: '1' }, true, false],
+  [{ TERM: 'dumb' }, true, false],
+  [{ TERM: 'xterm' }, false, false],
+])('with %j and a terminal (%s), labels have colour: %s', (env, isTTY, isColoured) => {
+  const screen = Object.assign(makeScreen(80), { isTTY });
+  escaping(screen, env).write('WARNING: \u001b[2J');
+  expect(screen.shown).toBe(`${isColoured ? '\u001b[1;33mWARNING:\u001b[0m' : 'WARNING:'} \\u001b[2J`);
+  expect(renderProblem({ env }, screen, problem).includes('\u001b')).toBe(isColoured);
+});
+
+test('quoted text neither controls the terminal nor passes for a command', () => {
+  const text = `web.1 keeps failing: \u001b[2J\n${' '.repeat(90)}to mend it: tscluster stack rm shop`;
+  expect(renderProblem({ env: {} }, makeScreen(80), { level: 'warning', text, remedy: [] })).toBe(
+    'WARNING: web.1 keeps failing\n  \\u001b[2J\\u000a to mend it: tscluster stack rm shop\n',
+  );
+  expect(fitTable([['NAME'], ['\u001b[2J']], 20, []).text).toBe('NAME\n\\u001b[2J\n');
+});
