@@ -8,7 +8,7 @@ import { CliError } from '../failure.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
 import { ago } from '../output/time.ts';
-import { printWarnings, problemLine } from '../output/warnings.ts';
+import { printWarnings, problemLine, warnOfProblems } from '../output/warnings.ts';
 
 interface Options {
   readonly format?: string;
@@ -31,7 +31,8 @@ export function define(command: Command, ctx: Context): void {
     .action(async (volume: string | undefined, { format, quiet }: Options) => {
       const client = await ctx.client();
       const problems = (await client.problems()).filter(({ check }) => check === 'backups');
-      printWarnings(ctx, { Warnings: problems.map(problemLine) });
+      if (format === undefined) warnOfProblems(ctx, problems);
+      else printWarnings(ctx, { Warnings: problems.map(problemLine) });
       const runs = (await client.backups.list()).toReversed();
       const rows = runs.flatMap((run) => toRows(run, volume));
       const names = listNames(runs);

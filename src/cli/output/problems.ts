@@ -12,7 +12,7 @@ const textIndent = '  ';
 /** Only commands stand this far in, so no quoted text can pass for one. */
 const commandIndent = '      ';
 
-/** Returns the sentence, and below it the ways on. Commands stay whole, so that they can be copied. */
+/** Returns the sentence, and below it the ways on. Commands stay whole, to be copied. */
 export function renderProblem({ env }: Pick<Context, 'env'>, output: Output, problem: ShownProblem): string {
   const { summary, ways } = outlineProblem(problem);
   const width = (getWidth(output) ?? Number.POSITIVE_INFINITY) - textIndent.length;
@@ -31,7 +31,7 @@ function renderStep(step: RemedyStep): string {
 }
 
 /**
- * Fetches the problems behind the texts of an answer that has no more of them. A worker has no list,
+ * Fetches the problems of which an answer has only the texts. A worker has no list,
  * and a problem may have ended since, so some may be missing.
  */
 export async function fetchProblems(
