@@ -110,11 +110,14 @@ sub change {
 change() for 1 .. 400;
 vec(my $input = '', fileno STDIN, 1) = 1;
 while (sysread STDIN, my $command, 16) {
-  syswrite STDOUT, $command;
-  next if $command ne "run\n";
-  # With no limit, a slow machine would leave no file unchanged.
-  for (1 .. 150) {
-    change();
-    last if select(my $ready = $input, undef, undef, rand 0.01);
+  if ($command eq "pause\n") {
+    # On any machine, these meet files that have been copied.
+    change() for 1 .. 20;
+    syswrite STDOUT, $command;
+    next;
   }
+  syswrite STDOUT, $command;
+  # It slows down, or a slow machine would leave no file unchanged.
+  my $rest_seconds = 0.002;
+  change() until select(my $ready = $input, undef, undef, $rest_seconds *= 1.05);
 }

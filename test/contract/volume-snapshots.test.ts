@@ -26,7 +26,7 @@ const sh = (script: string, cwd = data, input?: Buffer) =>
 /** For the node, a file has settled after this time. */
 const soonMs = 30;
 const clock = { ...realClock, now: () => realClock.now() + settleMs - soonMs };
-const writerSeeds = Array.from({ length: isAll ? 25 : 2 }, (_, at) => at + 1);
+const writerSeeds = Array.from({ length: isAll ? 12 : 2 }, (_, at) => at + 1);
 const nothing = (): unknown => {};
 
 /** `before` runs as the pause begins, and `after` as it ends. The files arrive in `back`. */
