@@ -10,12 +10,12 @@ test.each([
 });
 
 test.each([
-  ['shutdown', 1, 'Replaced'],
-  ['shutdown', 2, 'Unknown'],
-  ['running', 1, 'Unknown'],
-])('on a dead node, web.1 with the desired state %s and a newer web.%i is %s', (desired, slot, text) => {
-  const task = { serviceId: 'web', slot: 1, nodeId: 'n1', state: 'running', desired, createdAt: 1 };
-  const newer = { ...task, slot, nodeId: 'n2', desired: 'running', createdAt: 2 };
+  ['running', 1, 'Replaced'],
+  ['running', 2, 'Unknown'],
+  ['pending', 1, 'Unknown'],
+])('on a dead node, web.1 beside a newer, %s web.%i is %s', (newerState, slot, text) => {
+  const task = { serviceId: 'web', slot: 1, nodeId: 'n1', state: 'running', desired: 'running', createdAt: 1 };
+  const newer = { ...task, slot, nodeId: 'n2', state: newerState, createdAt: 2 };
   const state = { nodes: new Map([['n1', { state: 'down' }]]), tasks: new Map(Object.entries({ task, newer })) };
   expect(taskStatus(task, state).text).toBe(text);
 });

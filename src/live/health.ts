@@ -85,8 +85,11 @@ export function allProblems({ problems, services }: ClusterState): readonly Prob
   return worstFirst([...problems, ...sortedByName(troubled).flatMap((service) => service.problems)]);
 }
 
-/** The cluster in one line: its worst problem, or else what it is busy with. */
-export function health(state: ClusterState): Status {
+/**
+ * Describes the cluster in one line: its worst problem, or else what it is busy with. A view that
+ * lists the advice itself turns `withAdvice` off.
+ */
+export function health(state: ClusterState, { withAdvice = true } = {}): Status {
   const { loaded, error, nodes, services } = state;
   if (error !== '') return { level: 'critical', text: 'The state of the cluster is unknown.' };
   if (!loaded) return { level: 'idle', text: 'Connecting…' };
@@ -103,7 +106,7 @@ export function health(state: ClusterState): Status {
   if (busy !== undefined)
     return { level: 'busy', text: `Service ${busy.name} is ${serviceStatus(busy).text.toLowerCase()}.` };
   if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
-  const advice = problems[0] === undefined ? '' : ` Note: ${problems[0].text}`;
+  const advice = !withAdvice || problems[0] === undefined ? '' : ` Note: ${problems[0].text}`;
   return {
     level: 'ok',
     text: `All is well: ${plural(services.size, 'service')} on ${plural(nodes.size, 'node')}.${advice}`,

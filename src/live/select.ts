@@ -69,11 +69,20 @@ export function followsFailure(tasks: ClusterState['tasks'], task: TaskRow): boo
   return currentTasks(slot).some(hasFailed);
 }
 
-/** Says whether the managers have given the task up, and its slot has a newer one. */
+/** Running tasks by slot. In an outage, thousands of tasks ask about the same state. */
+const runningBySlot = new WeakMap<ClusterState['tasks'], ReadonlyMap<string, readonly TaskRow[]>>();
+
+/**
+ * Says whether a newer task runs in its slot. The desired state does not tell, because a task on a
+ * dead node stays wanted in case the node returns.
+ */
 export function isReplaced(tasks: ClusterState['tasks'], task: TaskRow): boolean {
-  const isSuccessor = (other: TaskRow) =>
-    other.serviceId === task.serviceId && other.createdAt > task.createdAt && slotKey(other) === slotKey(task);
-  return isStopping(task) && [...tasks.values()].some(isSuccessor);
+  if (!runningBySlot.has(tasks)) {
+    const running = [...tasks.values()].filter(({ state }) => state === 'running');
+    runningBySlot.set(tasks, groupBy(running, slotKey));
+  }
+  const slot = runningBySlot.get(tasks)?.get(slotKey(task)) ?? [];
+  return slot.some(({ createdAt }) => createdAt > task.createdAt);
 }
 
 /** Why a task is still on a node that drains. */

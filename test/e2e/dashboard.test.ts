@@ -40,7 +40,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await host.start(['--api-addr', '0.0.0.0:2376']);
     await formCluster(hosts, 1);
     await host.ok(beCalm);
-    await host.ok(['service', 'create', '-d', '--name', 'web', 'nginx']);
+    await host.ok(['service', 'create', '-d', '--name', 'web', '--route', 'web.test:80,tls=off', 'nginx']);
     browser = await launchBrowser();
     page = await newPage(browser, errors);
     dashboard = await startDashboard(host.socket);
@@ -101,6 +101,15 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(page, 'link', 'Images');
     await sees(page.getByRole('row', { name: /nginx:latest .*\dMB/ }), 'web');
     await screenshot(page, 'images');
+  });
+
+  test('a request to a route is listed with the task that answered it', async () => {
+    const host = hosts.host(1);
+    const args = ['-sf', '--noproxy', '*', '-H', 'Host: web.test', `http://${host.address}/`];
+    await until('the route answers', async () => (await host.run('curl', args)).code === 0 || undefined);
+    await click(page, 'link', 'Routes');
+    await page.getByRole('row', { name: 'GET web.test/ 200 web.1' }).waitFor();
+    await screenshot(page, 'requests');
   });
 
   test('a backup appears with its settings', async () => {

@@ -123,7 +123,10 @@ export async function largeDashboard() {
     source.put('task', task(at, 'failed'));
     await drawn(page, `[title="app0.${at + 1}: Failed"]`);
   };
-  return { dashboard, fail, sicken, backups };
+  /** Runs a task in place of one on the node that `sicken` takes down. */
+  const replace = () =>
+    source.put('task', { ...task(98), ID: 'next', NodeID: 'n1', CreatedAt: '2099-01-01T00:00:00Z' });
+  return { dashboard, fail, replace, sicken, backups };
 }
 
 /**

@@ -83,6 +83,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Addresses'), 'shop_web');
     await sees(region(page, 'Recent changes'), 'Created');
     await sees(page, 'Doctor checked');
+    await sees(region(page, 'Problems'), 'No backups are set up');
+    await sees(page.getByRole('heading'), /^All is well: 5 services on 5 nodes\.$/);
     await screenshot(page, 'overview');
     await click(page, 'button', 'Highlight the tasks of shop_api');
     const bright = `[...document.querySelectorAll('.tiles a')].filter((a) => getComputedStyle(a).opacity === '1').length`;
@@ -253,6 +255,9 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'node');
     await visit(page, 'shop_db');
     await sees(region(page, 'Pending'), '(it is drained); the volume cannot move');
+    const problems = region(page, 'Problems');
+    await sees(problems.locator('strong'), /^shop_db.1 is waiting for node n4[^;]*$/);
+    await sees(problems.locator('code').first(), /^tscluster node update --availability active n4$/);
     await screenshot(page, 'pending');
   });
 
@@ -496,12 +501,17 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       .toEqual(['n99# systemctl start tscluster', 'n7# ufw allow 4789/udp']);
     await wide.context().grantPermissions(['clipboard-read', 'clipboard-write']);
     await click(wide.locator('.troubles'), 'button', 'Copy');
-    await sees(wide.locator('.troubles'), 'Copied');
-    expect(await wide.evaluate('navigator.clipboard.readText()')).toBe('systemctl start tscluster');
+    await expect.poll(() => wide.evaluate('navigator.clipboard.readText()')).toBe('systemctl start tscluster');
     await sees(wide.locator('[aria-label="n6"]'), 'CPU, Disk full');
+    await drawn(wide, '[aria-label="n99"] [title="app1.49: Unknown"]');
+    large.replace();
+    await drawn(wide, '[aria-label="n99"] [title="app1.49: Replaced"]');
     await screenshot(wide, 'large');
     const colours = `[...document.querySelectorAll('.service-list .tile')].map((tile) => getComputedStyle(tile).backgroundColor)`;
     expect(new Set((await wide.evaluate<string[]>(colours)).slice(0, 18)).size).toBe(18);
+    await click(wide.locator('.troubles'), 'link', 'n99');
+    await sees(wide.locator('h1'), 'n99');
+    await expect.poll(() => wide.locator('.troubles code').allInnerTexts()).toEqual(['n99# systemctl start tscluster']);
     await wide.keyboard.press('3');
     await click(wide, 'button', 'Disk');
     await sees(wide.locator('tbody tr:first-child .critical'), '3.96 / 4 cores full');

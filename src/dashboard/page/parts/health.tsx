@@ -53,7 +53,7 @@ function Problems({
       <header class="health">
         <div>
           <h1 aria-live="polite">
-            <Badge status={isLive && level ? { level, text } : health(state)} />
+            <Badge status={isLive && level ? { level, text } : health(state, { withAdvice: false })} />
           </h1>
           <p class="muted">
             {isLive ? `${plural(running, 'task')} running. ${quorumText(state)}` : 'This is the last known state.'}

@@ -3,7 +3,8 @@
 import { useState } from 'preact/hooks';
 import { asSentence } from '../../../lib/text.ts';
 import { problemStatus } from '../../../live/health.ts';
-import type { Problem } from '../../../model/problem.ts';
+import { outlineProblem } from '../../../model/outline.ts';
+import { type Problem, stepText, type Way } from '../../../model/problem.ts';
 import { linkTo } from '../format.ts';
 import { Badge } from './basics.tsx';
 import { Command } from './commands.tsx';
@@ -26,6 +27,7 @@ export function ProblemList({ problems }: { problems: readonly Problem[] }) {
 }
 
 function drawProblem(problem: Problem) {
+  const { summary, ways } = outlineProblem(problem);
   const status = problemStatus(problem);
   return (
     <li class={`notice ${status.level}`}>
@@ -36,12 +38,26 @@ function drawProblem(problem: Problem) {
         <Badge status={status} />
       </div>
       <div>
-        <p>{asSentence(problem.text)}</p>
-        {problem.remedy.map((step) => (
-          <Command key={step.run} {...step} />
-        ))}
+        <strong>{asSentence(summary)}</strong>
+        {ways.map(drawWay)}
       </div>
     </li>
+  );
+}
+
+function drawWay({ text, steps }: Way) {
+  return (
+    <>
+      {text !== '' && (
+        <p class="muted">
+          {asSentence(text)}
+          {steps.length > 0 && ':'}
+        </p>
+      )}
+      {steps.map((step) => (
+        <Command key={stepText(step)} {...step} />
+      ))}
+    </>
   );
 }
 

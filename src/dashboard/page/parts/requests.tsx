@@ -1,5 +1,6 @@
 /** The newest requests that the proxies have answered, as `route logs` lists them. */
 
+import { asSentence } from '../../../lib/text.ts';
 import type { Level } from '../../../live/health.ts';
 import { timeText } from '../format.ts';
 import { useCall, useTick } from '../hooks.ts';
@@ -11,9 +12,6 @@ export function Requests() {
   return (
     <Section title="Recent requests">
       <Problem text={error} />
-      {data?.warnings.map((text) => (
-        <Problem key={text} text={text} />
-      ))}
       {data && (
         <Table
           label="Recent requests"
@@ -28,6 +26,11 @@ export function Requests() {
           }}
         />
       )}
+      {data?.warnings.map((text) => (
+        <p key={text} class="muted footnote">
+          {asSentence(text)}
+        </p>
+      ))}
     </Section>
   );
 }

@@ -24,7 +24,7 @@ export function BackupsScreen({ state }: { state: ClusterState }) {
           <Facts facts={{ "Repository's secret": settings.secret, Schedule: settings.schedule, Keep: settings.keep }} />
         </section>
       )}
-      <ProblemList problems={allProblems(state).filter(({ check }) => check === 'backups')} />
+      {settings && <ProblemList problems={allProblems(state).filter(({ check }) => check === 'backups')} />}
       {about && !settings && <Setup />}
       {settings && about.canChange && <Repository key={settings.secret} />}
       {settings && !about.canChange && (
@@ -41,8 +41,8 @@ function Setup() {
     <Section title="Set up backups">
       <div class="card">
         <p>
-          Write <code>RESTIC_REPOSITORY</code> and <code>RESTIC_PASSWORD</code> into a file <code>restic.env</code>, and
-          keep a copy of it: nothing else opens the backups.
+          This cluster makes no backups. Write <code>RESTIC_REPOSITORY</code> and <code>RESTIC_PASSWORD</code> into a
+          file <code>restic.env</code>, and keep a copy of it: nothing else opens the backups.
         </p>
         <Command run="tscluster secret create offsite restic.env" />
         <Command run="tscluster update --backup-to offsite" />

@@ -5,11 +5,13 @@ import { nodeStatus, troubleFirst } from '../../../live/health.ts';
 import { allocated, drainBlocker, hasEnded, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, TaskRow } from '../../../live/state.ts';
 import type { ClusterUsage } from '../../../model/messages/usage.ts';
+import { isFault } from '../../../model/problem.ts';
 import { linkTo } from '../format.ts';
 import { useCall, useTick, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
 import { Facts, Header, Notes, Problem, Section, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
+import { ProblemList } from '../parts/problems.tsx';
 import { List, nameCell, Table } from '../parts/table.tsx';
 import { TaskTable } from '../parts/tasks.tsx';
 import { Meter, Usage } from '../parts/usage.tsx';
@@ -73,14 +75,20 @@ export function NodeScreen({ state, node, tab }: { state: ClusterState; node: No
 
 function Summary({ state, node }: { state: ClusterState; node: LoadedNode }) {
   const usage = useUsage({ node: node.id });
-  const problems = useCall('problems', { id: node.id }, usage); // no event reports them
+  const problems = state.problems.filter(({ subject }) => subject.id === node.id);
+  const reports = useCall('problems', { id: node.id }, usage).data ?? []; // no event has them
   const { tasks } = node;
   return (
     <>
-      {node.state !== 'ready' && <Problem text={node.message} />}
-      {problems.data?.map((text) => (
-        <Problem key={text} text={text} />
-      ))}
+      <ProblemList problems={problems} />
+      {node.state !== 'ready' && !problems.some(isFault) && <Problem text={node.message} />}
+      {reports.length > 0 && (
+        <Section title="What the node reports">
+          {reports.map((text) => (
+            <Problem key={text} text={text} />
+          ))}
+        </Section>
+      )}
       {node.availability === 'drain' && tasks.length > 0 && (
         <Section title="Drain" note={`${plural(tasks.length, 'task')} left`}>
           <Table

@@ -4,7 +4,7 @@ import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { groupBy } from '../../../lib/group-by.ts';
 import { fullText, gaugesOf, resources } from '../../../live/figures.ts';
 import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../live/health.ts';
-import { currentTasks, sortedByName, taskName } from '../../../live/select.ts';
+import { currentTasks, isReplaced, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
 import { addUsage, type ClusterUsage, noUsage } from '../../../model/messages/usage.ts';
 import { linkTo } from '../format.ts';
@@ -196,6 +196,8 @@ class NodeCard extends Component<CardProps> {
       task !== next.tasks[at] || state.services.has(task.serviceId) !== next.state.services.has(task.serviceId);
     if (node !== next.node || full !== next.full) return true;
     if (node.availability === 'drain' && state.problems !== next.state.problems) return true;
+    const hasOtherSuccessor = (task: TaskRow) => isReplaced(state.tasks, task) !== isReplaced(next.state.tasks, task);
+    if (node.state === 'down' && tasks.some(hasOtherSuccessor)) return true;
     return tasks.length !== next.tasks.length || tasks.some(differs);
   }
 
