@@ -12,7 +12,7 @@ import { parse, stringify } from 'yaml';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { blocksIn } from '../e2e/guide.ts';
 import { type Host, hangMs, projectDir, until } from '../e2e/hosts.ts';
-import { listHolders, startKeepalived } from '../e2e/keepalived.ts';
+import { forgetHolder, listHolders, startKeepalived } from '../e2e/keepalived.ts';
 import { SshHosts } from '../e2e/ssh-hosts.ts';
 import { commandsOf, missingLines } from '../support/markdown.ts';
 import { audit, type Entry, Ledger } from './ledger.ts';
@@ -97,7 +97,12 @@ export class PostgresSite {
 
   async #ask(method: string, path = '', limitMs = 10_000): Promise<{ release: string; rows: Entry[] }> {
     const via = { name: 'the floating address', address: this.#floating };
-    return JSON.parse(await this.site.ask(`https://shop.internal/${path}`, { method, via, limitMs }));
+    try {
+      return JSON.parse(await this.site.ask(`https://shop.internal/${path}`, { method, via, limitMs }));
+    } catch (error) {
+      if (error.statusCode === undefined) await forgetHolder(this.site.hosts, this.#floating);
+      throw error;
+    }
   }
 
   read(): Promise<{ release: string; rows: Entry[] }> {

@@ -5,24 +5,24 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { beCalm, formCluster, page } from './cluster.ts';
-import { type Host, Hosts, projectDir, until } from './hosts.ts';
+import { blocksIn } from './guide.ts';
+import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
+import { forgetHolder, listHolders, startKeepalived } from './keepalived.ts';
 import { askRoute } from './route-load.ts';
 
 const options = { prefix: 'fla', network: '10.202.57', count: 4 };
 const floating = `${options.network}.100`;
 const site = 'web.test';
-const manual = readFileSync(join(projectDir, 'docs/floating-address.md'), 'utf8');
-const [keepalived, notify, trust, balancer] = [...manual.matchAll(/^```\w*\n([^`]+)```/gm)].map(([, text]) => text);
+const [trust, balancer] = blocksIn('docs/floating-address.md', "A provider's load balancer").map(({ text }) => text);
 
 let hosts: Hosts;
 let managers: readonly Host[];
 const children: ChildProcess[] = [];
 
 /** The page's text with the addresses of the test hosts. */
-function localized(text: string, nodes = managers): string {
-  const others = { 100: floating, 200: hosts.host(4).address };
-  return text.replaceAll(/192\.0\.2\.(\d+)/g, (_, last) => others[last] ?? nodes[last - 1].address);
+function localized(text: string): string {
+  return text.replaceAll(/192\.0\.2\.(\d+)/g, (_, last) => hosts.host(last === '200' ? 4 : Number(last)).address);
 }
 
 function write({ dir }: Host, name: string, text: string, mode = 0o644): string {
@@ -36,23 +36,17 @@ function launch({ namespace }: Host, ...command: string[]): void {
   children.push(spawn('nsenter', [`--net=/run/netns/${namespace}`, ...command], { stdio: 'ignore', env }));
 }
 
-function startKeepalived(host: Host): void {
+function float(host: Host): void {
   const script = write(host, 'take-address', `#!/bin/sh\necho ${host.name} >>${hosts.dir}/calls\n`, 0o755);
-  const text = localized(keepalived, [host, ...managers.filter((other) => other !== host)]);
-  const config = write(host, 'keepalived.conf', text.replace(/\}\n$/, `${notify.replace(/\/\S+/, script)}}\n`));
-  launch(host, 'keepalived', '-nPG', '-f', config, '-p', `${config}.pid`, '-r', `${config}.vrrp.pid`);
+  children.push(startKeepalived(host, managers, floating, script));
 }
 
 /** The nodes that have asked the provider for the address. */
 const calls = () => readFileSync(join(hosts.dir, 'calls'), 'utf8').trim().split('\n');
 
-async function holders(): Promise<readonly string[]> {
-  const shown = await Promise.all(managers.map((host) => host.run('ip', ['address', 'show', 'to', floating])));
-  return managers.filter((_, at) => shown[at].stdout !== '').map(({ name }) => name);
-}
-
 async function expectServedBy({ name }: Host): Promise<void> {
-  await expect.poll(holders).toEqual([name]);
+  await expect.poll(() => listHolders(managers, floating)).toEqual([name]);
+  await forgetHolder(hosts, floating);
   await expect.poll(() => askRoute(floating, site)).toMatch(/^200/);
   await expect.poll(() => page(floating, 8080)).toBeDefined();
 }
@@ -98,9 +92,9 @@ describe.skipIf(findProgram('keepalived') === undefined)('three proxies', () => 
 
   test('the address leaves a node whose proxy hangs, and stays away when that is replaced', async () => {
     const [first, second] = managers;
-    startKeepalived(first);
+    float(first);
     await expectServedBy(first);
-    startKeepalived(second);
+    float(second);
     const { stdout } = await first.run('ss', ['-Hltnp', 'sport = :443']);
     process.kill(Number(/pid=(\d+)/.exec(stdout)[1]), 'SIGSTOP');
     await expectServedBy(second);

@@ -3,18 +3,27 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { blocksIn } from './guide.ts';
-import type { Host } from './hosts.ts';
+import { type Host, type Hosts, must } from './hosts.ts';
 
-/** `hosts` are the three that share `address`. */
-export function startKeepalived(host: Host, hosts: readonly Host[], address: string): ChildProcess {
+/** `hosts` are the three that share `address`. It runs `script` when it takes the address. */
+export function startKeepalived(host: Host, hosts: readonly Host[], address: string, script?: string): ChildProcess {
   const nodes = [host, ...hosts.filter((other) => other !== host)];
-  const [{ text }] = blocksIn('docs/floating-address.md', 'keepalived');
+  const [{ text }, notify] = blocksIn('docs/floating-address.md', 'keepalived');
   const local = text.replaceAll(/192\.0\.2\.(\d+)/g, (_, last) => nodes[last - 1]?.address ?? address);
   const config = join(host.dir, 'keepalived.conf');
-  writeFileSync(config, local);
+  const addition = script === undefined ? '' : notify.text.replace(/\/\S+/, script);
+  writeFileSync(config, local.replace(/(?=\}\s*$)/, addition));
   const command = ['keepalived', '-nPG', '-f', config, '-p', `${config}.pid`, '-r', `${config}.vrrp.pid`];
   const env = { PATH: process.env['PATH'] };
   return spawn('nsenter', [`--net=/run/netns/${host.namespace}`, ...command], { stdio: 'ignore', env });
+}
+
+/**
+ * Makes this process ask again who has the address. The fence drops keepalived's announcement, so
+ * it would send to the former holder for up to a minute.
+ */
+export async function forgetHolder({ options }: Hosts, address: string): Promise<void> {
+  await must('ip', ['neighbour', 'flush', 'to', address, 'dev', `${options.prefix}0`]);
 }
 
 /** The names of the hosts that have the address. */
