@@ -76,3 +76,23 @@ if (isAll)
     await Promise.all([giveRole(host, role), postgres.putFirst(host)]);
     await expectToSurvive(host, `Patroni's ${role}`);
   });
+
+// Under load, either replica may be ahead. The other one must then be rewound before any commit returns.
+if (isAll)
+  test('nor with a primary whose synchronous replica is far behind the other one', async () => {
+    const members = await postgres.members();
+    const host = await postgres.findHost(members[0].name);
+    const [primary, synchronous, other] = members.map(({ name }) => taskOf(name));
+    const receiver = await postgres.query(synchronous, 'SELECT pid FROM pg_stat_wal_receiver');
+    const signal = (name: string) => postgres.site.exec(synchronous, 'sh', '-c', `kill -${name} ${receiver}`);
+    await postgres.site.manager.ok(beQuick);
+    await signal('STOP');
+    const end = await postgres.query(primary, "SELECT pg_logical_emit_message(false, '', repeat('x', 20000000), true)");
+    await expect.poll(() => postgres.query(other, `SELECT pg_last_wal_replay_lsn() >= '${end}'`)).toBe('t');
+    await postgres.powerOff(host);
+    await until('the replica goes on', () => signal('CONT'));
+    await postgres.expectRows();
+    postgres.reportPause('a stalled replica, and then the death of the primary');
+    await postgres.powerOn(host);
+    await postgres.expectWhole();
+  });

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { envText, password } from '../e2e/backup-site.ts';
-import { nodeTable, running } from '../e2e/cluster.ts';
+import { nodeTable } from '../e2e/cluster.ts';
 import { type Host, until } from '../e2e/hosts.ts';
 import { PostgresSite, taskOf } from './postgres-site.ts';
+import { readStack } from './stacks.ts';
 
 const postgres = PostgresSite.run({ prefix: 'aph', network: '10.204.18', spares: 4, hasRegistry: false });
 const ok = (...args: string[]) => postgres.site.manager.ok(args);
-const query = async (task: string, sql: string) => (await postgres.site.exec(task, 'psql', '-Atc', sql, 'app')).trim();
 
 async function destroy(...hosts: Host[]): Promise<void> {
   await postgres.powerOff(...hosts);
@@ -25,13 +25,13 @@ test("an application reaches neither etcd, Patroni's API nor the archive, and is
     await site.exec('postgres_pg.2', ...request);
     await expect(site.exec('shop_web.1', ...request)).rejects.toThrow(/ended with (7|28):/);
   }
-  expect(await query('postgres_pg.1', 'SELECT rolname FROM pg_roles WHERE rolsuper')).toBe('postgres');
+  expect(await postgres.query('postgres_pg.1', 'SELECT rolname FROM pg_roles WHERE rolsuper')).toBe('postgres');
   expect(await ok('stack', 'services', '--format', '{{.Ports}}', 'postgres')).toMatch(/^\s*$/);
 });
 
 test('a deploy under another name is another database', async () => {
   await postgres.onLaptop('tscluster stack deploy --detach=false second');
-  const identify = (task: string) => query(task, 'SELECT system_identifier FROM pg_control_system()');
+  const identify = (task: string) => postgres.query(task, 'SELECT system_identifier FROM pg_control_system()');
   expect(await identify('second_pg.2')).not.toBe(await identify('postgres_pg.2'));
   await ok('stack', 'rm', '--volumes', 'second');
   await postgres.expectWhole();
@@ -39,7 +39,7 @@ test('a deploy under another name is another database', async () => {
 
 test('a deploy changes a setting and a password in all members', async () => {
   const [primary] = await postgres.members();
-  await query(taskOf(primary.name), "ALTER USER postgres PASSWORD 'changed'");
+  await postgres.query(taskOf(primary.name), "ALTER USER postgres PASSWORD 'changed'");
   const read = (name: string) => readFileSync(join(postgres.project, name), 'utf8');
   writeFiles(postgres.project, {
     'patroni.yml': read('patroni.yml').replace('128MB', '96MB'),
@@ -49,7 +49,7 @@ test('a deploy changes a setting and a password in all members', async () => {
   await postgres.onLaptop('tscluster stack deploy --detach=false postgres');
   await postgres.expectWhole();
   postgres.reportPause('an update');
-  for (const slot of [1, 2, 3]) expect(await query(`postgres_pg.${slot}`, 'SHOW shared_buffers')).toBe('96MB');
+  for (const slot of [1, 2, 3]) expect(await postgres.query(`postgres_pg.${slot}`, 'SHOW shared_buffers')).toBe('96MB');
 });
 
 test('a backup under load pauses no member, and causes no failover', async () => {
@@ -68,6 +68,19 @@ test('a backup under load pauses no member, and causes no failover', async () =>
   expect((await postgres.members())[0]).toMatchObject({ name, timeline });
 });
 
+test("a drain of the primary's host hands its role over, and its members return afterwards", async () => {
+  const [{ name }] = await postgres.members();
+  const host = await postgres.findHost(name);
+  postgres.ledger.takeLongestGapMs();
+  await ok('node', 'update', '--availability', 'drain', host.name);
+  const states = () => ok('node', 'ps', '--format', '{{.Name}} {{.CurrentState}}', host.name);
+  await expect.poll(states).not.toContain(' Running');
+  await postgres.expectRows();
+  await ok('node', 'update', '--availability', 'active', host.name);
+  await postgres.expectWhole();
+  postgres.reportPause('a drain');
+});
+
 test('after a power cut of all hosts, the database returns by itself with every row', async () => {
   const hosts = postgres.site.reachable;
   await postgres.powerOff(...hosts);
@@ -76,12 +89,10 @@ test('after a power cut of all hosts, the database returns by itself with every 
   postgres.reportPause('a power cut of all hosts');
 });
 
-test('a member that has missed too much is not healthy, until it has copied the primary', async () => {
+test('a member that has missed too much fails its health check, until it has copied the primary', async () => {
   const { site } = postgres;
   const [primary, , { name }] = await postgres.members();
-  const findTask = async () => (await running(site.manager, 'postgres_pg')).find((task) => task.name === taskOf(name));
-  const { node } = await findTask();
-  const host = site.reachable.find((one) => one.name === node);
+  const host = await postgres.findHost(name);
   await postgres.powerOff(host);
   const limitLog = (size: string) => [`ALTER SYSTEM SET max_slot_wal_keep_size = ${size}`, 'SELECT pg_reload_conf()'];
   const fillLog = Array(12).fill("SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()");
@@ -90,8 +101,11 @@ test('a member that has missed too much is not healthy, until it has copied the 
   await postgres.powerOn(host);
   const log = async () => (await site.manager.cli(['service', 'logs', '--tail', '20', taskOf(name)])).stderr;
   await expect.poll(log, { interval: 2_000 }).toContain('has already been removed');
-  expect(await findTask()).toBeUndefined();
+  // Its task's state says nothing here: it stays `running` across a power cut (docs/known-issues.md).
+  const checkHealth = () => site.exec(taskOf(name), 'sh', '-c', readStack('postgres').services.pg.healthcheck.test);
+  await expect(checkHealth()).rejects.toThrow('returned error: 503');
   await site.exec(taskOf(primary.name), 'patronictl', 'reinit', '--force', 'postgres', name);
+  await until('it is healthy', checkHealth);
   await postgres.expectWhole();
 });
 

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { writeFiles } from '../../scripts/package/tree.ts';
+import { running } from '../e2e/cluster.ts';
 import { blocksIn } from '../e2e/guide.ts';
 import { type Host, hangMs, projectDir, until } from '../e2e/hosts.ts';
 import { forgetHolder, listHolders, startKeepalived } from '../e2e/keepalived.ts';
@@ -58,9 +59,8 @@ export class PostgresSite {
     this.#ssh = new SshHosts(this.site.hosts);
     await this.#ssh.start(this.#managers);
     this.#writeProject();
-    await this.follow('Deploy it');
-    await this.deployApp('first');
-    await this.putFirst(this.site.manager);
+    const deployed = this.follow('Deploy it').then(() => this.deployApp('first'));
+    await Promise.all([deployed, this.putFirst(this.site.manager)]);
     await until('the table exists', () => this.#ask('POST'));
     this.ledger = new Ledger('row', (key, value) => this.#ask('PUT', `${key}/${value}`, 3_000));
   }
@@ -195,6 +195,15 @@ export class PostgresSite {
     });
   }
 
+  async findHost(member: string): Promise<Host> {
+    const { node } = (await running(this.site.manager, 'postgres_pg')).find(({ name }) => name === taskOf(member));
+    return this.site.reachable.find(({ name }) => name === node);
+  }
+
+  async query(task: string, sql: string): Promise<string> {
+    return (await this.site.exec(task, 'psql', '-Atc', sql, 'app')).trim();
+  }
+
   /** The application takes writes, and has each row that it has acknowledged, once. */
   async expectRows(): Promise<void> {
     const acknowledged = await this.ledger.progress();
@@ -209,9 +218,9 @@ export class PostgresSite {
     expect(JSON.parse(settings)).toMatchObject({ synchronous_mode_strict: true });
     await this.expectRows();
     const acknowledged = new Map(this.ledger.acknowledged);
-    const query = ['psql', '-Atc', 'SELECT json_agg(ARRAY[key, value]) FROM ledger', 'app'];
+    const sql = 'SELECT json_agg(ARRAY[key, value]) FROM ledger';
     for (const { name } of members) {
-      const read = async () => JSON.parse(await this.site.exec(taskOf(name), ...query));
+      const read = async () => JSON.parse(await this.query(taskOf(name), sql));
       await expect.poll(async () => audit(name, acknowledged, await read())).toEqual([]);
     }
     await this.site.exec(taskOf(members[0].name), 'pg_amcheck', '--install-missing', '--heapallindexed', 'app');
