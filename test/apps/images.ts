@@ -39,9 +39,9 @@ buildah commit --format docker --rm $draft $name`;
 /** Arguments: the folder, the stage, and the name of the image. */
 const stageScript = `buildah build --format docker --layers --pull-never --isolation chroot --target "$2" --tag "$3" "$1"`;
 
-/** Vitest's global set-up. With all apps, a build would take the cores from a running cluster. */
+/** Vitest's global set-up. Later, a build would take the cores from a running cluster. */
 export async function setup(): Promise<void> {
-  if (isAll) await buildImages([...stackNames, 'postgres']);
+  await buildImages(isAll ? [...stackNames, 'postgres'] : ['orders', 'postgres']);
 }
 
 /** Builds those that are missing or outdated. */
