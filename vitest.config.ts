@@ -127,7 +127,7 @@ export default defineConfig({
       }),
       withHosts('more-failovers', 'failovers and apps', { include: failovers }),
       withHosts('more-apps', 'failovers and apps', {
-        include: [`test/apps/${isAll ? '*' : 'ci'}.test.ts`],
+        include: [`test/apps/${isAll ? '*' : '{ci,postgres-deaths}'}.test.ts`],
         globalSetup: lacking === undefined ? ['test/apps/images.ts'] : [],
         expect: { poll: { timeout: 300_000, interval: 500 } },
       }),
