@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { gather, gatheredBytes } from './gather.ts';
 
 /** Returns the size of the piece after the first, while three writes follow each other closely. */
@@ -34,4 +34,10 @@ test('what comes during a pause arrives before the end', async () => {
   socket.end('the end');
   expect(String((await last).value)).toBe('the end');
   expect((await pieces.next()).done).toBe(true);
+});
+
+test('a full socket does not wait for the clock', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  expect(await measureSecondPiece(gatheredBytes / 2)).toBe(gatheredBytes);
 });
