@@ -62,8 +62,12 @@ export function decideHandover(kept: readonly Task[], context: SlotContext): Slo
 function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined {
   const { service, nodeOf } = context;
   const isCurrent = (task: Task) => !isOutdated(task, service, nodeOf(task.nodeId));
+  const isTakenBack = ({ replaces }: Task) => kept.some((task) => task.id === replaces && isCurrent(task));
   const fresh = kept.findLast(
-    (task) => isWanted(task) && task.handover !== undefined && (isCurrent(task) || task.moveBegunAt !== undefined),
+    (task) =>
+      isWanted(task) &&
+      task.handover !== undefined &&
+      (isCurrent(task) || task.moveBegunAt !== undefined || isTakenBack(task)),
   );
   if (fresh === undefined) return undefined;
   const old = kept.find((task) => task.id === fresh.replaces);
@@ -88,8 +92,8 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
   if (isUpdate && !works && isPaused(service)) return { actions: [stop(fresh, context)] };
 
-  // Only the placement has changed since a move began. No update replaces the new task, because the
-  // old one still meets the spec, so the move begins again.
+  // The update was taken back, or only the placement has changed since a move began. No update
+  // replaces the new task, because the old one meets the spec, so the move begins again.
   const isCurrent = (task: Task) => !isOutdated(task, service, context.nodeOf(task.nodeId));
   if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
 

@@ -12,7 +12,7 @@ import type { ChangeEvent } from '../../../model/view.ts';
 import { findMigrationWait, migrationsOf } from '../../../tasks/migration.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isJob, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
-import { isKept } from '../../../tasks/task.ts';
+import { isKept, isWanted } from '../../../tasks/task.ts';
 import { isOutdated } from '../../../tasks/up-to-date.ts';
 import { type Alarms } from '../../store/alarms.ts';
 import type { Step } from '../../store/commit-loop.ts';
@@ -128,9 +128,11 @@ export class UpdateLoop extends CommitLoop {
     if (task === undefined) return;
     const { serviceId, serviceName, specVersion } = task;
     this.#recordMigration(serviceName);
+    // A task that was decided before a change of its service may be committed after it. One that
+    // stops may leave its slot to the task of an update that was taken back.
+    const mayOutdateSlot = before === undefined || isWanted(before) !== isWanted(task);
     if (this.#rollouts.has(serviceId)) slotsIn(this.#slots, serviceId).add(slotOf(task));
-    // A task that was decided before a change of its service may be committed after it.
-    else if (before === undefined && specVersion !== this.#options.store.view.get('service', serviceId)?.specVersion)
+    else if (mayOutdateSlot && specVersion !== this.#options.store.view.get('service', serviceId)?.specVersion)
       this.#services.add(serviceId);
   }
 

@@ -1,9 +1,13 @@
 import { describe, expect, test } from 'vitest';
+import { silentLog } from '../../../lib/log.ts';
+import { seededRandom } from '../../../lib/random.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { respecced } from '../../../model/update.ts';
+import { isWanted } from '../../../tasks/task.ts';
 import { nginx, obedient, World } from '../testing/world.ts';
+import { UpdateLoop } from './loop.ts';
 
 const ms = 1_000_000;
 const quick: UpdateConfig = { Parallelism: 1, Delay: 0, Monitor: 100 * ms };
@@ -969,4 +973,37 @@ test('a task of the old spec that is committed after the change of its service i
   });
   await world.advance(60_000);
   expect(world.running('web').map(({ spec }) => spec.ContainerSpec.Image)).toEqual(['nginx:2']);
+});
+
+describe('an update that fits no node, and is taken back', () => {
+  async function withStuckUpdate() {
+    const world = await worldOf(2, 1);
+    const { TaskTemplate } = world.get('web').spec;
+    await world.spec('web', change('bad', { Placement: { Constraints: ['node.hostname==none'] } }));
+    return { world, old: world.running('web')[0], takeBack: () => world.spec('web', { TaskTemplate }) };
+  }
+
+  test('during a drain leaves the old task running until it can move', async () => {
+    const { world, old, takeBack } = await withStuckUpdate();
+    await world.node(old.nodeId, { Availability: 'drain' });
+    world.agent = () => undefined;
+    await takeBack();
+    expect(world.store.view.get('task', old.id).desired).toBe(TaskState.running);
+    world.agent = obedient;
+    await world.advance(10_000);
+    expect(world.running('web').map((task) => [imageOf(task), task.nodeId === old.nodeId])).toEqual([
+      [imageOf(old), false],
+    ]);
+  });
+
+  test('does not keep the slot if the old task is stopped after the update loop has looked', async () => {
+    const { world, old, takeBack } = await withStuckUpdate();
+    await world.stop();
+    await takeBack();
+    new UpdateLoop({ store: world.store, clock: world.clock, random: seededRandom(0), log: silentLog }).start();
+    await world.advance(1_000);
+    await world.store.transact((tx) => tx.update('task', { ...old, desired: TaskState.shutdown }));
+    await world.advance(1_000);
+    expect(world.tasks('web').filter(isWanted).map(imageOf)).toEqual([imageOf(old)]);
+  });
 });
