@@ -253,7 +253,9 @@ export class Checkers {
 
 /** Ended tasks, replaced secrets and configs, and the addresses of removed services are kept for a minute. */
 function clearsAway(event: ChangeEvent): boolean {
-  if (event.table === 'task') return event.after === undefined;
+  // The reaper marks the older tasks when it deletes one that has run.
+  if (event.table === 'task')
+    return event.after === undefined || event.after.isSuperseded !== event.before?.isSuperseded;
   if (event.table === 'secret' || event.table === 'config')
     return event.after === undefined && event.before?.replacedAt !== undefined;
   return event.table === 'network' && event.before !== undefined && event.after !== undefined;
