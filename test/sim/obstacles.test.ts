@@ -300,7 +300,9 @@ const rows: Readonly<Record<string, Row>> = {
       await p.shell.ok(`volume rm ${p.data}`);
     },
     says: /the repository has a backup/,
-    remedy: (p, text) => (p.world.files.giveUp(p.data, { text: undefined }), runCommand(p, text)),
+    remedy: (p, text) => (
+      p.world.files.giveUp(p.data, { text: p.repository.archives(p.data)[0].text }), runCommand(p, text)
+    ),
   },
   'earlier-reading': {
     provoke(p) {
