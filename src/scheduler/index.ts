@@ -39,6 +39,7 @@ export {
 export type { PlannedHomes } from './volumes/placement.ts';
 export {
   chooseRestoreTarget,
+  findLackOfRoom,
   findRestartRefusal,
   findRestoreRefusal,
 } from './volumes/restore-target.ts';

@@ -53,6 +53,29 @@ describe('the other volumes of a task', () => {
   });
 });
 
+test('the advice and the restore both say that no node has room for the task of a dead host', async () => {
+  const scene = await Scene.make();
+  const count = [...scene.view.list('node')].filter(({ spec }) => spec.Availability === 'active').length;
+  await scene.sh('node update --availability pause a5');
+  const flags = `--replicas ${count - 1} --replicas-max-per-node 1 --mount source=d-{{.Task.Slot}},target=/data app`;
+  await scene.create('members', flags);
+  await scene.runs('members', count - 1);
+  await scene.setUpBackups();
+  await scene.save();
+  const { slot } = [...scene.view.tasksOfNode('a2')].find(({ serviceName }) => serviceName === 'members');
+  await scene.powerOff('a2');
+  await scene.world.pass(10_000);
+  expect(await scene.sh('service ls')).toMatch(/before a restore, add a node or make room.*volume restore/);
+
+  scene.world.restores.begin({ kind: 'restore', of: { volume: `d-${slot}` } });
+  expect(await scene.sh(`volume restore -d d-${slot}`)).toContain(`WARNING: members.${slot} cannot start on node`);
+  await scene.sh('node update --availability active a5');
+  await scene.world.pass(20_000);
+  const listing = await scene.sh('service ls');
+  await scene.sh(/tscluster volume move \S+ a5/.exec(listing)?.[0] ?? expect.fail(listing));
+  await scene.runs('members', count - 1);
+});
+
 test('a restore waits for the replica that it has restored, and for no other', async () => {
   const scene = await Scene.make();
   await scene.create('members', '--replicas 3 --mount source=d-{{.Task.Slot}},target=/data app');

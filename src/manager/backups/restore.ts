@@ -11,6 +11,7 @@ import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { Node } from '../../model/objects.ts';
 import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { findLackOfRoom, prepareAdvice } from '../../scheduler/index.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { describeOtherVolumes, findUsableCopy, formatAge, listRestoredOwners } from '../../volumes/backups.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';
@@ -63,6 +64,8 @@ export async function restore(
       }
       await refuseUnfitTarget(context, saved, node);
       warnOfOtherVolumes(context, saved, plan.volumes);
+      const lack = hasUsableCopy ? undefined : findLackOfRoom(prepareAdvice(view, clock.now()), saved, node);
+      if (lack !== undefined) progress.warn(`${lack}, so it waits until you make room, or move the volume`);
       await stopSaving();
       progress.lines.push(
         `restoring ${saved.volume} on node ${hostnameOf(node)}: ${backup}, ${humanSize(saved.bytes)}`,

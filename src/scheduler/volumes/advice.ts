@@ -21,7 +21,7 @@ import { ClusterIndex } from '../cluster-index.ts';
 import { refusalAt } from '../schedule.ts';
 import { decidePlacement } from './affinity.ts';
 import { adviseOnLosses } from './loss-advice.ts';
-import type { MoveContext } from './move-plan.ts';
+import { type MoveContext, needsOtherNode } from './move-plan.ts';
 import {
   advise,
   adviseActivation,
@@ -89,10 +89,13 @@ export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor
 /** Advises a slot that the living node of its files does not take. */
 function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: VolumeCopy): readonly Advice[] {
   const { view, index } = context;
+  const homeInfo = index.get(home.node.id);
   // In a forecast, only the index has the change of the node.
-  const update = offerFewerConstraints(consumer, index.get(home.node.id)?.node ?? home.node);
+  const update = offerFewerConstraints(consumer, homeInfo?.node ?? home.node);
+  const isFull = homeInfo?.isReady === true && !needsOtherNode(view, consumer.task, homeInfo);
   // Any other task would have asked for the move itself.
-  const targets = isJobSpec(consumer.spec) ? index.infos().filter((info) => !refusalAt(info, consumer.task)) : [];
+  const targets =
+    isJobSpec(consumer.spec) || isFull ? index.infos().filter((info) => !refusalAt(info, consumer.task)) : [];
   const move = targets.slice(0, targetsMax).map(({ node }) => offerVolumeMove(context, home.volume, node));
   return [
     ...adviseActivation(view, home.node),

@@ -33,6 +33,7 @@ import type { MoveContext } from './move-plan.ts';
 import {
   advise,
   adviseActivation,
+  adviseOnRoom,
   mayRestore,
   offerDeletion,
   offerFewerConstraints,
@@ -136,7 +137,7 @@ function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Los
   const copies = adviseOnSurvivors(context, consumer, loss);
   if (backup === undefined || findUsableCopy(view, backup) !== undefined) return copies;
   const restore = mayRestore(view, backup)
-    ? [offerRestore(view, backup, now)]
+    ? [...adviseOnRoom(context, backup), offerRestore(view, backup, now)]
     : [
         `"${volume}" has a backup, but no node can take it`,
         ...adviseOnObstacles(view, consumer, chooseRefuge(view, consumer)),

@@ -18,7 +18,7 @@ import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { usesAny } from '../../volumes/moves.ts';
 import { listBlockingOperations, listOperations } from '../../volumes/operations.ts';
 import type { MoveContext } from './move-plan.ts';
-import { findRestoreRefusal } from './restore-target.ts';
+import { findLackOfRoom, findRestoreRefusal } from './restore-target.ts';
 import { planTaskMove, type TaskMovePlan } from './task-move.ts';
 import { planVolumeMove } from './volume-move.ts';
 
@@ -62,6 +62,17 @@ export function mayRestore(view: ClusterView, backup: BackupRecord): boolean {
     findUsableCopy(view, backup) === undefined &&
     [...view.list('node')].some((node) => findRestoreRefusal(view, backup, node) === undefined)
   );
+}
+
+/** Says what must precede a restore, if no node that takes the files has room for their task. */
+export function adviseOnRoom(context: MoveContext, backup: BackupRecord): readonly Advice[] {
+  let lack: string | undefined;
+  for (const node of context.view.list('node')) {
+    if (findRestoreRefusal(context.view, backup, node) !== undefined) continue;
+    lack = findLackOfRoom(context, backup, node);
+    if (lack === undefined) break;
+  }
+  return lack === undefined ? [] : [`before a restore, add a node or make room, since ${lack} or any other`];
 }
 
 /** Returns the update that removes the constraints which keep the slot from this node. */

@@ -18,6 +18,7 @@ import { listOperations } from '../../volumes/operations.ts';
 import { ClusterIndex } from '../cluster-index.ts';
 import { placeAt, refusalAt } from '../schedule.ts';
 import { describeRefusal } from './affinity.ts';
+import type { MoveContext } from './move-plan.ts';
 
 /** Says why the files may not be restored on this node. Undefined: they may. */
 export function findRestoreRefusal(view: ClusterView, saved: SavedClaim, node: Node): string | undefined {
@@ -70,6 +71,20 @@ export function findRestartRefusal(
         ? `stop the service first, or choose another node with --node`
         : `use "tscluster node update --availability active ${host}" first`;
     return `${displayName(task, info.node)} could not start again on node ${host} (${describeRefusal(task, info.node, filter)}): ${remedy}`;
+  }
+  return undefined;
+}
+
+/**
+ * Says why a task that waits for the lost files would go on waiting if they were restored on this
+ * node. That refuses no restore, since a user may make room afterwards.
+ */
+export function findLackOfRoom({ view, index }: MoveContext, saved: SavedClaim, node: Node): string | undefined {
+  const info = index.get(node.id);
+  for (const { slot, task } of listRestoredOwners(view, saved)) {
+    const filter = info === undefined || task.nodeId === node.id ? undefined : refusalAt(info, task);
+    if (filter !== undefined)
+      return `${slot} cannot start on node ${hostnameOf(node)} (${describeRefusal(task, node, filter)})`;
   }
   return undefined;
 }
