@@ -16,6 +16,7 @@ import type { Member as MemberInfo } from '../../src/manager/raft/members.ts';
 import { raftRuntime } from '../../src/manager/raft/runtime.ts';
 import { openRaftStorage } from '../../src/manager/raft/storage.ts';
 import { MemoryStore } from '../../src/manager/store/store.ts';
+import { tuneV8 } from '../../src/node/daemon/v8-flags.ts';
 import { newDataKey } from '../../src/pki/sealer.ts';
 import { Census } from './census.ts';
 
@@ -38,6 +39,7 @@ export class Member {
 
   static async open(options: MemberOptions): Promise<Member> {
     const { self, members } = options;
+    tuneV8();
     const directory = await mkdtemp(join(tmpdir(), 'tscluster-scale-'));
     const store = new MemoryStore({
       now: () => realClock.now(),
