@@ -1,5 +1,6 @@
 /** Reads a program's output in large pieces. tar writes 10 kB at a time, and rsync 32 kB. */
 import type { Readable } from 'node:stream';
+import { realClock } from '../../lib/real.ts';
 
 /** The `highWaterMark` of a socket for `gather`. With one more read, it fills a stream's chunk. */
 export const gatheredBytes = 192 * 1024;
@@ -26,12 +27,12 @@ function isFull(socket: Readable): boolean {
 function letFill(socket: Readable): Promise<void> {
   return new Promise((resolve) => {
     const stop = () => {
-      clearTimeout(timer);
+      cancel();
       socket.off('readable', stopIfFull);
       resolve();
     };
     const stopIfFull = () => isFull(socket) && stop();
-    const timer = setTimeout(stop, fillLimitMs);
+    const cancel = realClock.timer(fillLimitMs, stop);
     socket.on('readable', stopIfFull);
   });
 }
