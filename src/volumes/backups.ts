@@ -189,7 +189,8 @@ export function describeOtherVolumes(
 
 export function offerRestore(view: ClusterView, record: BackupRecord, now: number): Advice {
   const { volume, last } = record;
-  const age = last === undefined ? '' : ` from ${formatAge(last.at, now)}`;
+  // A run records its volumes before it writes its manifest, and may have been cut in between.
+  const age = last === undefined ? ', if the run that saved it was completed' : ` from ${formatAge(last.at, now)}`;
   const others = describeOtherVolumes(view, record, last?.id);
   const purpose = `to restore its backup${age}${others === undefined ? '' : ` (${others})`}`;
   return offerCommand(purpose, `tscluster volume restore ${volume}`);

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { moveTask } from '../../manager/controlapi/task.ts';
 import { type World, worldOf } from '../../manager/orchestrator/testing/world.ts';
 import { applyReport } from '../../manager/volumes/claims.ts';
+import { claimsKind } from '../../model/claim.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { dataNotes } from '../../problems/testing/data-notes.ts';
 
@@ -109,6 +110,19 @@ test('old copies of unknown order are all named', async () => {
   expect(adviceOf(world)).toEqual(
     ['unknown', 'old copy on node n2', 'old copy on node n3'].map((one) => expect.stringContaining(one)),
   );
+});
+
+test('a backup whose first run may have been cut is not promised', async () => {
+  const world = await running();
+  const { description } = world.store.view.get('node', 'n2');
+  await edit(world, 'node', 'n2', { description: { ...description, reads: [claimsKind] } });
+  const { volume, stamp, slots } = world.store.view.get('node', 'n1').claims[0];
+  await world.store.transact((tx) => tx.create('backup', { id: volume, folders: [{ volume, ...stamp, slots }] }));
+  await world.node('n1', { state: 'down' });
+  expect(adviceOf(world)).toEqual([
+    'to restore its backup, if the run that saved it was completed: tscluster volume restore data',
+    emptyStart('db.1'),
+  ]);
 });
 
 test('no advice is stored, and that of an earlier leader is not shown', async () => {
