@@ -143,6 +143,7 @@ export class Releases {
     if (ran === undefined || view.get('task', ran.id)?.desired !== TaskState.shutdown || hasMigration) return;
     const { Image, Mounts = [] } = ran.spec.ContainerSpec;
     const isInDoubt =
+      ran.runningSince < (view.cluster()?.recoveredAt ?? 0) ||
       [...this.#freed.values()].some((task) => task.serviceId === service.id && task.specVersion > ran.specVersion) ||
       Mounts.some(({ Source }) => [...view.servicesUsingVolume(Source)].some(({ id }) => id !== service.id));
     if (!isInDoubt && Image !== next.spec.ContainerSpec.Image)
