@@ -133,6 +133,11 @@ export class Files {
     return open.length > 1 || open[0]?.isReal !== true;
   }
 
+  /** A command allows a start without any files. A restore or an import does not. */
+  mayStartEmpty(volume: string): boolean {
+    return this.#of(volume).some(({ endedAt, isReal, text = '' }) => endedAt === never && !isReal && text === '');
+  }
+
   /** No command has ever allowed other files under this name. */
   hasOneHistory(volume: string): boolean {
     return this.#of(volume).length === 1;

@@ -186,8 +186,12 @@ const mutants: readonly Mutant[] = [
     complaint: /^respecs: /,
   },
   {
-    name: 'advice that offers an empty start, but not the backup',
-    prepare: (run) => run.save().then(() => run.remove('a1')),
+    name: 'advice that offers an empty start, but not the backup, after an import that has not ended',
+    async prepare(run) {
+      await run.save();
+      run.world.files.giveUp('data', { text: 'the archive' });
+      await run.remove('a1');
+    },
     mutate: () => advise('tscluster task move --without-data db.1'),
     complaint: /^loses: .* although it has a backup/,
   },

@@ -21,12 +21,12 @@ export class BackupCommands {
     this.#overlaps = overlaps;
   }
 
-  /** The newest backup of the volume's present data, unless a command has given that data up. */
+  /** The newest backup of the volume's present data, unless a user has chosen to do without. */
   newestOf(volume: string): Archive | undefined {
     const { files, clock } = this.#terminal.world;
     const since = Math.max(this.knownSince, files.existsSince(volume) + clock.now() - clock.monotonic());
     const newest = this.#repository.archives(volume).at(-1);
-    return newest !== undefined && newest.copiedAt > since && !files.isGivenUp(volume) ? newest : undefined;
+    return newest !== undefined && newest.copiedAt > since && !files.mayStartEmpty(volume) ? newest : undefined;
   }
 
   restore(volume: string): Promise<unknown> {
