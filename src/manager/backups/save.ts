@@ -163,8 +163,8 @@ export class BackupSaver {
       stream.onMessage((message) => {
         if (message.kind !== 'working' || message.changed === undefined) return;
         progress.warn(describeChanges(message.changed));
-        // Nobody follows a scheduled run.
         changedFiles.set(message.changed.volume, message.changed.count);
+        // Nobody follows a scheduled run.
         log.warn('a live backup may lack files', { reason: describeChanges(message.changed) });
       });
       // Retention would take the new files for the old folder, and remove the last backup of that.
