@@ -12,7 +12,9 @@ import { defined } from '../../../src/lib/defined.ts';
 import type { ControlRequest } from '../../../src/model/messages/control.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Problem } from '../../../src/model/problem.ts';
+import { TaskState } from '../../../src/model/task-state.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
+import { isWanted } from '../../../src/tasks/task.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
 import type { HostCommands } from './hosts.ts';
@@ -37,6 +39,8 @@ const patienceMs = 70_000;
 /** What cannot be undone waits until the nodes are back, and their reports are in. */
 const calmMs = 4_000;
 const listedMs = 15_000;
+/** A crash loop is still shown for twice its longest gap, although the tasks run again. */
+const steadyMs = 30_000;
 
 interface Complaint {
   readonly service: Service;
@@ -157,9 +161,19 @@ export class Remedies {
     return [...view.list('service')].flatMap((service) =>
       problemsOf(service)
         .filter(({ code, text }) => blocking.includes(code) || (code === 'node-lost' && /node rm/i.test(text)))
+        .filter(({ code }) => code !== 'crash-loop' || !this.#runsSteadily(service))
         // The age of a backup changes while the problem stays.
         .map((problem) => ({ service, code: problem.code, said: printed(problem).replace(/ from [\w ]+ ago/gi, '') })),
     );
+  }
+
+  #runsSteadily({ id }: Service): boolean {
+    const { view, world } = this.#terminal;
+    return [...view.tasksOfService(id)]
+      .filter(isWanted)
+      .every(
+        ({ status, runningSince }) => status.state === TaskState.running && runningSince + steadyMs < world.clock.now(),
+      );
   }
 
   async #followOne({ service, code, said }: Complaint): Promise<void> {
