@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { pairs } from './operator/overlaps.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
 
-const withRarePairs = [46, 71, 90, 195, 800_130];
+const withRarePairs = [46, 71, 90, 195, 820_866];
 const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs])];
 const results = new Map<number, Promise<Result>>();
 
