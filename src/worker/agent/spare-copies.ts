@@ -46,6 +46,8 @@ export class SpareCopies {
   async release(owners: readonly string[]): Promise<void> {
     for (const owner of owners)
       if (this.#cancel !== undefined) await this.#options.blobs.release(owner).catch((error) => this.#failed(error));
+    // After slow collections, containerd puts the next one off for minutes.
+    if (owners.length > 0) await this.#options.blobs.sweep().catch((error) => this.#failed(error));
   }
 
   #failed(error: unknown): void {
