@@ -155,8 +155,8 @@ export interface TaskStatus {
   /** Host-mode ports in use. */
   readonly ports?: readonly PortConfig[];
   /**
-   * Its container was stopped because the host shuts down. The task has not ended: it starts again
-   * after the boot, unless it is replaced.
+   * Its container stopped because the host shut down or lost power. The task has not ended: it
+   * starts again after the boot, unless it is replaced.
    */
   readonly halted?: true;
   /** While it runs. Absent: it has no route, or its node does not check. */

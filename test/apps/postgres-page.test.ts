@@ -101,7 +101,8 @@ test('a member that has missed too much fails its health check, until it has cop
   await postgres.powerOn(host);
   const log = async () => (await site.manager.cli(['service', 'logs', '--tail', '20', taskOf(name)])).stderr;
   await expect.poll(log, { interval: 2_000 }).toContain('has already been removed');
-  // Its task's state says nothing here: it stays `running` across a power cut (docs/known-issues.md).
+  const replicas = ['service', 'ls', '--filter', 'name=postgres_pg', '--format', '{{.Replicas}}'];
+  expect(await site.manager.ok(replicas)).toMatch(/^2\/3/);
   const checkHealth = () => site.exec(taskOf(name), 'sh', '-c', readStack('postgres').services.pg.healthcheck.test);
   await expect(checkHealth()).rejects.toThrow('returned error: 503');
   await site.exec(taskOf(primary.name), 'patronictl', 'reinit', '--force', 'postgres', name);

@@ -19,7 +19,7 @@ async function node(more = {}) {
   const executor = new MemoryExecutor({ clock, random, stopMs: [110_000, 110_000] });
   const task = { ...assignedTask('db', { spec: { ContainerSpec: { Image: 'db', StopGracePeriod: 120e9 } } }), ...more };
   await disk.open().write([{ kind: 'put', entry: { task, status: task.status, bootId: '' } }]);
-  const reporter = { has: () => false, put: () => {}, forget: () => {} };
+  const reporter = { has: () => false, put: vi.fn(), forget: () => {} };
   const fresh = () => new NodeTasks({ executor, clock, random, log: silentLog, db: disk.open(), reporter });
   const resumed = async (halts = false) => {
     const tasks = fresh();
@@ -28,7 +28,7 @@ async function node(more = {}) {
   };
   const tasks = await resumed();
   await clock.until(() => executor.isRunning('db'));
-  return { clock, executor, task, tasks, fresh, resumed };
+  return { clock, executor, task, tasks, fresh, resumed, reporter };
 }
 
 test('under a leader that never answers, a container still gets its whole grace period', async () => {
@@ -96,6 +96,28 @@ test.each([
   expect(executor.starts('db')).toBe(after9);
   await clock.advance(3_000);
   expect(executor.starts('db')).toBe(after12);
+});
+
+test.each([
+  ['a power cut, a task is reported as halted until it is healthy', true],
+  ['a restart of the daemon alone, it is not', undefined],
+])('after %s', async (_, halted) => {
+  const { clock, executor, tasks, resumed, reporter } = await node();
+  await clock.advance(1_000);
+  await tasks.detach();
+  await tasks.close();
+  if (halted) executor.reboot();
+  const controllerOf = executor.controller.bind(executor);
+  vi.spyOn(executor, 'controller').mockImplementation((...args) => {
+    const controller = controllerOf(...args);
+    return { ...controller, start: (signal) => controller.start(signal).then(() => sleep(clock, 60_000)) };
+  });
+  const reported = () => reporter.put.mock.lastCall[1];
+  await resumed();
+  await clock.advance(30_000);
+  expect([executor.running(), reported().halted]).toEqual([['db'], halted]);
+  await clock.advance(60_000);
+  expect([reported().state, reported().halted]).toEqual([TaskState.running, undefined]);
 });
 
 test('a task with a volume starts only when the containers that the node has no record of are gone', async () => {

@@ -53,6 +53,8 @@ const preparingMax = 16;
 const haltLimitMs = 20_000;
 /** How long a task waits after a boot to hear whether it was replaced, before it starts again. */
 const newsLimitMs = 10_000;
+/** These stand in for a boot's id. They do not prove a boot, so the container may still run. */
+const unprovenBoots = ['', 'earlier', 'unknown'];
 
 export class NodeTasks {
   readonly #options: NodeTasksOptions;
@@ -109,6 +111,7 @@ export class NodeTasks {
     for (const entry of entries) {
       this.#manage(entry, { isResumed: true });
       if (entry.status.state > TaskState.assigned) reporter.put(entry.task.id, entry.status);
+      if (![...unprovenBoots, this.#bootId].includes(entry.bootId)) this.#tasks.get(entry.task.id)?.noteBoot();
     }
   }
 

@@ -75,14 +75,14 @@ export class ObservedStatus {
     });
   }
 
-  /** Its container has stopped for a shutdown. The state stays, until the next step sets it. */
-  halt(): void {
+  /** Notes that the container stopped with its host. The state stays until the next step. */
+  halt(err: string): void {
     this.#set({
       ...defined({ container: this.#current.container, routed: this.#current.routed }),
       state: this.state < TaskState.accepted ? TaskState.accepted : this.state,
       timestamp: this.#options.clock.now(),
       message: 'halted',
-      err: 'stopped for the shutdown of its host',
+      err,
       halted: true,
     });
   }

@@ -133,6 +133,15 @@ export class TaskManager {
     return this.#halted.promise;
   }
 
+  /**
+   * Reports a task as halted if its host went off without a shutdown. It would otherwise count as
+   * running, and get requests, before its new container is healthy.
+   */
+  noteBoot(): void {
+    if (this.status.state === TaskState.running && this.status.halted !== true)
+      this.#status.halt('stopped when its host went off');
+  }
+
   /** Stops managing. Does not wait for a stop or removal under way: the next agent repeats it. */
   async stop(): Promise<void> {
     this.#detached = true;
@@ -263,7 +272,7 @@ export class TaskManager {
 
   async #haltContainer(): Promise<void> {
     const exit = await this.#options.controller.halt();
-    if (exit === undefined) this.#status.halt();
+    if (exit === undefined) this.#status.halt('stopped for the shutdown of its host');
     else await this.#ended(exit);
     this.#halt = 'done';
   }
