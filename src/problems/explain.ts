@@ -7,6 +7,7 @@ import { defined } from '../lib/defined.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import { encryptionOf, needsAllocation } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
+import type { Outline } from '../model/problem.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import { isUpdating } from '../model/update.ts';
@@ -15,7 +16,7 @@ import { ClusterIndex } from '../scheduler/cluster-index.ts';
 import type { FitContext } from '../scheduler/node-fit.ts';
 import { nodeFitOf, nodeFits } from '../scheduler/node-fit.ts';
 import { groupKey } from '../scheduler/node-info.ts';
-import { explainError } from '../scheduler/volumes/advice.ts';
+import { adviseOnError } from '../scheduler/volumes/advice.ts';
 import { decidePlacement } from '../scheduler/volumes/affinity.ts';
 import { whyThere } from '../scheduler/why-there.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
@@ -122,7 +123,7 @@ interface Context {
 function explain(task: Task, context: Context): TaskExplanation {
   const { view } = context;
   const node = view.get('node', task.nodeId);
-  const { text, until } = waitsFor(task, node, context);
+  const { text, until, outline } = waitsFor(task, node, context);
   const consumer = isOnNode(task) ? getConsumer(view, task) : undefined;
   const home = consumer && findPreferredCopy(view, consumer);
   const here = home !== undefined && home.node === node ? `its volume "${home.volume}" is here; ` : '';
@@ -137,7 +138,7 @@ function explain(task: Task, context: Context): TaskExplanation {
     NodeID: task.nodeId,
     Hostname: node === undefined ? '' : hostnameOf(node),
     WaitsFor: text,
-    ...defined({ Until: until, Ended: isTerminal(task.status.state) ? ended(task) : undefined }),
+    ...defined({ Outline: outline, Until: until, Ended: isTerminal(task.status.state) ? ended(task) : undefined }),
     ...(isOnNode(task) ? { Placement: `${data}${whyThere(task, context)}` } : {}),
     ...(context.withNodes && isPending(task) ? { Nodes: nodesFor(task, context) } : {}),
   };
@@ -153,6 +154,7 @@ function nodesFor(task: Task, context: Context) {
 
 interface Wait {
   readonly text: string;
+  readonly outline?: Outline;
   readonly until?: number;
 }
 
@@ -164,8 +166,12 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (state < TaskState.assigned) {
     const { until } =
       decidePlacement(task, { view, index, now, spec: view.get('service', task.serviceId)?.spec }).wait ?? {};
-    const text = `a node: ${explainError({ view, index, now }, task) || 'it is being scheduled'}`;
-    return until === undefined || until === Number.POSITIVE_INFINITY ? { text } : { text, until };
+    const { text, outline } = adviseOnError({ view, index, now }, task);
+    return {
+      text: `a node: ${text || 'it is being scheduled'}`,
+      ...(outline.ways.length > 0 && { outline: { ...outline, summary: `a node: ${outline.summary}` } }),
+      ...(until !== undefined && Number.isFinite(until) && { until }),
+    };
   }
   if (node === undefined) return { text: 'nothing: its node was removed' };
   const host = hostnameOf(node);

@@ -115,9 +115,17 @@ function* cloned(node: Node): Iterable<Found> {
   const { cloneAddrs: addrs, addr } = node.status;
   if (addrs === undefined) return;
   const own = addrs.length > 1 && addrs.includes(addr) ? ` (the node advertises ${addr})` : '';
-  const leave = node.role === 'worker' ? ', or run "tscluster leave" on it' : '';
-  const text = `node ${hostnameOf(node)} runs on several hosts, which call from ${listed(addrs)}${own}: one has a copy of the other's disk, so requests and writes may reach the wrong one. Power the copy off${leave}, and check its volumes for new data before you delete it. Do not remove the node`;
-  yield { code: 'node-cloned', level: 'critical', check: 'nodes', text };
+  const mayLeave = node.role === 'worker';
+  const summary = `node ${hostnameOf(node)} runs on several hosts`;
+  const cause = `call from ${listed(addrs)}${own}: one has a copy of the other's disk, so requests and writes may reach the wrong one`;
+  const care = 'check its volumes for new data before you delete it. Do not remove the node';
+  const text = `${summary}, which ${cause}. Power the copy off${mayLeave ? ', or run "tscluster leave" on it' : ''}, and ${care}`;
+  const ways = [
+    makeWay(`they ${cause}`),
+    makeWay(`power the copy off, and ${care}`),
+    ...(mayLeave ? [makeWay('to keep the copy on, run this there instead', 'tscluster leave')] : []),
+  ];
+  yield { code: 'node-cloned', level: 'critical', check: 'nodes', text, outline: { summary, ways } };
 }
 
 /** A version that knows no certificates knows no routes either, and admits no proxy. */

@@ -74,7 +74,7 @@ async function init(ctx: Context, options: Options): Promise<void> {
     `Cluster initialized: current node (${nodeId}) is now a manager.\n\n${await joinCommands(client, nodeId)}`,
   );
   if (options.autolock === true) ctx.stdout.write(unlockAdvice(await client.swarm.unlockKey()));
-  printFirstWarnings(ctx, await client.info());
+  await printFirstWarnings(ctx, await client.info());
 }
 
 /** Sends only the given flags. The daemon has the defaults. */

@@ -72,7 +72,7 @@ async function join(ctx: Context, address: string, options: Options & { readonly
   );
   if (wasMember)
     printWarnings(ctx, { Warnings: [...listIgnored(info, options), ...warnOfAddress(address, [before, info])] });
-  printFirstWarnings(ctx, info);
+  await printFirstWarnings(ctx, info);
 }
 
 /** Lists what a repeated join does not do. A token does not show its role, so that always comes. */

@@ -70,7 +70,7 @@ Nodes that do not find it by themselves need the join command again. Their conta
 
 ${await joinCommands(client, nodeId)}`);
   if ((await backupSecretName(ctx)) !== '') ctx.stdout.write(heldText);
-  printFirstWarnings(ctx, await client.info());
+  await printFirstWarnings(ctx, await client.info());
 }
 
 /** It fails before a daemon is started. */
@@ -105,7 +105,7 @@ Its services are stopped, and those with a volume on shared storage cannot start
 To end it, run "tscluster leave --force", stop the daemon, and delete its data directory.
 `);
     printWarnings(ctx, { Warnings });
-    printFirstWarnings(ctx, await client.info());
+    await printFirstWarnings(ctx, await client.info());
   }
 }
 
@@ -131,7 +131,7 @@ ${await joinCommands(client, NodeID)}Services with volumes wait for their data. 
 Then remove the nodes that are lost, with "tscluster node demote" and "tscluster node rm".
 ${heldText}`);
   });
-  printFirstWarnings(ctx, await client.info());
+  await printFirstWarnings(ctx, await client.info());
 }
 
 async function restoreImages(ctx: Context, env: Buffer, at: string): Promise<void> {

@@ -1,7 +1,7 @@
-/** Explanations and forecasts as text. */
+/** Explanations and forecasts as text. `width` is that of a terminal, and a pipe has none. */
 
 import { endInWait } from '../../legacy/answers.ts';
-import { asSentence } from '../../lib/text.ts';
+import { asSentence, printable } from '../../lib/text.ts';
 import type {
   ApiTaskOutput,
   Forecast,
@@ -10,45 +10,59 @@ import type {
   TaskExplanation,
 } from '../../model/messages/explain.ts';
 import { humanDuration } from '../../model/values/duration.ts';
+import { renderWays } from './problems.ts';
+import { countChars, wrapText } from './screen.ts';
 import { renderTable } from './table.ts';
 import { naturally, shortId } from './text.ts';
 
 const taskIndent = '  ';
-const nodeIndent = '      ';
 
-export function serviceText(service: ServiceExplanation, now: number): string {
+export function serviceText(service: ServiceExplanation, now: number, width?: number): string {
   const { Name, Mode, Running, Desired, Completed } = service;
   const completed = Mode.endsWith('job') ? `, ${Completed} completed` : '';
   const lines = [`${Name} (${Mode}): ${Running} of ${Desired} running${completed}`];
   for (const finding of [...service.Findings, ...(service.Notes ?? [])])
-    lines.push(`${taskIndent}${asSentence(finding)}`);
+    lines.push(...renderDetail(asSentence(finding), width));
   const tasks = [...service.Tasks].sort(
     (a, b) => Number(a.WaitsFor === '') - Number(b.WaitsFor === '') || naturally(a.Name, b.Name),
   );
-  for (const task of tasks) lines.push('', ...taskLines(task, now).map((line) => `${taskIndent}${line}`));
+  const renderTask = (task: TaskExplanation) =>
+    taskLines(task, now, width && width - taskIndent.length).map((line) => `${taskIndent}${line}`);
+  for (const task of tasks) lines.push('', ...renderTask(task));
   if (service.More > 0) lines.push('', `${taskIndent}and ${service.More} more that run`);
-  if (service.LastFailure !== undefined)
-    lines.push('', 'Last failure:', ...taskLines(service.LastFailure, now).map((line) => `${taskIndent}${line}`));
+  if (service.LastFailure !== undefined) lines.push('', 'Last failure:', ...renderTask(service.LastFailure));
   const { Nodes: nodes = [], MoreNodes: more = 0 } = service;
-  if (nodes.length > 0) lines.push('', `${taskIndent}Nodes without a task:`, ...fitLines(nodes, taskIndent.repeat(2)));
+  if (nodes.length > 0)
+    lines.push('', `${taskIndent}Nodes without a task:`, ...fitLines(nodes, taskIndent.repeat(2), width));
   if (more > 0) lines.push(`${taskIndent.repeat(2)}and ${more} more`);
   return `${lines.join('\n')}\n`;
 }
 
-export function taskText(task: TaskExplanation, now: number): string {
-  return `${taskLines(task, now).join('\n')}\n`;
+export function taskText(task: TaskExplanation, now: number, width?: number): string {
+  return `${taskLines(task, now, width).join('\n')}\n`;
 }
 
-function taskLines(task: TaskExplanation, now: number): string[] {
+function taskLines(task: TaskExplanation, now: number, width: number | undefined): string[] {
   const where = task.Hostname === '' ? '' : ` on ${task.Hostname}`;
   const since = task.Since > 0 ? ` for ${humanDuration(Math.max(0, now - task.Since)).toLowerCase()}` : '';
   const lines = [`${task.Name} (${shortId(task.ID)}): ${task.State}${where}${since}, desired ${task.DesiredState}`];
   const ended = task.Ended ?? endInWait(task.WaitsFor);
-  if (ended !== undefined) lines.push(`  Ended: ${ended.replace(': task: ', ': ')}`);
-  else if (task.WaitsFor !== '') lines.push(`  Waits for: ${task.WaitsFor}${until(task.Until, now)}`);
-  if (task.Placement !== undefined) lines.push(`  Why there: ${task.Placement}`);
-  if (task.Nodes !== undefined) lines.push(...fitLines(task.Nodes, '  '));
+  if (ended !== undefined) lines.push(...renderDetail(`Ended: ${ended.replace(': task: ', ': ')}`, width));
+  else if (task.WaitsFor !== '') lines.push(...renderWait(task, now, width));
+  if (task.Placement !== undefined) lines.push(...renderDetail(`Why there: ${task.Placement}`, width));
+  if (task.Nodes !== undefined) lines.push(...fitLines(task.Nodes, taskIndent, width));
   return [...lines, ...outputLines(task.Output)];
+}
+
+function renderWait({ WaitsFor, Outline, Until }: TaskExplanation, now: number, width: number | undefined): string[] {
+  const render = (text: string) => renderDetail(`Waits for: ${text}${until(Until, now)}`, width);
+  if (width === undefined || Outline === undefined) return render(WaitsFor);
+  return [...render(Outline.summary), ...renderWays(Outline.ways, width)];
+}
+
+function renderDetail(text: string, width: number | undefined): string[] {
+  const lines = width === undefined ? [text] : wrapText(text, width - taskIndent.length);
+  return lines.map((line) => `${taskIndent}${line}`);
 }
 
 /** The caller escapes these lines. */
@@ -62,20 +76,26 @@ function until(at: number | undefined, now: number): string {
   return at === undefined ? '' : `, in ${humanDuration(Math.max(0, at - now)).toLowerCase()}`;
 }
 
-function fitLines(nodes: readonly NodeFit[], indent: string): string[] {
+function fitLines(nodes: readonly NodeFit[], indent: string, width: number | undefined): string[] {
   if (nodes.length === 0) return [`${indent}There are no nodes.`];
   const rows = nodes.map((node) =>
     node.Filter === ''
       ? [node.Hostname, 'fits', node.Note ?? '']
       : [node.Hostname, node.Reason, node.Remedy === '' ? '' : `→ ${node.Remedy}`],
   );
-  return renderTable(rows)
+  const lines = renderTable(rows)
     .trimEnd()
     .split('\n')
     .map((line) => `${indent}${line.trimEnd()}`);
+  if (width === undefined || lines.every((line) => countChars(line) <= width)) return lines;
+  // A remedy is not wrapped, since it may have a command to copy.
+  return rows.flatMap(([host, reason, remedy]) => [
+    ...wrapText(`${host}: ${reason}`, width - indent.length).map((line) => `${indent}${line}`),
+    ...(remedy ? [`${indent}${taskIndent}${printable(remedy)}`] : []),
+  ]);
 }
 
-export function forecastText(forecast: Forecast): string {
+export function forecastText(forecast: Forecast, width?: number): string {
   const { Kept, Replaced, Removed, Created, More } = forecast;
   const fresh = Created.length + More - Replaced;
   const parts = [`${fresh} new`, `${Replaced} replaced`, `${Kept} kept`, `${Removed} removed`];
@@ -91,6 +111,6 @@ export function forecastText(forecast: Forecast): string {
     );
   if (More > 0) lines.push(`and ${More} more`);
   const nodes = Created.find((task) => task.Nodes !== undefined)?.Nodes;
-  if (nodes !== undefined) lines.push('', 'Why each node fits or not:', ...fitLines(nodes, nodeIndent.slice(4)));
+  if (nodes !== undefined) lines.push('', 'Why each node fits or not:', ...fitLines(nodes, taskIndent, width));
   return `${lines.join('\n')}\n`;
 }

@@ -2,9 +2,9 @@
 
 import { asSentence, printable } from '../../lib/text.ts';
 import { outlineProblem } from '../../model/outline.ts';
-import { type Problem, type RemedyStep, stepText } from '../../model/problem.ts';
+import { type Problem, type RemedyStep, stepText, type Way } from '../../model/problem.ts';
 import type { Context, Output } from '../context.ts';
-import { getWidth, hasColour, paint, wrapWords } from './screen.ts';
+import { getWidth, hasColour, paint, wrapText } from './screen.ts';
 
 export type ShownProblem = Pick<Problem, 'level' | 'text' | 'remedy' | 'outline'>;
 
@@ -15,15 +15,22 @@ const commandIndent = '      ';
 /** Returns the sentence, and below it the ways on. Commands stay whole, to be copied. */
 export function renderProblem({ env }: Pick<Context, 'env'>, output: Output, problem: ShownProblem): string {
   const { summary, ways } = outlineProblem(problem);
-  const width = (getWidth(output) ?? Number.POSITIVE_INFINITY) - textIndent.length;
-  const wrap = (text: string) => wrapWords(printable(text).match(/\S+/g) ?? [], width);
+  const width = getWidth(output) ?? Number.POSITIVE_INFINITY;
   const label = `${problem.level.toUpperCase()}:`;
-  const head = wrap(`${label} ${summary}`).join(`\n${textIndent}`);
-  const lines = ways.flatMap(({ text, steps }) => [
-    ...wrap(asSentence(text !== '' && steps.length > 0 ? `${text}:` : text)).map((line) => textIndent + line),
-    ...steps.map(renderStep),
-  ]);
+  const head = wrapText(`${label} ${summary}`, width - textIndent.length).join(`\n${textIndent}`);
+  const lines = renderWays(ways, width);
   return `${[hasColour(output, env) ? head.replace(label, paint(label, problem.level)) : head, ...lines].join('\n')}\n`;
+}
+
+/** Returns the indented lines of the ways on. */
+export function renderWays(ways: readonly Way[], width: number): readonly string[] {
+  return ways.flatMap(({ text, steps }) => {
+    const sentence = asSentence(text !== '' && steps.length > 0 ? `${text}:` : text);
+    return [
+      ...wrapText(sentence, width - textIndent.length).map((line) => textIndent + line),
+      ...steps.map(renderStep),
+    ];
+  });
 }
 
 function renderStep(step: RemedyStep): string {

@@ -1,5 +1,6 @@
 /** What a terminal adds to plain output: a width and colours. Pipes have neither. */
 
+import { printable } from '../../lib/text.ts';
 import type { Output, World } from '../context.ts';
 
 const colours = { critical: 31, warning: 33, advice: 36 } as const;
@@ -20,6 +21,11 @@ export function paint(text: string, level: keyof typeof colours): string {
 
 export function countChars(text: string): number {
   return [...text].length;
+}
+
+/** Makes a text printable, and breaks it into lines between its words. */
+export function wrapText(text: string, width: number): readonly string[] {
+  return wrapWords(printable(text).match(/\S+/g) ?? [], width);
 }
 
 /** Fills lines with whole words. A word that is longer than `width` gets a line of its own. */

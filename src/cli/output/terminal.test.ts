@@ -3,6 +3,7 @@
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { makeWay } from '../../model/outline.ts';
+import { summaryText } from '../stack/summary.ts';
 import { FakeDaemon } from '../testing/fake-daemon.ts';
 import { fitTable } from './fit-table.ts';
 import { renderProblem } from './problems.ts';
@@ -55,6 +56,35 @@ test("a pipe, --format and a wide terminal get Docker's table, and a pipe one li
   await daemon.run(['service', 'ls', '--format', 'table'], { stdout: narrow });
   await daemon.run(['service', 'ls'], { stdout: wide });
   expect([narrow.shown, wide.shown]).toEqual([stdout, stdout]);
+});
+
+test('an explanation fits, and names each command once, on its own line', async () => {
+  const node = { Hostname: 'n2', Filter: 'ready', Reason: 'the node is down', Remedy: 'start its daemon' };
+  const head = { ID: 't', Name: 'db.1', State: 'pending', DesiredState: 'running', Hostname: '' };
+  const task = { ...head, WaitsFor: problem.text, Outline: problem.outline, Nodes: [node] };
+  const service = { Name: 'db', Mode: 'replicated', Running: 0, Desired: 1, Findings: [problem.text], Tasks: [task] };
+  const daemon = (await startDaemon())
+    .on('GET', '/tscluster/tasks/db/explain', () => task)
+    .on('GET', '/tscluster/services/db/explain', () => service)
+    .on('GET', '/tscluster/problems', () => [problem]);
+  for (const noun of ['task', 'service']) {
+    const [screen, asText] = [makeScreen(42), makeScreen(42)];
+    await daemon.run([noun, 'explain', 'db'], { stdout: screen });
+    const long = screen.shown.split('\n').filter(({ length }) => length > 42);
+    expect(long).toEqual(['      tscluster task move --without-data db.1']);
+    const { stdout } = await daemon.run([noun, 'explain', 'db']);
+    expect(stdout).toContain(`  Waits for: ${problem.text}\n`);
+    await daemon.run([noun, 'explain', '--format', 'text', 'db'], { stdout: asText });
+    expect(asText.shown).toBe(stdout);
+  }
+});
+
+test("a plan shows the commands of a service's problem on their own lines", () => {
+  const entries = [{ Kind: 'service', Name: 'db', Action: 'unchanged', Changes: [], Problems: [problem] }];
+  expect(summaryText(entries, 80)).toContain(
+    '    To start it empty:\n        tscluster task move --without-data db.1\n',
+  );
+  expect(summaryText(entries)).toContain(`    problem now: ${problem.text}\n`);
 });
 
 test('any table fits, and keeps each word whole', () => {

@@ -46,6 +46,9 @@ export function problemLine({ text, remedy: [first] }: ShownProblem): string {
  * For commands that make this node a member. An unusual address is a warning only now, when it has
  * just been typed.
  */
-export function printFirstWarnings(ctx: Context, info: ApiInfo): void {
-  printWarnings(ctx, { Warnings: [...(info.Swarm.TsCluster?.AddressNotes ?? []), ...(info.Warnings ?? [])] });
+export function printFirstWarnings(ctx: Context, info: ApiInfo): Promise<void> {
+  return printInfoProblems(ctx, {
+    ...info,
+    Warnings: [...(info.Swarm.TsCluster?.AddressNotes ?? []), ...(info.Warnings ?? [])],
+  });
 }

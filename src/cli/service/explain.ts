@@ -1,9 +1,13 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { Command } from 'commander';
 import { printableLines } from '../../lib/text.ts';
+import type { ServiceExplanation } from '../../model/messages/explain.ts';
+import type { Problem, Way } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { serviceText } from '../output/explain.ts';
 import { fetchProblems, renderProblem } from '../output/problems.ts';
+import { getWidth } from '../output/screen.ts';
 
 export interface ExplainOptions {
   readonly format?: string;
@@ -18,13 +22,33 @@ export function define(command: Command, ctx: Context): void {
       const explanation = await (await ctx.client()).services.explain(name);
       // On a terminal, the findings that are problems come last, with their commands.
       const problems = await fetchProblems(ctx, ctx.stdout, options.format === undefined ? explanation.Findings : []);
-      const rest = { ...explanation, Findings: explanation.Findings.filter((text) => !problems.has(text)) };
-      ctx.stdout.write(formatted(explanation, options, () => serviceText(rest, ctx.clock.now())));
+      const rest = omitProblems(explanation, problems);
+      ctx.stdout.write(
+        formatted(explanation, options, () => serviceText(rest, ctx.clock.now(), getLayoutWidth(ctx, options))),
+      );
       for (const problem of problems.values()) {
         const remedy = problem.remedy.filter(({ run }) => run !== `tscluster service explain ${explanation.Name}`);
         ctx.stdout.write(`\n${renderProblem(ctx, ctx.stdout, { ...problem, remedy })}`);
       }
     });
+}
+
+/** Leaves out the findings and the advice that these problems will show. */
+function omitProblems(explanation: ServiceExplanation, problems: ReadonlyMap<string, Problem>): ServiceExplanation {
+  const shown = [...problems.values()].flatMap(({ outline }) => outline?.ways ?? []);
+  const isShown = (way: Way) => shown.some((other) => isDeepStrictEqual(way, other));
+  return {
+    ...explanation,
+    Findings: explanation.Findings.filter((text) => !problems.has(text)),
+    Tasks: explanation.Tasks.map((task) =>
+      task.Outline?.ways.every(isShown) ? { ...task, Outline: { ...task.Outline, ways: [] } } : task,
+    ),
+  };
+}
+
+/** Returns the width to fit. `--format` gets the same text as a pipe. */
+export function getLayoutWidth({ stdout }: Context, { format }: ExplainOptions): number | undefined {
+  return format === undefined ? getWidth(stdout) : undefined;
 }
 
 export function formatted(value: unknown, { format = 'text' }: ExplainOptions, text: () => string): string {

@@ -5,6 +5,7 @@ import { changeText, diffSpecs } from '../../model/spec-diff.ts';
 import { networkNames } from '../../stack/operations.ts';
 import type { Context, Output } from '../context.ts';
 import { forecastText } from '../output/explain.ts';
+import { getWidth } from '../output/screen.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 
 /** Prints a forecast. The exit code is 1 when a task would find no node. */
@@ -13,7 +14,7 @@ export function showForecast(
   { Warnings, Forecast: forecast }: { readonly Warnings?: readonly string[] | null; readonly Forecast: Forecast },
 ): void {
   for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
-  ctx.stdout.write(forecastText(forecast));
+  ctx.stdout.write(forecastText(forecast, getWidth(ctx.stdout)));
   if (forecast.Created.some(({ MayDiffer }) => MayDiffer))
     ctx.stderr.write('Several nodes fit, so the tasks may get others than these.\n');
   if (forecast.Created.some((task) => task.NodeID === '')) ctx.fail(1);

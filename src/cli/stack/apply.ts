@@ -13,6 +13,7 @@ import { keeping, type Operation, type ServiceOperation, withIds } from '../../s
 import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
+import { getWidth } from '../output/screen.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import type { Target } from '../service/outcome.ts';
 import { hasEndedBy, retryWhile, timeLimit } from '../waiting.ts';
@@ -40,7 +41,8 @@ export async function applyOperations(
     const entry = entryOf(one);
     if (one.kind === 'service' ? one.action === 'removed' : one.action !== 'unchanged')
       await during(ctx, one, () => prepare(client, one), entry);
-    else if (entry?.Note !== undefined && (one.kind !== 'service' || one.isStray)) ctx.stdout.write(entryText(entry));
+    else if (entry?.Note !== undefined && (one.kind !== 'service' || one.isStray))
+      ctx.stdout.write(entryText(entry, getWidth(ctx.stdout)));
   }
   const known = await readReferenced(client);
   const steps = stepsOf(deploy, services, changedRouteSecrets(operations, known));
@@ -167,7 +169,9 @@ const verbs = {
 function announce(ctx: Context, one: Operation, entry: Entry | undefined): void {
   const [doing] = verbs[one.action];
   const id = one.kind === 'service' && doing === 'Updating' ? ` (id: ${one.existing?.ID})` : '';
-  ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n${entry === undefined ? '' : detailText(entry)}`);
+  ctx.stdout.write(
+    `${doing} ${one.kind} ${one.name}${id}\n${entry === undefined ? '' : detailText(entry, getWidth(ctx.stdout))}`,
+  );
 }
 
 /** Announces an operation, and names it in an error. */

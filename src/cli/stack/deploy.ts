@@ -3,6 +3,7 @@ import { routesOf } from '../../model/routing.ts';
 import { linesOf } from '../../stack/notices.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { getWidth } from '../output/screen.ts';
 import { announceRoutes, listWorkingRoutes } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { applyOperations } from './apply.ts';
@@ -45,7 +46,7 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   }
   const { source, planned, entries, notices } = await prepareDeploy(ctx, stack, options);
   if (options.dryRun === true) {
-    ctx.stdout.write(summaryText(entries));
+    ctx.stdout.write(summaryText(entries, getWidth(ctx.stdout)));
     printNotices(ctx, notices);
     if (entries.some(({ Tasks }) => Tasks?.Created.some(({ NodeID }) => NodeID === ''))) ctx.fail(1);
     return;

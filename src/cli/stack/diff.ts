@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
+import { getWidth } from '../output/screen.ts';
 import { describeUsageError } from '../usage.ts';
 import { addPlanOptions, type PlanOptions } from './plan.ts';
 import { prepareDeploy, printNotices } from './prepare.ts';
@@ -33,7 +34,7 @@ async function diff(ctx: Context, stack: string | undefined, options: Options): 
   const { format } = options;
   if (format !== undefined && format !== 'json') throw new CliError(`Error: unknown format "${format}": use json`);
   const { entries, notices } = await prepareDeploy(ctx, stack, options);
-  ctx.stdout.write(format === undefined ? summaryText(entries) : `${JSON.stringify(entries)}\n`);
+  ctx.stdout.write(format === undefined ? summaryText(entries, getWidth(ctx.stdout)) : `${JSON.stringify(entries)}\n`);
   printNotices(ctx, notices);
   if (entries.some(({ Action }) => Action !== 'unchanged')) ctx.fail(1);
 }

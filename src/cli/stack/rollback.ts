@@ -13,6 +13,7 @@ import { inOrder } from '../../stack/order.ts';
 import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
+import { getWidth } from '../output/screen.ts';
 import { ago } from '../output/time.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
@@ -44,7 +45,7 @@ async function rollback(ctx: Context, stack: string, options: Options): Promise<
         `Error: nothing was rolled back: ${causeText(error)}\nRestore what is missing, or deploy the earlier file.`,
       );
     });
-  if (options.quiet !== true) ctx.stdout.write(summaryText(summaryOf({ operations, checked })));
+  if (options.quiet !== true) ctx.stdout.write(summaryText(summaryOf({ operations, checked }), getWidth(ctx.stdout)));
   for (const { name, Before, After } of secrets) {
     ctx.stdout.write(`Restoring secret ${name}\n`);
     await client.secrets.restore(Before, After);

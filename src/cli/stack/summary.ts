@@ -4,11 +4,13 @@ import { problemsIn } from '../../legacy/answers.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
+import { makeWay, outlineProblem } from '../../model/outline.ts';
 import type { Problem } from '../../model/problem.ts';
 import { isFault } from '../../model/problem.ts';
 import { changeText, type FieldChange } from '../../model/spec-diff.ts';
 import type { PlannedMount } from '../../stack/convert.ts';
 import type { Operation } from '../../stack/operations.ts';
+import { renderWays } from '../output/problems.ts';
 import type { Deploy } from './plan.ts';
 
 export interface Entry {
@@ -66,23 +68,24 @@ function remainingProblems(one: Operation): readonly Problem[] {
 
 const signs = { new: '+', changed: '~', removed: '-', unchanged: ' ' } as const;
 
-export function summaryText(entries: readonly Entry[]): string {
-  return entries.map(entryText).join('') + countsText(entries);
+/** Returns the whole plan. `width` is that of a terminal, and a pipe has none. */
+export function summaryText(entries: readonly Entry[], width?: number): string {
+  return entries.map((entry) => entryText(entry, width)).join('') + countsText(entries);
 }
 
-export function entryText(entry: Entry): string {
+export function entryText(entry: Entry, width?: number): string {
   const { Kind, Name, Action, Note } = entry;
   const head = `${signs[Action]} ${Kind} ${Name}: ${Action}${Note === undefined ? '' : ` (${Note})`}`;
-  return textOf([head, ...detailLines(entry)]);
+  return textOf([head, ...detailLines(entry, width)]);
 }
 
 /** The rest of an entry whose head is Docker's line. That says "Updating" of an unchanged one. */
-export function detailText(entry: Entry): string {
+export function detailText(entry: Entry, width?: number): string {
   const words = [
     ...(entry.Action === 'unchanged' ? ['unchanged'] : []),
     ...(entry.Note === undefined ? [] : [entry.Note]),
   ];
-  return textOf([...(words.length === 0 ? [] : [`    ${words.join(': ')}`]), ...detailLines(entry)]);
+  return textOf([...(words.length === 0 ? [] : [`    ${words.join(': ')}`]), ...detailLines(entry, width)]);
 }
 
 export function countsText(entries: readonly Entry[]): string {
@@ -96,7 +99,7 @@ function textOf(lines: readonly string[]): string {
   return lines.map((line) => `${printable(line)}\n`).join('');
 }
 
-function detailLines({ Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = [] }: Entry): string[] {
+function detailLines({ Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = [] }: Entry, width?: number): string[] {
   return [
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
@@ -104,8 +107,15 @@ function detailLines({ Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = []
       ? ["    has its own volume: its task waits while the volume's node is down, paused or full"]
       : []),
     ...(Tasks === undefined ? [] : taskLines(Tasks)),
-    ...Problems.map(({ text }) => `    problem now: ${text}`),
+    ...Problems.flatMap((problem) => renderRemainingProblem(problem, width)),
   ];
+}
+
+function renderRemainingProblem(problem: Problem, width: number | undefined): string[] {
+  if (width === undefined) return [`    problem now: ${problem.text}`];
+  const { summary, ways } = outlineProblem(problem);
+  const indent = '  ';
+  return renderWays([makeWay(`problem now: ${summary}`), ...ways], width - indent.length).map((line) => indent + line);
 }
 
 function taskLines({ Created, More, Kept, Replaced, Removed }: Forecast): string[] {

@@ -8,6 +8,7 @@ import { execute } from '../container/exec.ts';
 import type { Context, Output } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { serviceText, taskText } from '../output/explain.ts';
+import { getWidth } from '../output/screen.ts';
 import { showLogs } from '../service/logs.ts';
 import type { Row } from './table.ts';
 import { keysOf } from './view.ts';
@@ -37,8 +38,8 @@ async function explain(ctx: Context, row: Row, input: AsyncIterable<Uint8Array>)
   const [client, now] = [await ctx.client(), ctx.clock.now()];
   const text =
     row.kind === 'task'
-      ? taskText(await client.tasks.explain(row.id), now)
-      : serviceText(await client.services.explain(row.id), now);
+      ? taskText(await client.tasks.explain(row.id), now, getWidth(ctx.stdout))
+      : serviceText(await client.services.explain(row.id), now, getWidth(ctx.stdout));
   stdout.write(text);
   await untilLeft(input);
 }

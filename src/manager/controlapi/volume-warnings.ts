@@ -79,7 +79,7 @@ function announceTie(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec)
     return waitsForData(view, { ...spec, Mode: { Replicated: { Replicas: 1 } } }) ? [ends] : [];
   }
   return [
-    `service ${spec.Name} has its own volume: while the volume's node is down, paused or full, its task waits. A drain moves the volume where it can`,
+    `service ${spec.Name} has its own volume: while the volume's node is down, paused or full, its task waits. Draining the node moves the volume too`,
   ];
 }
 

@@ -2,6 +2,8 @@
  * The answers of `explain` and `--dry-run`, as the API sends them. Times are ms since the epoch.
  */
 
+import type { Outline } from '../problem.ts';
+
 /** Whether one node can run a task. */
 export interface NodeFit {
   readonly NodeID: string;
@@ -33,6 +35,8 @@ export interface TaskExplanation {
   readonly Hostname: string;
   /** What the task waits for, or how it ended. Empty: it runs. */
   readonly WaitsFor: string;
+  /** `WaitsFor` with its advice apart. Absent: it gives none. */
+  readonly Outline?: Outline;
   /** How it ended, if it has. */
   readonly Ended?: string;
   /** When the wait ends by itself, if it does. */

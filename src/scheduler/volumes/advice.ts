@@ -56,7 +56,8 @@ export function explainError(context: MoveContext, task: Task): string {
   return waitOf(task)?.code === 'volume' ? adviseOnError(context, task).text : task.status.err;
 }
 
-function adviseOnError(context: MoveContext, task: Task): Advised {
+/** Returns the same as {@link explainError}, and its outline. */
+export function adviseOnError(context: MoveContext, task: Task): Advised {
   const { view } = context;
   if (waitOf(task)?.code !== 'volume') return addAdvice(task.status.err, []);
   const { wait } = decidePlacement(task, { ...context, spec: view.get('service', task.serviceId)?.spec });

@@ -77,6 +77,10 @@ describe('a service of one replica with a local volume', () => {
     expect(why(world)).toMatchObject({
       WaitsFor:
         'a node: waiting for node n2, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1',
+      Outline: {
+        summary: 'a node: waiting for node n2, which has its volume "data" (it is down)',
+        ways: [{ text: 'to start it empty instead', steps: [{ run: 'tscluster task move --without-data db.1' }] }],
+      },
       Until: world.clock.time + 600_000,
     });
     await world.advance(599_000);

@@ -45,7 +45,7 @@ function drawProblem(problem: Problem) {
   );
 }
 
-function drawWay({ text, steps }: Way) {
+export function drawWay({ text, steps }: Way) {
   return (
     <>
       {text !== '' && (

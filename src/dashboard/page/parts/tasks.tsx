@@ -10,6 +10,7 @@ import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts'
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo, timeText } from '../format.ts';
 import { Ago, Badge, Link } from './basics.tsx';
+import { drawWay } from './problems.tsx';
 import { nameCell, Table } from './table.tsx';
 
 function TaskLink({ state, task }: { state: ClusterState; task: TaskRow }) {
@@ -68,9 +69,11 @@ export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
         <a class="name" href={linkTo('task', task.ID)}>
           {task.Name}
         </a>
-        {tasks.length > 1 ? ` and ${tasks.length - 1} more wait` : ' waits'} for {task.WaitsFor}
+        {tasks.length > 1 ? ` and ${tasks.length - 1} more wait` : ' waits'} for{' '}
+        {task.Outline?.summary ?? task.WaitsFor}
         {task.Until !== undefined && `, until ${timeText(task.Until)}`}.
       </p>
+      {task.Outline?.ways.map(drawWay)}
       {reasons.map(
         ([node, ...others]) =>
           node && (
