@@ -89,14 +89,15 @@ async function read(files: readonly string[]): Promise<Map<string, unknown>> {
   return new Map(results);
 }
 
-/** Those of the `differences` below that the forms can give. */
-function isKnownToDiffer([key, values]: Case): boolean {
+/** The differences that the forms can give. Each has a test below. */
+function isKnownToDiffer([key, values]: Case, how: string): boolean {
+  if (how === 'extends' && values[2] === values[0] && values[2] !== values[1]) return true;
   if (key === 'gpus') return values[0] === 'all' && values[1] !== reset;
   return /preferences|generic_resources/.test(key) && new Set(values).size < values.length;
 }
 
 async function findDifferences(all: readonly Case[], how: string) {
-  const cases = all.filter((one) => !isKnownToDiffer(one));
+  const cases = all.filter((one) => !isKnownToDiffer(one, how));
   const files = writeFiles(cases, how);
   const [ours, theirs] = [await read(files), await read([runCompose(files)])];
   expect(ours.size).toBeGreaterThan(0.9 * cases.length);
@@ -171,6 +172,15 @@ test.skipIf(!compose).each(differences)(
     const valueIn = ({ services }) => key.split('.').reduce((value, word) => value[word], services.s0);
     expect(valueIn(await load(files))).toMatchObject(result);
     expect(valueIn(await load([runCompose(files)]))).not.toMatchObject(result);
+  },
+);
+
+test.skipIf(!compose)(
+  "with extends, a service's own value wins even if its base's base has it, unlike in Compose",
+  async () => {
+    const files = writeFiles([['environment', [['A=own'], ['A=base'], ['A=own']]]], 'extends');
+    expect((await load(files)).services.s0.environment).toEqual({ A: 'own' });
+    expect((await load([runCompose(files)])).services.s0.environment).toEqual({ A: 'base' });
   },
 );
 
