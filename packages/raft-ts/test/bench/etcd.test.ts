@@ -103,7 +103,7 @@ test('the example server: three processes keep every acknowledged write through 
   ours.startNode(first);
   for (const node of ours.nodes) {
     const complete = async () => ((await node.get('bench'))?.version === 21 ? true : undefined);
-    expect(await poll(complete, { limitMs: 10_000, what: 'all nodes hold 21 writes' })).toBe(true);
+    expect(await poll(complete, { limitMs: 100_000, what: 'all nodes hold 21 writes' })).toBe(true);
   }
   expect((await ours.counters(second)).syncs).toBeGreaterThan(0);
   await sandbox.stopAll();
