@@ -120,6 +120,19 @@ test.each([
   expect([reported().state, reported().halted]).toEqual([TaskState.running, undefined]);
 });
 
+test('a node without its records reports that a task runs, which the managers know as halted', async () => {
+  const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } };
+  const { clock, executor, task, tasks, fresh, reporter } = await node({ spec });
+  await tasks.detach();
+  await tasks.close();
+  reporter.put.mockClear();
+  const status = { ...task.status, state: TaskState.running, halted: true };
+  fresh().apply({ ...nothing, kind: 'full', tasks: [{ ...task, status }] });
+  await clock.advance(1_000);
+  const [, { state, halted }] = reporter.put.mock.lastCall;
+  expect([state, halted, executor.starts('db')]).toEqual([TaskState.running, undefined, 1]);
+});
+
 test('a task with a volume starts only when the containers that the node has no record of are gone', async () => {
   const { clock, executor, tasks, fresh } = await node();
   await tasks.detach();

@@ -233,10 +233,7 @@ export class TaskManager {
       return;
     }
     if (this.#status.state === TaskState.running) {
-      await this.#pass('start', signal);
-      await controller.start(signal, (why) => this.#status.explain(why));
-      this.#lost = false;
-      await this.#started();
+      await this.#startContainer(signal);
       return;
     }
     this.#lost = false;
@@ -249,14 +246,16 @@ export class TaskManager {
       `task ${this.task.id} would start again in state ${this.#status.state}`,
     );
     if (this.#status.state < TaskState.starting) this.#status.reach(TaskState.starting, 'starting');
-    await this.#pass('start', signal);
-    await this.#options.controller.start(signal, (why) => this.#status.explain(why));
-    await this.#started();
+    await this.#startContainer(signal);
   }
 
-  #started(): Promise<void> {
+  /** Starts the container unless it runs, and reports it as running once it is healthy. */
+  async #startContainer(signal: AbortSignal): Promise<void> {
+    await this.#pass('start', signal);
+    await this.#options.controller.start(signal, (why) => this.#status.explain(why));
+    this.#lost = false;
     const routed = this.#options.portChecks?.assume(this.task);
-    return this.#status.reachWithContainer(TaskState.running, { message: 'started', routed });
+    await this.#status.reachWithContainer(TaskState.running, { message: 'started', routed });
   }
 
   async #pass(step: 'prepare' | 'start', signal: AbortSignal): Promise<void> {
@@ -265,6 +264,8 @@ export class TaskManager {
 
   async #wait(signal: AbortSignal): Promise<void> {
     const { controller, portChecks } = this.#options;
+    // A node that lost its records has the managers' status, and may have been about to start it.
+    if (this.status.halted === true && (await controller.status()) !== undefined) await this.#startContainer(signal);
     const over = new AbortController();
     void portChecks?.watch(this.task, this.#status, over.signal);
     await this.#ended(await controller.wait(signal).finally(() => over.abort()));
