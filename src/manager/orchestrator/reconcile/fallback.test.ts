@@ -40,6 +40,14 @@ test.each(['any', 'none'])('a slot goes on with its old release, if the new one 
   await rests(world, 600_000);
 });
 
+test('it does so after the first rejection', async () => {
+  const world = await withDb();
+  await world.cluster(5);
+  await world.spec('db', release('missing'));
+  await failPull(world);
+  expect(world.tasks('db').map(imageOf)).toEqual(['old', 'missing', 'old']);
+});
+
 test('it does not after a release in between has started, whose task is deleted', async () => {
   const world = await withDb();
   await world.cluster(5);

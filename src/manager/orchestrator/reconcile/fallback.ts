@@ -12,15 +12,27 @@ import { slotOf } from '../../../tasks/slot.ts';
 import { endedByItself } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import type { SlotContext } from './action.ts';
+import { awaitsUpdateLoop } from './handover.ts';
 
-/** Returns the task whose spec the slot goes on with. `kept`: the slot's tasks, oldest first. */
-export function findFallback(kept: readonly Task[], { service, view }: SlotContext): Task | undefined {
+/**
+ * Returns the task whose spec the slot goes on with once its update has paused. `kept`: the slot's
+ * tasks, oldest first.
+ */
+export function findFallback(kept: readonly Task[], context: SlotContext): Task | undefined {
+  const { service, view } = context;
   const last = kept.at(-1);
-  if (service.updateStatus?.state !== 'paused' || last?.specVersion !== service.specVersion) return undefined;
+  if (last?.specVersion !== service.specVersion) return undefined;
+  if (service.updateStatus?.state !== 'paused' && !mayPauseUpdate(last, context)) return undefined;
   if (last.status.state !== TaskState.rejected || !endedByItself(last)) return undefined;
   const ran = findLastRelease(kept, service);
   if (ran === undefined || !(endedByItself(ran) ? shouldRestart(ran) : mayMove(ran))) return undefined;
   return mayHaveNewData(ran, service, view) ? undefined : ran;
+}
+
+/** Whether the running update made the task, and has yet to judge its failure. */
+function mayPauseUpdate(task: Task, context: SlotContext): boolean {
+  const { state, startedAt = 0 } = context.service.updateStatus ?? {};
+  return state === 'updating' && (task.updateBegunAt ?? 0) >= startedAt && awaitsUpdateLoop(task, context);
 }
 
 /** Returns the last task that ran in the slot, if its release is an earlier one that may return. */

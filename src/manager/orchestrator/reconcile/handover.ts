@@ -209,7 +209,7 @@ function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creatio
 }
 
 /** The update loop decides first whether this failure ends the update. */
-function awaitsUpdateLoop(fresh: Task, { service }: SlotContext): boolean {
+export function awaitsUpdateLoop(fresh: Task, { service }: SlotContext): boolean {
   if (fresh.updateBegunAt === undefined || !isUpdating(service)) return false;
   if (updateConfigOf(service).failureAction === 'continue') return false;
   return service.updateProgress?.failed.includes(slotOf(fresh)) !== true;

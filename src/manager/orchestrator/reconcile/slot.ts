@@ -123,6 +123,8 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   // The new release could not start here, and the old task is gone.
   const ran = serving === undefined ? findFallback(kept, context) : undefined;
   if (ran !== undefined) {
+    // Another attempt would keep the slot down beyond the pause.
+    if (!isPaused(context.service)) return { actions: [] };
     const stops = wanted.filter((task) => !mayReturn(task, context)).map((task) => stop(task, context));
     return { actions: [...stops, successorAfterStop(ran, context)] };
   }
