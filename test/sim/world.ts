@@ -466,7 +466,8 @@ export class World {
     for (let count = 0; count < 2; count++) this.run(this.client.createNetwork().then(() => void (networks += 1)));
     await this.until(() => (networks < 2 ? 'networks are not created' : undefined), setUpLimitMs);
     for (const replicas of [3, 5]) this.run(this.client.createService(replicas).then(() => void (created += 1)));
-    await this.until(() => (created < 2 ? 'services are not created' : this.unfinished()), setUpLimitMs);
+    // One of them may be a job whose tasks run in turn.
+    await this.until(() => (created < 2 ? 'services are not created' : this.unfinished()), settleLimitMs);
     this.trace('set up');
   }
 
