@@ -20,7 +20,7 @@ export const readyLine = 'tscluster-ready';
 /** The script travels as the first line of input, because login shells differ in their quoting. */
 const remoteCommand = `sh -c 'read -r line && eval "$(printf %b "$line")"'`;
 /** The shell outlives a killed client, and removes the folder. */
-const wrapper = `folder=$1; shift; trap '[ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
+export const wrapper = `folder=$1; shift; trap '[ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
 /bin/sh -c '[ -z "$1" ] || echo $$ >"$1/pid"; shift; exec ssh "$@"' sh "$folder" "$@"; code=$?
 [ -z "$folder" ] || [ ! -e "$folder/${askedFile}" ] || code=${wantsToAsk}
 exit $code`;
