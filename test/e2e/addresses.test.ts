@@ -190,7 +190,8 @@ test('init refuses an address that cannot work and names a mistyped one, and its
     stderr: '',
   });
   const onlyOfRole = /^WARNING: this node was a member already.*\n {2}tscluster node demote \w+\n$/;
-  expect((await join(one, one, '--advertise-addr', one.address)).stderr).toMatch(onlyOfRole);
+  for (let repeat = 0; repeat < 2; repeat++)
+    expect((await join(one, one, '--advertise-addr', one.address)).stderr).toMatch(onlyOfRole);
   expect((await join(one, one, '--advertise-addr', '10.173.0.11')).stderr).toContain('has no effect on a member');
 });
 

@@ -206,8 +206,9 @@ export class Membership {
    * `unavailable`.
    */
   async lookFor(addrs: readonly string[]): Promise<void> {
-    const known = this.#managers().filter(({ addr }) => !addrs.includes(addr));
-    const managers = [...addrs.map((addr) => ({ nodeId: '', addr })), ...known];
+    const known = this.#managers();
+    const given = addrs.map((addr) => known.find((manager) => manager.addr === addr) ?? { nodeId: '', addr });
+    const managers = [...given, ...known.filter(({ addr }) => !addrs.includes(addr))];
     this.#agent.setManagers(managers);
     this.#remember(managers);
     const waiting = { clock: this.#options.clock, ended: this.#end.signal };
