@@ -60,6 +60,16 @@ describe('dry run', () => {
 });
 
 describe('explain', () => {
+  test("a slot's name means the successor of a lost task, and an id the task itself", async () => {
+    const api = await TestApi.make();
+    const id = await api.service(web());
+    await api.node.addTask('t1', id, { nodeId: 'gone' });
+    const status = { state: TaskState.pending, timestamp: 0, message: '', err: '' };
+    await api.node.addTask('t2', id, { slot: 1, nodeId: '', status });
+    const explained = async (name: string) => (await api.get(`/tscluster/tasks/${name}/explain`)).body['ID'];
+    expect(await Promise.all(['web.1', 't1', 'web.1.t1'].map(explained))).toEqual(['t2', 't1', 't1']);
+  });
+
   test('a service and its tasks, by name or id', async () => {
     const api = await TestApi.make();
     const id = await api.service(web({ TaskTemplate: { ContainerSpec: { Image: 'x' } } }));

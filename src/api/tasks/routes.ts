@@ -10,7 +10,8 @@ import { explainTask } from '../../problems/explain.ts';
 import { explainError, type MoveContext, prepareAdvice } from '../../scheduler/index.ts';
 import { taskName } from '../../tasks/name.ts';
 import { outputField } from '../../tasks/output.ts';
-import { isRemnant } from '../../tasks/task.ts';
+import { slotOf, tasksInSlot } from '../../tasks/slot.ts';
+import { isLost, isRemnant, isWanted } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';
 import { controlOf } from '../access/rights.ts';
 import { jsonArray, memoJson } from '../cache.ts';
@@ -69,7 +70,7 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.get('/tscluster/tasks/:id/explain', (request, reply) => {
     const view = freshView(context);
-    return respond.json(reply, explainTask(view, lookup(view, 'task', pathId(request)), context.clock.now()));
+    return respond.json(reply, explainTask(view, findTaskToExplain(view, pathId(request)), context.clock.now()));
   });
 
   app.post('/tscluster/tasks/:id/move', async (request, reply) => {
@@ -156,4 +157,12 @@ function matches(view: ClusterView, task: Task, filters: Filters): boolean {
 function hasLabels(service: Service | undefined, filters: Filters): boolean {
   if (!filters.has('label')) return true;
   return service !== undefined && filters.labels('label', service.spec.Labels);
+}
+
+/** Finds the task. A slot's name means the successor of a lost one, whose wait has the remedies. */
+function findTaskToExplain(view: ClusterView, reference: string): Task {
+  const task = lookup(view, 'task', reference);
+  const isNamedById = task.id.startsWith(reference) || reference.endsWith(task.id);
+  if (isNamedById || !isLost(task, view.get('node', task.nodeId))) return task;
+  return tasksInSlot(view, task.serviceId, slotOf(task)).findLast(isWanted) ?? task;
 }
