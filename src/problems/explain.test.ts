@@ -54,11 +54,11 @@ describe('explain: a task that waits for a node', () => {
       'a node: no suitable node (2 nodes not available for new tasks; scheduling constraints not satisfied on 2 nodes; insufficient resources on 1 node)',
     );
     expect(task.Nodes?.map(({ Hostname, Reason, Remedy }) => `${Hostname}: ${Reason} → ${Remedy}`)).toEqual([
-      'n1: the node is drained → node update --availability active n1',
-      'n2: node.labels.disk == ssd, but it is hdd → node update --label-add disk=ssd n2',
+      'n1: the node is drained → tscluster node update --availability active n1',
+      'n2: node.labels.disk == ssd, but it is hdd → tscluster node update --label-add disk=ssd n2',
       'n3: not enough left: memory 4 GiB wanted, 2.45 GiB of 7.45 GiB free → reserve less, free some, or add a larger node',
       'n4: the node is down → start its daemon, or see why it cannot be reached at 10.0.0.1',
-      'n5: node.labels.disk == ssd, but it is not set → node update --label-add disk=ssd n5',
+      'n5: node.labels.disk == ssd, but it is not set → tscluster node update --label-add disk=ssd n5',
     ]);
   });
 

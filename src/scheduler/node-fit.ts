@@ -122,7 +122,7 @@ function readyWords(node: Node): Words {
     };
   }
   const reason = node.spec.Availability === 'drain' ? 'the node is drained' : 'the node is paused';
-  return { reason, remedy: `node update --availability active ${hostnameOf(node)}` };
+  return { reason, remedy: `tscluster node update --availability active ${hostnameOf(node)}` };
 }
 
 function resourceWords(info: NodeInfo, task: Task): Words {
@@ -212,7 +212,7 @@ function constraintWords(node: Node, task: Task): Words {
   if (label === undefined) return { reason: reasons.join('; '), remedy: 'change the constraint, or use another node' };
   const name = label.key.slice('node.labels.'.length);
   const change = label.operator === '==' ? `--label-add ${name}=${label.value}` : `--label-rm ${name}`;
-  return { reason: reasons.join('; '), remedy: `node update ${change} ${host}` };
+  return { reason: reasons.join('; '), remedy: `tscluster node update ${change} ${host}` };
 }
 
 function neighbourWords(info: NodeInfo, { spec, serviceLabels }: Task, view: ClusterView): Words {

@@ -6,6 +6,8 @@ export interface Notice {
   /** Programs go by this, and never by the text. */
   readonly kind: string;
   readonly text: string;
+  /** The text in lines, for a terminal. */
+  readonly lines?: readonly string[];
   /** The keys of the services that it is about. Absent: the whole stack. */
   readonly services?: readonly string[];
   /** What stands for it in the line of another notice of its kind. Default: its services. */
@@ -71,7 +73,7 @@ export interface NoticeLines {
   readonly last: readonly string[];
 }
 
-export function linesOf(all: readonly Notice[]): NoticeLines {
+export function linesOf(all: readonly Notice[], isTerminal = false): NoticeLines {
   const unplaced = new Set(all.flatMap(({ kind, services = [] }) => (kind === 'no-node' ? services : [])));
   const notices = [...new Map(all.map((one) => [one.text, one])).values()].filter(
     ({ kind, services }) => !(needKinds.includes(kind) && services?.every((key) => unplaced.has(key))),
@@ -81,7 +83,10 @@ export function linesOf(all: readonly Notice[]): NoticeLines {
   const notes = [...groupBy(weighing(undefined), ({ kind }) => kind).values()].flatMap(folded);
   return {
     first: [...notes, ...weighing('data').map(({ text }) => `WARNING: ${text}`)],
-    last: weighing('stop').map(({ text }, at, { length }) => `WILL FAIL (${at + 1} of ${length}): ${text}`),
+    last: weighing('stop').map(
+      ({ text, lines = [text] }, at, { length }) =>
+        `WILL FAIL (${at + 1} of ${length}): ${isTerminal ? lines.join('\n') : text}`,
+    ),
   };
 }
 

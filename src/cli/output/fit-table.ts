@@ -24,6 +24,8 @@ const gap = '  ';
 const indent = '    ';
 /** Spare columns give way before a cell has to wrap at less than this. */
 const readableWidth = 30;
+/** A long last column goes below its row rather than wrap at less than this. */
+const crampedWidth = 20;
 /** The mark of an earlier task, and that of the own node, stay with their name. */
 const wordBreak = /(?<!^|\\_) (?!\*$)/;
 
@@ -43,6 +45,7 @@ export function fitTable(rows: readonly (readonly string[])[], width: number, sp
     const widest = Math.max(...beside.slice(1).map(({ wordWidth }) => wordWidth));
     beside.splice(beside.map(({ wordWidth }) => wordWidth).lastIndexOf(widest), 1);
   }
+  if (isLastCramped(beside, width)) beside.pop();
   const below = kept.filter((column) => !beside.includes(column));
   const widths = shareWidth(beside, width);
   const lines = rows.flatMap((_, row) => [
@@ -53,6 +56,11 @@ export function fitTable(rows: readonly (readonly string[])[], width: number, sp
     text: lines.map((line) => `${line.trimEnd()}\n`).join(''),
     omitted: filled.filter((column) => !kept.includes(column)).map(({ header }) => header),
   };
+}
+
+function isLastCramped(columns: readonly MeasuredColumn[], width: number): boolean {
+  const [wanted = 0, given = 0] = [columns.at(-1)?.cellWidth, shareWidth(columns, width).at(-1)];
+  return columns.length > 1 && wanted > readableWidth && given < crampedWidth;
 }
 
 function measureColumn(texts: readonly string[]): MeasuredColumn {

@@ -3,6 +3,8 @@
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { makeWay } from '../../model/outline.ts';
+import { linesOf } from '../../stack/notices.ts';
+import { leaderNotices } from '../stack/notices.ts';
 import { summaryText } from '../stack/summary.ts';
 import { FakeDaemon } from '../testing/fake-daemon.ts';
 import { fitTable } from './fit-table.ts';
@@ -85,6 +87,30 @@ test("a plan shows the commands of a service's problem on their own lines", () =
     '    To start it empty:\n        tscluster task move --without-data db.1\n',
   );
   expect(summaryText(entries)).toContain(`    problem now: ${problem.text}\n`);
+});
+
+test("a deploy's remedy has its own line only on a terminal", () => {
+  const spec = { Name: 'db', Mode: { Replicated: {} }, TaskTemplate: { ContainerSpec: {} } };
+  const Remedy = 'tscluster node update --label-add a=1 n1';
+  const Created = [{ Name: 'db.1', NodeID: '', Err: 'none fits', Nodes: [{ Hostname: 'n1', Remedy }] }];
+  const checked = { services: [{ name: 'db', warnings: [], forecast: { Created, More: 0 } }] };
+  const notices = leaderNotices({ services: [{ key: 'db', spec }] }, { checked, operations: [] });
+  expect(linesOf(notices, true).last[0]).toContain(`none fits\n  For n1:\n      ${Remedy}`);
+  expect(linesOf(notices).last[0]).toContain(`none fits. For n1: ${Remedy}`);
+});
+
+test('a long error goes below its row rather than into a narrow column', () => {
+  const [name, error] = ['n'.repeat(40), 'waiting for node n4, which has it'];
+  expect(
+    fitTable(
+      [
+        ['NAME', 'ERROR'],
+        [name, error],
+      ],
+      52,
+      [],
+    ).text,
+  ).toBe(`NAME\n${name}\n    ERROR: ${error}\n`);
 });
 
 test('any table fits, and keeps each word whole', () => {

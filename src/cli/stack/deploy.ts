@@ -52,7 +52,7 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
     return;
   }
   const isQuiet = options.quiet === true;
-  const { first, last } = linesOf(notices);
+  const { first, last } = linesOf(notices, getWidth(ctx.stderr) !== undefined);
   const specs = source.plan.services.map(({ spec }) => spec);
   const judgesRoutes = options.detach === false && specs.some((spec) => routesOf(spec).length > 0);
   const worked = judgesRoutes ? await listWorkingRoutes(ctx) : [];

@@ -67,9 +67,11 @@ function unplacedNotices(spec: ServiceSpec, { Created, More }: Forecast): readon
   const fitting = spec.Mode.Replicated === undefined || More > 0 ? 0 : replicasOf(spec) - unplaced.length;
   const node = first.Nodes?.find(({ Remedy }) => Remedy !== '');
   const remedies = [
-    ...(fitting > 0 ? [`To go on without waiting, write deploy: { replicas: ${fitting} }`] : []),
-    ...(node === undefined ? [] : [`For ${node.Hostname}: ${node.Remedy}`]),
+    ...(fitting > 0 ? [['To go on without waiting, write', `deploy: { replicas: ${fitting} }`]] : []),
+    ...(node === undefined ? [] : [[`For ${node.Hostname}:`, node.Remedy]]),
   ];
   const waits = `${listed(unplaced.map(({ Name }) => Name))} will wait for a node: ${first.Err}`;
-  return [{ kind: 'no-node', text: printable([waits, ...remedies].join('. ')) }];
+  const text = [waits, ...remedies.map((parts) => parts.join(' '))].join('. ');
+  const lines = [waits, ...remedies.flatMap(([purpose, step]) => [`  ${purpose}`, `      ${step}`])];
+  return [{ kind: 'no-node', text: printable(text), lines: lines.map(printable) }];
 }

@@ -5,6 +5,7 @@ import { foreignNames } from '../../stack/foreign-names.ts';
 import { isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
 import { networkNames } from '../../stack/operations.ts';
 import type { Context } from '../context.ts';
+import { getWidth } from '../output/screen.ts';
 import { type BuildOptions, buildStack } from './build.ts';
 import { findImageVolumes } from './image-volumes.ts';
 import { changesOf, leaderNotices } from './notices.ts';
@@ -45,7 +46,7 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
 }
 
 export function printNotices(ctx: Context, notices: readonly Notice[]): void {
-  const { first, last } = linesOf(notices);
+  const { first, last } = linesOf(notices, getWidth(ctx.stderr) !== undefined);
   printLines(ctx, [...first, ...last]);
 }
 

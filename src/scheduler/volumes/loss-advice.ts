@@ -227,7 +227,7 @@ function adviseOnObstacles(view: ClusterView, consumer: VolumeConsumer, node: No
     .find((copy) => copy.reported && !isWhole(copy));
   return [
     ...adviseActivation(view, node),
-    ...advise('to let it continue on another node', offerFewerConstraints(consumer, node)),
+    ...advise('as a first step, to allow it on another node', offerFewerConstraints(consumer, node)),
     ...advise('if you need none of the partial copy that is in its way', partial && offerDeletion(view, partial)),
   ];
 }

@@ -58,7 +58,7 @@ export function TaskTable({
 }
 
 /** `tasks` wait for the same thing. One node stands for all that the same filter refuses. */
-export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
+export function Waiting({ tasks, withAdvice = false }: { tasks: readonly TaskExplanation[]; withAdvice?: boolean }) {
   const task = tasks.find(({ Nodes }) => Nodes !== undefined) ?? tasks[0];
   if (task === undefined) return null;
   const refusing = (task.Nodes ?? []).filter(({ Filter }) => Filter !== '');
@@ -73,7 +73,7 @@ export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
         {task.Outline?.summary ?? task.WaitsFor}
         {task.Until !== undefined && `, until ${timeText(task.Until)}`}.
       </p>
-      {task.Outline?.ways.map(drawWay)}
+      {withAdvice && task.Outline?.ways.map(drawWay)}
       {reasons.map(
         ([node, ...others]) =>
           node && (

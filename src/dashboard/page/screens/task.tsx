@@ -60,7 +60,7 @@ function Summary({ state, task, details }: Props & { details: TaskDetails | unde
       )}
       {!hasEnded(task) && explanation?.WaitsFor && (
         <Section title="Pending">
-          <Waiting tasks={[explanation]} />
+          <Waiting tasks={[explanation]} withAdvice />
         </Section>
       )}
       <Usage usage={usage} />
