@@ -2,6 +2,7 @@
 
 import type { Finding } from '../model/messages/doctor.ts';
 import { getReceiverUrl } from '../model/notify.ts';
+import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
 import { nodeReference } from '../tasks/name.ts';
@@ -48,8 +49,17 @@ export function noLeader({ nodes, members, manager }: ClusterFacts): Found {
 function unreachableManager(one: Examined, facts: ClusterFacts): Found {
   const addr = facts.members.find(({ nodeId }) => nodeId === one.node.id)?.addr;
   // A host that has just lost power looks the same, until its node counts as down.
-  const text = `manager ${one.name} cannot be reached by the other managers at ${addr}: if its host and daemon run, open that TCP port, or ${replaceIt}`;
-  return { code: 'manager-unreachable', check: 'quorum', text, remedy: replacement(one, facts) };
+  const summary = `manager ${one.name} cannot be reached by the other managers at ${addr}`;
+  const open = 'if its host and daemon run, open that TCP port';
+  const remedy = replacement(one, facts);
+  const ways = [
+    makeWay(open),
+    { text: 'or add another manager', steps: remedy.slice(0, -1) },
+    { text: 'wait until this shows it as Reachable', steps: on(facts.manager, 'tscluster node ls') },
+    { text: 'then demote the old one', steps: remedy.slice(-1) },
+  ];
+  const text = `${summary}: ${open}, or ${replaceIt}`;
+  return { code: 'manager-unreachable', check: 'quorum', text, remedy, outline: { summary, ways } };
 }
 
 function* twoManagers(facts: ClusterFacts): Iterable<Found> {

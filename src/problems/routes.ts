@@ -1,6 +1,7 @@
 /** Problems of routes, their certificates and their proxies. Pure. */
 
 import { proxiesWithoutAccessRules } from '../model/kinds.ts';
+import { makeWay } from '../model/outline.ts';
 import { routeProblem } from '../model/route-status.ts';
 import { hasAccessRules } from '../model/routes.ts';
 import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../model/routing.ts';
@@ -16,7 +17,12 @@ export function* proxyProblems(view: ClusterView): Iterable<Found> {
   if (clusterRoutes(view).length === 0) return;
   if (proxyNodes(view).length === 0) {
     const text = 'no node serves routes: none matches --route-nodes of "tscluster update"';
-    yield { code: 'no-proxy', level: 'critical', check: 'routes', text, remedy: list };
+    const ways = [
+      { text: 'to see the routes', steps: list },
+      makeWay('to choose other nodes', 'tscluster update --route-nodes CONSTRAINT'),
+    ];
+    const outline = { summary: 'no node serves routes: none matches --route-nodes', ways };
+    yield { code: 'no-proxy', level: 'critical', check: 'routes', text, remedy: list, outline };
   }
   for (const text of olderProxyWarnings(view)) yield { code: 'proxy-outdated', check: 'routes', text, remedy: list };
   for (const text of chainWarnings(view)) yield { code: 'chain-incomplete', level: 'advice', check: 'routes', text };

@@ -547,7 +547,9 @@ test.each(Object.entries(rows))('the remedy of %s ends it, and keeps the data', 
   await provoke(scene);
   await scene.waitFor('it is found', () => scene.found(code));
   const problem = scene.found(code);
-  const steps = outlineProblem(problem).ways.flatMap((way) => way.steps);
+  const { summary, ways } = outlineProblem(problem);
+  expect([summary, ...ways.map(({ text }) => text)].join('\n')).not.toMatch(/("|: )tscluster \w/);
+  const steps = ways.flatMap((way) => way.steps);
   expect(steps).toEqual(expect.arrayContaining(problem.remedy));
   const step = firstCommand(problem);
   expect(step && stepText(step), problem.text).toEqual(
