@@ -7,6 +7,7 @@ import { until } from '../e2e/hosts.ts';
 /** Starts rclone as a volume plugin with its files in `directory`. The result stops it. */
 export async function startRclone(directory: string, socket: string): Promise<() => Promise<void>> {
   mkdirSync(dirname(socket), { recursive: true });
+  rmSync(socket, { force: true }); // that of a killed run
   const own = ['base-dir', 'cache-dir', 'config'].map((flag) => `--${flag}=${join(directory, flag)}`);
   const child = spawn('rclone', ['serve', 'docker', `--socket-addr=${socket}`, '--no-spec', ...own], {
     stdio: 'ignore',

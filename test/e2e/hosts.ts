@@ -17,6 +17,7 @@ import { fileURLToPath } from 'node:url';
 import { run } from '../../src/cli/run.ts';
 import { realWorld } from '../../src/cli/world.ts';
 import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
+import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
@@ -440,8 +441,7 @@ export class Hosts {
     for (const undo of this.#undo.reverse()) await undo();
     for (const host of this.hosts) await removeRemains(host);
     await removeNamespaces(this.options.prefix);
-    await this.#unmount();
-    rmSync(this.dir, { recursive: true, force: true, maxRetries: 5 });
+    await removeFolder(this.dir);
   }
 
   async #plug(): Promise<void> {
@@ -521,16 +521,12 @@ export class Hosts {
     const containers = (await ctr(socket, namespace, 'containers', 'ls', '-q')).stdout.split('\n').filter(Boolean);
     if (containers.length > 0) await ctr(socket, namespace, 'containers', 'rm', ...containers);
   }
+}
 
-  /** Innermost first. */
-  async #unmount(): Promise<void> {
-    const mounts = readFileSync('/proc/self/mounts', 'utf8')
-      .split('\n')
-      .map((line) => line.split(' ')[1] ?? '')
-      .filter((path) => path.startsWith(`${this.dir}/`))
-      .reverse();
-    for (const path of mounts) await execute('umount', ['-l', path]);
-  }
+/** Detaches the mounts at or below `folder` first, so that what they show is not deleted. */
+async function removeFolder(folder: string): Promise<void> {
+  for (const path of listMountsIn(folder, await mountTable())) await execute('umount', ['-l', path]);
+  rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
 }
 
 function ctr(socket: string, namespace: string, ...args: string[]): Promise<Result> {
@@ -575,14 +571,16 @@ async function removeTunnel({ namespace }: Host): Promise<void> {
 }
 
 /**
- * Removes the leftovers of killed daemons and shims: secrets in memory, runc's state, empty
- * cgroups.
+ * Removes the leftovers of killed daemons and shims: secrets in memory, leases, mounted volumes,
+ * runc's state, empty cgroups.
  */
 async function removeRemains(host: Host): Promise<void> {
   await removeProxy(host);
   await removeTunnel(host);
-  const folder = memoryFolderName(join(host.dir, 'data/worker'));
-  for (const parent of ['/run', '/dev/shm']) rmSync(join(parent, folder), { recursive: true, force: true });
+  for (const part of ['', 'leases', 'volumes']) {
+    const folder = memoryFolderName(join(host.dir, 'data/worker', part));
+    for (const parent of ['/run', '/dev/shm']) await removeFolder(join(parent, folder));
+  }
   rmSync(`/run/containerd/runc/${host.containerdNamespace}`, { recursive: true, force: true });
   await execute('find', [
     '/sys/fs/cgroup',
