@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { envText, password } from '../e2e/backup-site.ts';
-import { beCalm, beQuick, nodeTable } from '../e2e/cluster.ts';
+import { beCalm, beQuick, nodeTable, postponeBackups } from '../e2e/cluster.ts';
 import { type Host, until } from '../e2e/hosts.ts';
 import { urls } from './clients.ts';
 import { change, stackNames } from './stacks.ts';
@@ -59,6 +59,7 @@ test('a host is destroyed, and its volumes return on the others', async () => {
   await site.deploy('etcd', change('member', route('etcd.internal', 2379)));
   writeFileSync(envFile(), envText({ RESTIC_REPOSITORY: join(site.hosts.dir, 'offsite'), RESTIC_PASSWORD: password }));
   await ok('secret', 'create', 'offsite', envFile());
+  await ok(...postponeBackups);
   await ok('update', '--backup-to', 'offsite');
   await expectAnswers();
   const rewind = await saveUnderWrites();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { envText, password } from '../e2e/backup-site.ts';
-import { nodeTable } from '../e2e/cluster.ts';
+import { nodeTable, postponeBackups } from '../e2e/cluster.ts';
 import { type Host, until } from '../e2e/hosts.ts';
 import { PostgresSite, taskOf } from './postgres-site.ts';
 import { readStack } from './stacks.ts';
@@ -56,6 +56,7 @@ test('a backup under load pauses no member, and causes no failover', async () =>
   const repository = join(postgres.site.hosts.dir, 'offsite');
   writeFiles(postgres.project, { 'restic.env': envText({ RESTIC_REPOSITORY: repository, RESTIC_PASSWORD: password }) });
   await ok('secret', 'create', 'offsite', join(postgres.project, 'restic.env'));
+  await ok(...postponeBackups);
   await ok('update', '--backup-to', 'offsite');
   const [{ name, timeline }] = await postgres.members();
   const pgbench = (...args: string[]) => postgres.site.exec(taskOf(name), 'pgbench', ...args, 'app');

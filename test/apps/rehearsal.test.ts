@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { envText, password } from '../e2e/backup-site.ts';
-import { nodeTable, running } from '../e2e/cluster.ts';
+import { nodeTable, postponeBackups, running } from '../e2e/cluster.ts';
 import { blocksIn, Guide } from '../e2e/guide.ts';
 import { runApps } from './steps.ts';
 
@@ -23,6 +23,7 @@ test("the manual's steps fetch a dropped table back, and the real apps lose no r
   const envFile = join(hosts.dir, 'restic.env');
   writeFileSync(envFile, envText({ RESTIC_REPOSITORY: join(hosts.dir, 'offsite'), RESTIC_PASSWORD: password }));
   await manager.ok(['secret', 'create', 'offsite', envFile]);
+  await manager.ok(postponeBackups);
   await manager.ok(['update', '--backup-to', 'offsite']);
   await sql('create table invoices as select generate_series(1, 1000) as number');
   await manager.ok(['backups', 'run']);

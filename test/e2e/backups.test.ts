@@ -13,7 +13,7 @@ import { lacksDebian13 } from '../support/debian13.ts';
 import { lacksMinio } from '../support/minio.ts';
 import { isAll } from '../support/tier.ts';
 import { BackupSite, password, pushTo, type Setup } from './backup-site.ts';
-import { beCalm, beQuick, formCluster, leaderOf, nodeTable, running, taskTable } from './cluster.ts';
+import { beCalm, beQuick, formCluster, leaderOf, nodeTable, postponeBackups, running, taskTable } from './cluster.ts';
 import { execute, type Host, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
@@ -125,6 +125,7 @@ function settings({ storage }: Setup) {
     await ok(`secret create nowhere ${site.envFile({ RESTIC_REPOSITORY: address })}`);
     expect(await cli('update --backup-to nowhere')).toMatchObject(failure('cannot open the repository: restic: '));
     expect(await cli('backups run')).toMatchObject(failure('no repository is set'));
+    await asked.ok(postponeBackups);
     await ok(`secret create offsite ${site.envFile()}`);
     const made = { code: 0, stderr: expect.stringContaining('a new, empty one was made') };
     expect(await cli('update --backup-to offsite --backup-keep 7d,8w')).toMatchObject(made);
@@ -180,7 +181,7 @@ function runs() {
     await asked.ok(['update', '--backup-schedule', '* * * * *']);
     await site.untilHeld();
     // No further run may begin among the later tests.
-    await asked.ok(['update', '--backup-schedule', '']);
+    await asked.ok(postponeBackups);
     site.unhook();
     await eventually(async () => (await runIds()).length).toBe(before.length + 1);
     const run = (await ask((client) => client.backups.list())).at(-1);

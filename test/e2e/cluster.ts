@@ -14,6 +14,8 @@ export const createWeb = [
 export const beCalm = ['update', '--node-grace', '1m'];
 /** Restores the default grace period, for failover tests. */
 export const beQuick = ['update', '--node-grace', '3s'];
+/** Moves the nightly backup half a day away, so that it does not begin in the middle of a test. */
+export const postponeBackups = ['update', '--backup-schedule', `30 ${(new Date().getUTCHours() + 12) % 24} * * *`];
 
 /** A target for `tscluster` commands. */
 type Asked = Pick<Host, 'ok'>;

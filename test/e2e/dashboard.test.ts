@@ -15,7 +15,7 @@ import {
   startDashboard,
   visit,
 } from './browser.ts';
-import { beCalm, formCluster } from './cluster.ts';
+import { beCalm, formCluster, postponeBackups } from './cluster.ts';
 import { Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
@@ -116,6 +116,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     const host = hosts.host(1);
     const env = envText({ RESTIC_REPOSITORY: join(hosts.dir, 'offsite'), RESTIC_PASSWORD: password });
     await host.ok(['secret', 'create', 'offsite', '-'], env);
+    await host.ok(postponeBackups);
     await host.ok(['update', '--backup-to', 'offsite', '--backup-keep', '3d']);
     const [, id] = /backup (\S+) is complete/.exec(await host.ok(['backups', 'run']));
     await click(page, 'link', 'Backups');

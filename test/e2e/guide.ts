@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Block, blocksOf, commandsOf, missingLines, sectionOf } from '../support/markdown.ts';
-import { nodeTable } from './cluster.ts';
+import { nodeTable, postponeBackups } from './cluster.ts';
 import { execute, type Host, type Hosts, projectDir, type Result, tscluster, until } from './hosts.ts';
 import type { Laptop } from './laptop.ts';
 
@@ -148,11 +148,12 @@ export class Guide {
     );
   }
 
-  /** Replaces the names, addresses and paths of the pages by those of the test hosts. */
+  /** Replaces the names, addresses, paths and times of the pages by those of the test hosts. */
   #localize(text: string, host: Host): string {
     return text
       .replace(/ssh:\/\/\w+@(host\d)/g, (_, name) => `unix://${this.#hostNamed(name).socket}`) // they have no sshd
       .replace(/\bhost(\d)/g, 'n$1')
+      .replace(/--backup-schedule "[^"]*"/, `--backup-schedule "${postponeBackups.at(-1)}"`)
       .replaceAll('192.0.2.', `${this.#hosts.options.network}.`)
       .replaceAll('MANAGER_TOKEN', this.#tokens.manager)
       .replaceAll('WORKER_TOKEN', this.#tokens.worker)

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { lacks } from '../support/ability.ts';
 import { BackupSite } from './backup-site.ts';
-import { beCalm, formCluster } from './cluster.ts';
+import { beCalm, formCluster, postponeBackups } from './cluster.ts';
 import { Hosts, tscluster } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
@@ -34,6 +34,7 @@ describe.skipIf(lacks('restic'))('two services with one volume', () => {
     await formCluster(hosts, 1, 2);
     await host(1).ok(beCalm);
     await ok(`secret create offsite ${site.envFile()}`);
+    await host(1).ok(postponeBackups);
     await ok('update --backup-to offsite');
     await ok('node update --availability pause n2');
     for (const name of ['share', 'copy']) mkdirSync(folder(name));

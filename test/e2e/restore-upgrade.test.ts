@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { BackupSite } from './backup-site.ts';
-import { beCalm, formCluster, running } from './cluster.ts';
+import { beCalm, formCluster, postponeBackups, running } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
@@ -33,6 +33,7 @@ describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 0.2.0', () => {
     await formCluster(hosts, 3, 3);
     asked = host(1);
     await ok(`secret create offsite ${site.envFile()}`);
+    await asked.ok(postponeBackups);
     // A restored cluster waits this long for the old nodes.
     await ok('update --backup-to offsite --node-grace 30s');
     for (const name of ['n2', 'n3']) await ok(`node update --availability pause ${name}`);
