@@ -36,8 +36,3 @@ export function workedSince(task: Task): number | undefined {
   // A leader of an earlier release does not record `acceptingSince`.
   return task.acceptingSince ?? (task.awaitedPorts === undefined || isWorking(task) ? task.runningSince : undefined);
 }
-
-/** The cause of a closed port, and its remedy. */
-export function describeClosedPort(port: number): string {
-  return `port ${port} is closed: the program has to listen on 0.0.0.0:${port}, not on 127.0.0.1 or another port`;
-}

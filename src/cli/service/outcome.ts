@@ -11,7 +11,7 @@ import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { isAwaited } from '../../stack/last-deploy.ts';
-import { describeClosedPort } from '../../tasks/proof.ts';
+import { describeClosedPort } from '../../tasks/closed-port.ts';
 import { isOfThisRun, type Progress, progressOf } from './converge.ts';
 
 export interface Target {
