@@ -1,29 +1,10 @@
 import type { Command } from 'commander';
-import type { ApiService, Client } from '../../client/index.ts';
-import { defined } from '../../lib/defined.ts';
-import { printable } from '../../lib/text.ts';
-import { keepingReplicas } from '../../model/autoscale.ts';
-import type { ApiNetwork } from '../../model/messages/api-types.ts';
-import { modeBefore } from '../../model/revisions.ts';
-import { routesOf } from '../../model/routing.ts';
 import { stackLabel } from '../../model/service-labels.ts';
-import { isMigration, lastDeployOf } from '../../stack/last-deploy.ts';
-import { changeOf, requestOf, type ServiceOperation } from '../../stack/operations.ts';
-import { inOrder } from '../../stack/order.ts';
+import { lastDeployOf } from '../../stack/last-deploy.ts';
 import type { Context } from '../context.ts';
-import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { getWidth } from '../output/screen.ts';
-import { ago } from '../output/time.ts';
-import { warnAfterRollback } from '../route/announce.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
-import { during } from './apply.ts';
-import { type NamedChange, restorable } from './route-secrets.ts';
-import { summaryOf, summaryText } from './summary.ts';
-
-interface Options extends WaitOptions {
-  readonly detach?: boolean;
-}
+import { addTimeoutOption } from '../service/progress.ts';
+import { applyRollback, planRollback, type RollbackOptions } from './undo.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -31,47 +12,11 @@ export function define(command: Command, ctx: Context): void {
     .argument('<stack>')
     .option('-d, --detach', 'Exit immediately instead of waiting for the services to converge')
     .option('-q, --quiet', 'Suppress progress output')
-    .action((stack: string, options: Options) => rollback(ctx, stack, options));
+    .action((stack: string, options: RollbackOptions) => rollback(ctx, stack, options));
   addTimeoutOption(command);
 }
 
-async function rollback(ctx: Context, stack: string, options: Options): Promise<void> {
-  const client = await ctx.client();
-  const { operations, secrets } = await plan(ctx, stack);
-  const checked = await client
-    .checkPlan({ ...requestOf(operations), restoredSecrets: secrets })
-    .catch((error: unknown) => {
-      throw new CliError(
-        `Error: nothing was rolled back: ${causeText(error)}\nRestore what is missing, or deploy the earlier file.`,
-      );
-    });
-  if (options.quiet !== true) ctx.stdout.write(summaryText(summaryOf({ operations, checked }), getWidth(ctx.stdout)));
-  for (const { name, Before, After } of secrets) {
-    ctx.stdout.write(`Restoring secret ${name}\n`);
-    await client.secrets.restore(Before, After);
-  }
-  for (const one of operations.filter(({ action }) => action === 'changed')) {
-    await during(ctx, one, () => undo(client, one));
-  }
-  const targets = operations
-    .filter(({ isInterim }) => !isInterim)
-    .map(({ name, action, existing }) => ({
-      ref: name,
-      isUnchanged: action === 'unchanged',
-      ...(existing && { before: existing }),
-    }));
-  if (options.detach === true) return;
-  const specs = operations.map(({ spec }) => spec);
-  if (await waitForServices(ctx, targets, { ...options, named: true })) await warnAfterRollback(ctx, specs);
-}
-
-interface Rollback {
-  readonly operations: readonly ServiceOperation[];
-  readonly secrets: readonly NamedChange[];
-}
-
-/** Says what it leaves out. */
-async function plan(ctx: Context, stack: string): Promise<Rollback> {
+async function rollback(ctx: Context, stack: string, options: RollbackOptions): Promise<void> {
   const client = await ctx.client();
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
   if (services.length === 0) throw new CliError(`Nothing found in stack: ${stack}`);
@@ -81,68 +26,8 @@ async function plan(ctx: Context, stack: string): Promise<Rollback> {
       `Error: stack ${stack} has no record of a "tscluster stack deploy": use "tscluster service rollback"`,
     );
   }
-  const when = ago(new Date(last.At).toISOString(), ctx.clock.now()).toLowerCase();
-  ctx.stdout.write(`Undoing deploy ${last.Number} of stack ${printable(stack)}, made ${when}\n`);
-  const cannot = (text: string) => ctx.stderr.write(`Not undone: ${text}\n`);
-  for (const name of last.Removed) cannot(`${name} was removed: deploy the earlier file to get it back`);
-  const networks = await client.networks.list();
-  const operations: ServiceOperation[] = [];
-  for (const service of services) {
-    const { Name } = service.Spec;
-    const record = service.TsCluster?.Deployed;
-    if (record?.Number !== last.Number) {
-      const [current] = await client.services.history(service.ID);
-      if (Date.parse(current?.Since ?? '') > last.At) cannot(`${Name} was changed later, by hand or by another client`);
-    } else if (record.Before === undefined)
-      cannot(`${Name} is new, and stays: "tscluster service rm ${Name}" removes it`);
-    else if (isMigration(service, services))
-      cannot(`what the job ${Name} has done; its earlier version does not run again`);
-    else operations.push(await wayBack(client, service, networks));
-  }
-  const secrets = await restorable(client, last.RouteSecrets ?? [], cannot);
-  if (operations.length + secrets.length === 0)
+  const planned = await planRollback(ctx, stack, services, last);
+  if (planned.operations.length + planned.secrets.length === 0)
     throw new CliError('Error: that deploy changed no service that can be rolled back');
-  return { operations: inOrder(operations), secrets };
-}
-
-async function wayBack(
-  client: Client,
-  existing: ApiService,
-  networks: readonly ApiNetwork[],
-): Promise<ServiceOperation> {
-  const { ID, Spec, TsCluster: { Deployed: record } = {} } = existing;
-  const history = await client.services.history(ID);
-  const earlier = history.find(({ Revision }) => Revision === record?.Before?.Revision);
-  if (earlier === undefined) {
-    throw new CliError(
-      `Error: nothing was rolled back: ${Spec.Name} has changed too often since: deploy the earlier file`,
-    );
-  }
-  // The history hides passwords, so both sides come from it.
-  const current = { ...existing, Spec: history[0]?.Spec ?? Spec };
-  const operation = changeOf(
-    current,
-    keepingReplicas({ ...earlier.Spec, Mode: modeBefore(record, Spec.Mode) }, Spec),
-    networks,
-  );
-  return { ...operation, existing, note: `as in revision ${earlier.Revision}` };
-}
-
-async function undo(client: Client, { name, spec, isInterim, existing }: ServiceOperation): Promise<unknown> {
-  const {
-    ID,
-    Version: { Index: version },
-  } = await client.services.inspect(name);
-  const {
-    Number: deploy = 0,
-    Before,
-    Step = 0,
-    Next = '',
-    Removed = [],
-    RouteSecrets,
-  } = existing?.TsCluster?.Deployed ?? {};
-  // Only a step of a deploy may take a route that another service still has.
-  const step = routesOf(spec).length > 0 && { step: defined({ Number: deploy, Step, Next, Removed, RouteSecrets }) };
-  if (isInterim) return client.services.update(ID, spec, { version, ...step });
-  return client.services.rollback(ID, { version, to: Before?.Revision ?? 0, deploy });
+  await applyRollback(ctx, planned, options);
 }
