@@ -78,6 +78,8 @@ export interface TaskRecord {
    */
   readonly names: readonly string[];
   readonly attachments: readonly NetworkAddresses[];
+  /** Equal for the active tasks of one release of its service. Leaders up to 0.4.0 send none. */
+  readonly release?: string;
   /** Its address in its node's gateway subnet, once known. */
   readonly gateway?: string;
   /**

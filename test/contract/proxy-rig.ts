@@ -58,6 +58,8 @@ export class Rig {
   /** `METHOD URL` of what has reached a task. */
   readonly seen: string[] = [];
   readonly #queue = new SerialQueue();
+  /** By the number of a task. An older leader names none. */
+  releases: Record<number, string> = {};
   part!: ProxyPart;
   state: NetworkState = emptyNetworkState;
   problems: readonly string[] = [];
@@ -95,7 +97,14 @@ export class Rig {
   /** `tasks`: the active ones by service. Returns the problems. */
   apply(sites: readonly SiteRecord[], tasks: Record<string, number[]> = { web: [1] }, more: object = {}) {
     const records = Object.entries(tasks).flatMap(([serviceId, numbers]) =>
-      numbers.map((n) => ({ taskId: `t${n}`, nodeId: 'n', serviceId, gateway: `127.0.1.${n}`, active: true })),
+      numbers.map((n) => ({
+        taskId: `t${n}`,
+        nodeId: 'n',
+        serviceId,
+        gateway: `127.0.1.${n}`,
+        active: true,
+        release: this.releases[n],
+      })),
     );
     this.state = {
       ...emptyNetworkState,

@@ -95,6 +95,7 @@ const task = record<TaskRecord>({
   serviceId: id,
   names: list(text),
   attachments,
+  release: optional(text),
   gateway: optional(ipv4Address),
   active: flag,
   starting: optional(flag),

@@ -22,6 +22,7 @@ import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
 import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
 import { listOwedPorts } from '../../../tasks/proof.ts';
+import { identifyRelease } from '../../../tasks/release.ts';
 import { isLiveOn, isRunningOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
@@ -136,6 +137,7 @@ export function taskRecord(task: Task, node: Node | undefined, active: boolean):
     nodeId,
     serviceId,
     names: namesOf(task, node),
+    ...(active && { release: identifyRelease(task.spec) }),
     attachments,
     ...defined({ gateway }),
     ...(owedPorts.length > 0 && { owedPorts }),

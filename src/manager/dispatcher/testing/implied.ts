@@ -9,6 +9,7 @@ import type { NetworkState } from '../../../model/network.ts';
 import type { NetworkAddresses, Node, Service, Task } from '../../../model/objects.ts';
 import { routesOf } from '../../../model/routing.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { identifyRelease } from '../../../tasks/release.ts';
 
 type Item = Readonly<Record<string, unknown>>;
 
@@ -74,6 +75,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
         names: [`${task.serviceName}.${task.slot || task.nodeId}.${task.id}`, task.id.slice(0, 12)],
         attachments: task.attachments ?? [],
         ...defined({ gateway: task.status.container?.gateway }),
+        ...(active(task) ? { release: identifyRelease(task.spec) } : {}),
         active: active(task),
         ...(!active(task) && willRun(task, nodeOf(task)) ? { starting: true } : {}),
       })),

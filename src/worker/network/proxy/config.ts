@@ -18,8 +18,9 @@ export interface ProxySetup {
  * - `challenges`: host → thumbprint.
  * - `allowed`: `LIST/DIGITS/PREFIX`, for addresses of so many hex digits.
  * - `routes`: `HOST/PATH/` → `routeFields`, joined by `|`.
+ * - `hashed`: backend → what its twin hashes, while that one gets its requests.
  */
-export const mapNames = ['trusted', 'challenges', 'allowed', 'routes'] as const;
+export const mapNames = ['trusted', 'challenges', 'allowed', 'routes', 'hashed'] as const;
 export type MapName = (typeof mapNames)[number];
 
 /**
@@ -45,6 +46,9 @@ export const unset = '-';
 
 /** Backends cannot be added at run time. A route that changes its target needs a spare one. */
 export const backendNames = Array.from({ length: routesMax + 128 }, (_, at) => `b${at}`);
+/** Each has a twin with this suffix, which chooses a task by hash instead of in turn. */
+export const twinSuffix = 'h';
+export const twinNames = backendNames.map((name) => name + twinSuffix);
 /** Gets no requests. While one of its servers is up, this proxy can serve. */
 export const probeBackend = 'probe';
 /** Counts WebSockets and event streams by server. */
@@ -68,6 +72,13 @@ export function pathsIn(dir: string) {
 const field = (name: keyof RouteRow) => `var(txn.route),field(${routeFields.indexOf(name) + 1},|)`;
 const lacks = (name: keyof RouteRow) => `{ ${field(name)} -m str -- ${unset} }`;
 const isGrpc = `-m reg '^application/grpc($|[+;])'`;
+const hasBody = `  acl has_body req.hdr_val(content-length) gt 0
+  acl has_body req.hdr(transfer-encoding) -m found`;
+const isSafe = '{ method GET HEAD OPTIONS } !has_body';
+/** An edge that has handed over sends first tries to the router "last", with this header. */
+const onlyTryMark = 'x-tscluster-only-try';
+/** The key is used once. Otherwise two tasks that refuse would get all tries of their visitors. */
+const byHash = ['  balance hash var(txn.visitor),unset-var(txn.visitor)', '  hash-type consistent'];
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
 /** `stamp` comes back in `show info`. `servers`: by backend, those that the process starts with. */
@@ -100,6 +111,7 @@ ${hop(setup, 'https')}
 ${routers(setup)}
 ${backendDefaults(setup)}
 ${[probeBackend, ...backendNames].flatMap(backend).join('\n')}
+${twinNames.flatMap((name) => [...backend(name), ...byHash]).join('\n')}
 `;
 }
 
@@ -130,9 +142,9 @@ frontend web
 .endif
   option idle-close-on-response
   tcp-request connection expect-proxy layer4 if { src,map_ip(${map('trusted')}) -m str proxy }
-  acl has_body req.hdr_val(content-length) gt 0
-  acl has_body req.hdr(transfer-encoding) -m found
-  http-request set-var(txn.repeatable) bool(1) if { method GET HEAD OPTIONS } !has_body !{ stopping }
+${hasBody}
+  http-request set-var(txn.repeatable) bool(1) if ${isSafe} !{ stopping }
+  http-request set-header ${onlyTryMark} 1 if { stopping }
   use_backend to_%[so_name]`;
 }
 
@@ -165,6 +177,7 @@ function routers({ dir, silenceMs }: ProxySetup): string {
   const router = (name: string, prefix: string) => `frontend ${name}
   bind ${pathsIn(dir).jail}/${prefix}http.sock name http accept-proxy mode 666
   bind ${pathsIn(dir).jail}/${prefix}https.sock name https accept-proxy mode 666
+  use_backend %[var(txn.twin)] if { var(txn.twin),nbsrv gt 0 }
   use_backend %[${field('backend')}]`;
   return String.raw`defaults router
   mode http
@@ -184,7 +197,12 @@ function routers({ dir, silenceMs }: ProxySetup): string {
   http-request return status 503 content-type text/plain string "This proxy reaches no task.\n" if asks_up
 ${clientRules(dir)}
 ${choiceRules(dir)}
+${hashRules(dir)}
 ${router('last', '')}
+${hasBody}
+  # A second try is not bound to the task that gave no answer.
+  http-request unset-var(txn.twin) if ${isSafe} !{ req.hdr(${onlyTryMark}) -m found }
+  http-request del-header ${onlyTryMark}
 ${router('first', 'first-')}
   # Without an answer, the edge tries once more.
   errorfile 502 /dev/null`;
@@ -229,6 +247,13 @@ function choiceRules(dir: string): string {
   http-request set-var(txn.route) var(txn.host),regsub(^[^.]+,*),${lookUp} if !{ var(txn.route) -m found }
   http-request deny deny_status 400 if !{ var(txn.path) -m found } !{ ${field('anyPath')} -m str yes }
   http-request return status 404 content-type text/plain string "No service has this address.\n" if !{ var(txn.route) -m found }`;
+}
+
+/** `hashing.ts` decides which routes have a row. */
+function hashRules(dir: string): string {
+  return `  http-request set-var(txn.hashed) ${field('backend')},map_str(${pathsIn(dir).map('hashed')})
+  http-request set-var(txn.twin) ${field('backend')},concat(${twinSuffix}) if { var(txn.hashed) -m found }
+  http-request set-var-fmt(txn.visitor) %[var(txn.client)]/%[req.fhdr(user-agent),crc32] if { var(txn.hashed) -m str browser }`;
 }
 
 /** These rules run in the route's backend, so that it counts their answers. */

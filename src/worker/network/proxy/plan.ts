@@ -3,6 +3,7 @@
  * passed `readers.ts`. Pure.
  */
 import { defined } from '../../../lib/defined.ts';
+import { groupBy } from '../../../lib/group-by.ts';
 import type { NetworkState, TaskRecord } from '../../../model/network.ts';
 import {
   type AnswerCounts,
@@ -21,8 +22,10 @@ import {
   probeBackend,
   type RouteRow,
   routeFields,
+  twinSuffix,
   unset,
 } from './config.ts';
+import { chooseHashKey, takeServerId } from './hashing.ts';
 import { allowedKeys, hostsWithChoice, rulesOf } from './rules.ts';
 
 type Rows = ReadonlyMap<string, string>;
@@ -35,6 +38,7 @@ export interface Plan {
 }
 
 export interface ObservedServer {
+  readonly id: number;
   readonly isEnabled: boolean;
   /** It is enabled, and has not failed its check. */
   readonly isUp: boolean;
@@ -48,13 +52,15 @@ export interface Observed {
   readonly servers: ReadonlyMap<string, ObservedServer>;
   /** The configuration of an earlier release, which has neither probes nor `allow`. */
   readonly isOlder?: boolean;
+  /** The maps that the configuration of an earlier release does not have. */
+  readonly lacks?: readonly MapName[];
 }
 
 /** By backend, since HAProxy started. */
 export type Counts = ReadonlyMap<string, AnswerCounts>;
 
 export const nothingObserved: Observed = {
-  maps: { trusted: new Map(), challenges: new Map(), allowed: new Map(), routes: new Map() },
+  maps: { trusted: new Map(), challenges: new Map(), allowed: new Map(), routes: new Map(), hashed: new Map() },
   servers: new Map(),
 };
 
@@ -64,6 +70,8 @@ const deleteAfterSeconds = 120;
 const check = 'check inter 2s fastinter 1s downinter 1s fall 2 rise 1';
 const lastResortSuffix = ':last';
 const probesMax = 64;
+/** Gives a server 128 points on the ring, which spread the visitors evenly. */
+const ringWeight = 8;
 
 /** A route keeps its backend while it keeps its target. One row switches it to another. */
 export function planOf(state: NetworkState, observed: Observed, counts: Counts): Plan {
@@ -75,6 +83,8 @@ export function planOf(state: NetworkState, observed: Observed, counts: Counts):
   const routes = new Map<string, string>();
   const servers = new Map<string, string>();
   const allowed = new Map<string, string>();
+  const hashed = new Map<string, string>();
+  const observedIn = groupBy([...observed.servers], ([name]) => backendOf(name));
   const withChoice = hostsWithChoice(sites);
   for (const { key, host, route: given } of routesIn(sites)) {
     // Without its guard, a route lets nobody in.
@@ -89,14 +99,21 @@ export function planOf(state: NetworkState, observed: Observed, counts: Counts):
     const row: RouteRow = { backend, target, counted, anyPath, ...rulesOf(route, state.sites) };
     routes.set(key, routeFields.map((name) => row[name]).join('|'));
     for (const source of allowedKeys(route.guard?.allow ?? [])) allowed.set(source, 'yes');
-    const tasks = route.port === undefined ? [] : (tasksOf.get(route.serviceId) ?? []);
-    for (const [name, options] of serversOf(route, tasks)) servers.set(`${backend}/${name}`, options);
+    const tasks = route.port === undefined ? [] : chooseTasks(route, tasksOf.get(route.serviceId) ?? []);
+    for (const [name, options] of serversOf(route, tasks, () => 'weight 1')) servers.set(`${backend}/${name}`, options);
+    const hashKey = observed.lacks?.includes('hashed') ? undefined : chooseHashKey(tasks);
+    if (hashKey === undefined) continue;
+    hashed.set(backend, hashKey);
+    const twin = backend + twinSuffix;
+    const ids = new Set(observedIn.get(twin)?.map(([, { id }]) => id));
+    const place = (seed: string) => `id ${takeServerId(seed, ids)} weight ${ringWeight}`;
+    for (const [name, options] of serversOf(route, tasks, place)) servers.set(`${twin}/${name}`, options);
   }
   if (!observed.isOlder) for (const [name, options] of probesOf(servers)) servers.set(name, options);
   const { blocks = [], proxyProtocol = false } = state.trust ?? {};
   const trusted = new Map(blocks.map((block) => [block, proxyProtocol ? 'proxy' : 'headers']));
   const challenges = new Map(sites.flatMap(({ host, thumbprint }) => (thumbprint ? [[host, thumbprint]] : [])));
-  return { maps: { trusted, challenges, allowed, routes }, servers };
+  return { maps: { trusted, challenges, allowed, routes, hashed }, servers };
 }
 
 /** Only then does `planOf` use the counts, which are long to read. */
@@ -121,15 +138,23 @@ function targetOf({ serviceId, port = 0, protocol }: SiteRoute): string {
   return `${serviceId}:${port}:${protocol}`;
 }
 
-function serversOf({ port, protocol }: SiteRoute, active: readonly TaskRecord[]): readonly [string, string][] {
+function chooseTasks({ port }: SiteRoute, active: readonly TaskRecord[]): readonly TaskRecord[] {
   // A new server gets requests until its first check, and several could use up a request's tries.
   const proven = active.filter(({ owedPorts = [] }) => !owedPorts.includes(port ?? 0));
-  const tasks = proven.length > 0 ? proven : active;
+  return proven.length > 0 ? proven : active;
+}
+
+/** `place` gives the options that decide which requests a server gets. */
+function serversOf(
+  { port, protocol }: SiteRoute,
+  tasks: readonly TaskRecord[],
+  place: (seed: string) => string,
+): readonly [string, string][] {
   // Idle connections end before common servers close them.
-  const options = `weight 1 pool-max-conn 256 pool-purge-delay 500ms${protocol === 'h2c' ? ' proto h2 ws h1' : ''}`;
+  const options = `pool-max-conn 256 pool-purge-delay 500ms${protocol === 'h2c' ? ' proto h2 ws h1' : ''}`;
   const server = ({ taskId, gateway }: TaskRecord, suffix: string, more: string): [string, string] => [
     `${taskId}:${gateway}:${port}:${protocol}${suffix}`,
-    `${gateway}:${port} ${options} ${more}`,
+    `${gateway}:${port} ${place(`${taskId}:${gateway}${suffix}`)} ${options} ${more}`,
   ];
   // While all checks fail, one task is tried anyway: it may be about to listen, or only busy.
   const lastResort = tasks.slice(-1).map((task) => server(task, lastResortSuffix, 'backup'));
@@ -175,8 +200,9 @@ function freeBackends({ maps, servers }: Observed): string[] {
   return free.toSorted((a, b) => Number(draining.has(a)) - Number(draining.has(b)));
 }
 
-function usedBackends({ routes }: Maps): ReadonlySet<string | undefined> {
-  return new Set([probeBackend, ...[...routes.keys()].map((key) => rowAt(routes, key)?.backend)]);
+function usedBackends({ routes, hashed }: Maps): ReadonlySet<string | undefined> {
+  const twins = [...hashed.keys()].map((backend) => backend + twinSuffix);
+  return new Set([probeBackend, ...twins, ...[...routes.keys()].map((key) => rowAt(routes, key)?.backend)]);
 }
 
 /**
@@ -239,17 +265,23 @@ export function busyTasksOf(servers: Observed['servers'], streams: ReadonlyMap<s
   return [...open].flatMap(([taskId, count]) => (count > 0 ? taskId : [])).toSorted();
 }
 
-/** Servers and lists come before the rows that lead to them, and leave after those. */
+/**
+ * Servers and lists come before the rows that lead to them, and leave after those. A twin takes
+ * over before its backend has a second release, and gives back after that has only one.
+ */
 export function changes(plan: Plan, observed: Observed, dir: string): readonly string[] {
-  const coming = [...plan.servers].flatMap(([name, options]) => {
-    if (observed.servers.get(name)?.isEnabled) return [];
-    return [
-      ...(observed.servers.has(name) ? [] : [`add server ${name} ${options}`]),
-      ...(options.endsWith(check) ? [`enable health ${name}`] : []),
-      `enable server ${name}`,
-    ];
-  });
-  const rows = mapNames.map((name) => rowChanges(pathsIn(dir).map(name), plan.maps[name], observed.maps[name]));
+  const enable = (inTwins: boolean) =>
+    [...plan.servers].flatMap(([name, options]) => {
+      if (backendOf(name).endsWith(twinSuffix) !== inTwins || observed.servers.get(name)?.isEnabled) return [];
+      return [
+        ...(observed.servers.has(name) ? [] : [`add server ${name} ${options}`]),
+        ...(options.endsWith(check) ? [`enable health ${name}`] : []),
+        `enable server ${name}`,
+      ];
+    });
+  const compare = (name: MapName) => rowChanges(pathsIn(dir).map(name), plan.maps[name], observed.maps[name]);
+  const rows = mapNames.filter((name) => name !== 'hashed').map(compare);
+  const hashed = compare('hashed');
   const leaving = [...observed.servers].filter(([name, { isEnabled }]) => isEnabled && !plan.servers.has(name));
   const used = usedBackends(observed.maps);
   const disable = (isUsed: boolean) =>
@@ -257,10 +289,13 @@ export function changes(plan: Plan, observed: Observed, dir: string): readonly s
   return [
     // Their backend may be about to serve another route.
     ...disable(false),
-    ...coming,
+    ...enable(true),
+    ...hashed.writes,
+    ...enable(false),
     ...rows.flatMap(({ writes }) => writes),
     ...rows.toReversed().flatMap(({ deletions }) => deletions),
     ...disable(true),
+    ...hashed.deletions,
   ];
 }
 

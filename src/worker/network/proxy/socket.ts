@@ -4,14 +4,23 @@ import { text } from 'node:stream/consumers';
 import { type Clock, deadline, sleep } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { answerCounts } from '../../../model/proxy.ts';
-import { backendNames, type MapName, pathsIn, probeBackend, streamsTable } from './config.ts';
+import {
+  backendNames,
+  type MapName,
+  mapNames,
+  pathsIn,
+  probeBackend,
+  streamsTable,
+  twinNames,
+  twinSuffix,
+} from './config.ts';
 import type { Counts, Observed } from './plan.ts';
 
 const answerLimitMs = 10_000;
 const fullQueueMs = 1_000;
 /** HAProxy 2.6 drops a line that is longer than its buffer, without a word. */
 const lineCharsMax = 8_000;
-const plannedBackends = new Set([probeBackend, ...backendNames]);
+const plannedBackends = new Set([probeBackend, ...backendNames, ...twinNames]);
 
 export interface ProxyInfo {
   readonly pid: number;
@@ -90,21 +99,25 @@ export class ProxySocket {
   }
 
   async observe(): Promise<Observed> {
-    const [trusted, challenges, allowed, routes, servers] = await Promise.all([
+    const [trusted, challenges, allowed, routes, hashed, servers, mapList] = await Promise.all([
       this.rows('trusted'),
       this.rows('challenges'),
       this.rows('allowed'),
       this.rows('routes'),
+      this.rows('hashed'),
       this.servers(),
+      this.ask('show map'),
     ]);
     const isOlder = ![...servers.keys()].some((name) => name.startsWith(`${probeBackend}/`));
-    return { maps: { trusted, challenges, allowed, routes }, servers, isOlder };
+    const lacks = mapNames.filter((name) => !mapList.includes(pathsIn(this.dir).map(name)));
+    return { maps: { trusted, challenges, allowed, routes, hashed }, servers, isOlder, lacks };
   }
 
   async servers(): Promise<Observed['servers']> {
     const table = await this.#table('show stat -1 4 -1');
     const planned = table.filter((cell) => plannedBackends.has(cell('pxname')));
     const serverOf = (cell: (column: string) => string) => ({
+      id: Number(cell('sid')),
       sessions: Number(cell('scur')),
       seconds: Number(cell('lastchg')),
       isEnabled: cell('status') !== 'MAINT',
@@ -119,9 +132,14 @@ export class ProxySocket {
     return new Map([...rows].map(([, name = '', count]) => [name, Number(count)]));
   }
 
+  /** Counts the answers of each backend together with those of its twin. */
   async counts(): Promise<Counts> {
     const table = await this.#table('show stat -1 2 -1');
-    return new Map(table.map((cell) => [cell('pxname'), answerCounts((name) => Number(cell(`hrsp_${name}`)))]));
+    const byName = new Map(table.map((cell) => [cell('pxname'), cell]));
+    const count = (backend: string, status: string) => Number(byName.get(backend)?.(`hrsp_${status}`) ?? 0);
+    const sum = (backend: string) =>
+      answerCounts((status) => count(backend, status) + count(backend + twinSuffix, status));
+    return new Map(backendNames.map((backend) => [backend, sum(backend)]));
   }
 
   async #table(command: string): Promise<readonly ((column: string) => string)[]> {

@@ -1,0 +1,19 @@
+/** When a route keeps each visitor on one task, and the ids by which all proxies agree. Pure. */
+import type { TaskRecord } from '../../../model/network.ts';
+import { digest } from './rules.ts';
+
+/** Chooses what tells the visitors of a route apart. Undefined: its tasks take turns. */
+export function chooseHashKey(tasks: readonly TaskRecord[]): 'browser' | undefined {
+  return new Set(tasks.map(({ release }) => release)).size > 1 ? 'browser' : undefined;
+}
+
+/**
+ * Derives a server's id, which decides its visitors, from a text that every proxy has. It adds the
+ * id to those of the backend, because HAProxy refuses a second server with the same.
+ */
+export function takeServerId(seed: string, taken: Set<number>): number {
+  let id = 1 + Number.parseInt(digest(seed).slice(0, 7), 16);
+  while (taken.has(id)) id += 1;
+  taken.add(id);
+  return id;
+}
