@@ -33,7 +33,7 @@ afterEach(async () => {
   await hosts?.down();
 });
 
-/** n4 finds a crun that works, which the releases make their default. No setting names it. */
+/** n4 finds a crun that works, which the releases before 0.4.0 make their default. No setting names it. */
 function startDaemon(host: Host, program: string): Promise<void> {
   const env = host.name === 'n4' ? [`PATH=${crunFolder}:${process.env['PATH']}`] : [];
   return host.startEngine('env', [...env, process.execPath, program, 'daemon', ...host.daemonFlags]);
@@ -42,6 +42,11 @@ function startDaemon(host: Host, program: string): Promise<void> {
 const startPrevious = (host: Host) => startDaemon(host, previous);
 /** The first three releases have neither. */
 const hasClaimsAndTunnel = (commit: string) => !releases.slice(0, 3).some((one) => one === commit);
+/** Lists the services that a release before 0.4.0 has started under crun as this one would not. */
+function listOutdated(commit: string): readonly string[] {
+  if (releases.indexOf(commit) >= 5) return [];
+  return [...(isCrunBefore(21) ? ['db', 'web'] : []), ...(isCrunBefore(9) ? ['named_crun'] : [])].sort();
+}
 const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
 
 async function startPreviousCluster(commit: string): Promise<void> {
@@ -107,22 +112,22 @@ async function listAdvised(manager: Host): Promise<readonly string[]> {
 }
 
 /** A service that names crun keeps it, and needs a restart only for an inherited OOM score. */
-async function expectRestartsAdvised(manager: Host): Promise<void> {
-  const expected = [...(isCrunBefore(21) ? ['db', 'web'] : []), ...(isCrunBefore(9) ? ['named_crun'] : [])].sort();
+async function expectRestartsAdvised(manager: Host, commit: string): Promise<void> {
+  const expected = listOutdated(commit);
   await expect.poll(() => listAdvised(manager)).toEqual(expected);
   const { stderr } = await manager.cli(['service', 'ls']);
   for (const name of expected) expect(stderr).toContain(`"tscluster service restart ${name}"`);
 }
 
 /** `db` has moved, so only `web` still has its old container. */
-async function expectRestartMends(manager: Host): Promise<void> {
+async function expectRestartMends(manager: Host, commit: string): Promise<void> {
   const { DefaultRuntime, Runtimes } = JSON.parse(await hosts.host(4).ok(['info', '--format', '{{json .}}']));
   expect([DefaultRuntime, Object.keys(Runtimes).sort()]).toEqual([
     isCrunBefore(21) ? 'runc' : 'crun',
     ['crun', 'runc'],
   ]);
   await manager.ok(['service', 'restart', 'named_crun']);
-  await expect.poll(() => listAdvised(manager)).toEqual(isCrunBefore(21) ? ['web'] : []);
+  await expect.poll(() => listAdvised(manager)).toEqual(listOutdated(commit).filter((name) => name === 'web'));
   expect(await manager.ok(['exec', 'named_crun.1', 'sh', '-c', 'echo $HOME'])).toBe('/\n');
 }
 
@@ -262,7 +267,7 @@ test.for(isAll ? releases : [releases[3], ...releases.slice(-1)])(
 
     for (const host of [hosts.host(4), ...followers]) await upgrade(host);
     await useMixedCluster('old-leader', commit);
-    if (hasClaimsAndTunnel(commit)) for (const host of followers) await expectRestartsAdvised(host);
+    if (hasClaimsAndTunnel(commit)) for (const host of followers) await expectRestartsAdvised(host, commit);
     await upgrade(leader);
     await useMixedCluster('old-worker', commit);
     await changeRoles(hosts.host(5), commit);
@@ -295,7 +300,7 @@ test.for(isAll ? releases : [releases[3], ...releases.slice(-1)])(
     if (hasClaimsAndTunnel(commit)) {
       expect(await addRow('upgraded')).toBe('before\nupgraded\n');
       await expectDatabaseMoves();
-      await expectRestartMends(followers[0]);
+      await expectRestartMends(followers[0], commit);
     }
     // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
     const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
