@@ -60,8 +60,8 @@ const onDebian13 = ['test/contract/{acme,host-network,host-network-{state,tunnel
 /** The same, but `npm test` has already run them with the machine's programs. */
 const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
 
-/** They repeat what other files prove: in the words of the guides, and with a real earlier release. */
-const onlyInAll = ['test/e2e/{week,month,restore-upgrade}.test.ts'];
+/** They repeat what other files prove: in the words of the guides and the demo, and with a real earlier release. */
+const onlyInAll = ['test/e2e/{week,month,ci,demo,restore-upgrade}.test.ts'];
 
 /** These keep the default of three missed heartbeats, which a crowded machine would miss. */
 const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];
@@ -125,7 +125,7 @@ export default defineConfig({
         include: more.e2e,
         exclude: [...failovers, ...(isAll ? [] : onlyInAll)],
       }),
-      withHosts('more-failovers', 'failovers and apps', { include: failovers }),
+      withHosts('more-failovers', 'failovers and apps', { include: failovers, exclude: isAll ? [] : onlyInAll }),
       withHosts('more-apps', 'failovers and apps', {
         include: [`test/apps/${isAll ? '*' : '{ci,postgres-deaths}'}.test.ts`],
         globalSetup: lacking === undefined ? ['test/apps/images.ts'] : [],
