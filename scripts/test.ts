@@ -20,8 +20,11 @@ interface Run {
 
 const quick = ['unit', 'sim', 'contract', 'e2e'].map((name) => `--project=${name}`);
 const ownNode: Run = { args: quick, onOwnNode: true };
-/** A whole cluster from the bundle, and the command line from the sources. */
-const ownNodeBriefly: Run = { args: [...quick, 'integration/dev.test', 'src/cli/run.test'], onOwnNode: true };
+/** A whole cluster from the bundle, the command line from the sources, and hijacked connections. */
+const ownNodeBriefly: Run = {
+  args: [...quick, 'integration/dev.test', 'src/cli/run.test', 'src/api/exec/'],
+  onOwnNode: true,
+};
 const ci: Run = { args: ['--project=more-*'] };
 const slow = ['addresses', 'backups', 'data-path', 'doctor', 'own-volume', 'week'].map((name) => `e2e/${name}.test`);
 

@@ -1,39 +1,42 @@
 /**
  * Hijacked connections for `exec` and `attach` (`Upgrade: tcp`). Node.js delivers them without a
- * parsed body or a response. They still go through the routes and hooks, so the usual authorization
- * applies.
+ * response. They still go through the routes and hooks, so the usual authorization applies.
  */
 
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { Readable, type Writable } from 'node:stream';
+import { type Duplex, Readable, type Writable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import type { Clock } from '../lib/clock.ts';
 import type { Headers } from './respond.ts';
 
 const probeMs = 2_000;
 const keepAliveMs = 30_000;
-const upgraded = new WeakMap<IncomingMessage, Socket>();
+/** While a body is on its way, Node.js 26 gives a plain stream in place of the socket. */
+const upgraded = new WeakMap<IncomingMessage, Duplex>();
 
 export function acceptUpgrades(app: FastifyInstance, clock: Clock): void {
-  const open = new Set<Socket>();
-  app.server.on('upgrade', (request: IncomingMessage, stream, head) => {
-    const socket = stream as Socket;
+  const open = new Set<Duplex>();
+  const unparsed = new WeakMap<IncomingMessage, Duplex>();
+  app.server.on('upgrade', (request: IncomingMessage, socket: Duplex, head) => {
     open.add(socket);
     socket.on('error', () => socket.destroy());
     socket.on('close', () => open.delete(socket));
+    request.socket.setKeepAlive(true, keepAliveMs);
     closeWhenGone(socket, clock);
     if (head.length > 0) socket.unshift(head);
     upgraded.set(request, socket);
+    // Before Node.js 26, such a request ends with its headers, and its body stays in the socket.
+    if (request.complete && request.readableLength === 0) unparsed.set(request, socket);
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
-    response.assignSocket(socket);
+    response.assignSocket(socket as Socket); // it only writes to it
     socket.on('drain', () => response.emit('drain'));
     response.on('finish', () => socket.end());
     app.server.emit('request', request, response);
   });
   app.addHook('preParsing', ({ raw, headers }, _reply, payload, done) => {
-    const socket = upgraded.get(raw);
+    const socket = unparsed.get(raw);
     done(null, socket === undefined ? payload : Readable.from(bodyOf(socket, Number(headers['content-length'] ?? 0))));
   });
   // The server no longer tracks upgraded sockets, but closing would wait for them.
@@ -43,7 +46,7 @@ export function acceptUpgrades(app: FastifyInstance, clock: Clock): void {
 }
 
 /** What follows the body is the client's input, and stays in the socket. */
-async function* bodyOf(socket: Socket, length: number): AsyncGenerator<Buffer> {
+async function* bodyOf(socket: Duplex, length: number): AsyncGenerator<Buffer> {
   if (length === 0) return;
   yield await new Promise<Buffer>((resolve) => {
     const look = () => {
@@ -73,7 +76,7 @@ export function hijack(reply: FastifyReply, headers: Headers): Hijacked {
     raw.flushHeaders();
     return { output: raw, input: undefined };
   }
-  raw.detachSocket(socket);
+  raw.detachSocket(socket as Socket);
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
   socket.write(`HTTP/1.1 101 UPGRADED\r\n${lines.join('')}Connection: Upgrade\r\nUpgrade: tcp\r\n\r\n`);
   return { output: socket, input: socket };
@@ -94,13 +97,12 @@ export async function pass(input: Readable, write: (bytes: Uint8Array) => Promis
  * A client that has closed its side may still read, or may be gone. Only a write tells, and a
  * silent command makes none. An empty write fails in the same way, and the client does not see it.
  */
-function closeWhenGone(socket: Socket, clock: Clock): void {
+function closeWhenGone(socket: Duplex, clock: Clock): void {
   let cancel = () => {};
   const probe = () => {
     if (!socket.writable) return;
     if (socket.writableLength === 0) socket.write(Buffer.alloc(0));
     cancel = clock.timer(probeMs, probe);
   };
-  socket.setKeepAlive(true, keepAliveMs);
   socket.once('end', probe).once('close', () => cancel());
 }

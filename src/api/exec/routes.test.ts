@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
-import type { Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Dockerode from 'dockerode';
@@ -189,6 +189,38 @@ describe('a command in a container', () => {
       status: 409,
       body: { message: expect.stringMatching(/^Container [0-9a-f]{64} is not running: /) },
     });
+  });
+});
+
+describe('an upgrade whose body comes after its headers', () => {
+  const body = '{"Tty":false}';
+  async function sendHeaders(id: string): Promise<Socket> {
+    const socket = connect(socketPath);
+    const headers = ['Host: api', 'Connection: Upgrade', 'Upgrade: tcp', 'Content-Type: application/json'];
+    const lines = [`POST /exec/${id}/start HTTP/1.1`, ...headers, `Content-Length: ${body.length}`];
+    socket.write(`${lines.join('\r\n')}\r\n\r\n`);
+    await once(app.server, 'upgrade');
+    return socket;
+  }
+  const readAll = async (socket: Socket) => Buffer.concat(await socket.toArray()).toString('latin1');
+
+  test('runs its command, whose input is what follows the body', async () => {
+    const socket = await sendHeaders(await create(['cat'], { AttachStdin: true }));
+    const [head, output] = (await readAll(socket.end(`${body}hello`))).split('\r\n\r\n');
+    expect([head, output]).toEqual([expect.stringMatching(/^HTTP\/1.1 101 /), '\x01\0\0\0\0\0\0\x05hello']);
+  });
+
+  test('gets its refusal', async () => {
+    const socket = await sendHeaders('unknown');
+    socket.write(body);
+    expect(await readAll(socket)).toMatch(/^HTTP\/1.1 404 /);
+  });
+
+  test('starts nothing if that body breaks off', async () => {
+    const id = await create(['echo', 'hi']);
+    const socket = await sendHeaders(id);
+    expect(await readAll(socket.end(body.slice(0, 3)))).not.toContain('UPGRADED');
+    expect(await (await start(id)).text()).toContain('hi');
   });
 });
 
