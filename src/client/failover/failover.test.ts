@@ -7,8 +7,8 @@ import { splitAddresses } from '../address.ts';
 import { createClient } from '../index.ts';
 import { chooseStep } from './choice.ts';
 
-/** `dies` takes the request of a command, and then breaks every connection. */
-type Mood = 'well' | 'silent' | 'broken' | 'dies' | 'worker' | 'cut-off' | 'rehearsal' | 'foreign';
+/** `dies` takes the request of a command, and then breaks every connection. `hangs` falls silent instead. */
+type Mood = 'well' | 'silent' | 'broken' | 'dies' | 'hangs' | 'worker' | 'cut-off' | 'rehearsal' | 'foreign';
 
 async function startManager(mood: Mood, { onTestFinished }: TestContext) {
   const manager = { mood, url: '', calls: [] as string[] };
@@ -18,6 +18,7 @@ async function startManager(mood: Mood, { onTestFinished }: TestContext) {
     if (!['/info', '/nodes', '/_ping'].includes(path)) {
       manager.calls.push(`${method} ${path}`);
       if (manager.mood === 'dies') manager.mood = 'broken';
+      if (manager.mood === 'hangs') manager.mood = 'silent';
     }
     if (manager.mood === 'silent') return;
     if (manager.mood === 'broken') return socket.destroy();
@@ -112,6 +113,14 @@ describe.concurrent('several addresses', () => {
     await expect(client.access.remove('a')).rejects.toThrow('The change may have been made');
     await client.tasks.list();
     expect(calls()).toEqual(['DELETE /tscluster/access/a', 'GET /tasks']);
+  });
+
+  test.for(['dies', 'hangs'])('a write after a read is sent once if its manager %s', async (mood, context) => {
+    const { client, managers, calls } = await setUp(context, 'well', 'well');
+    await client.tasks.list(); // the write reuses this connection
+    managers.find((manager) => manager.calls.length > 0).mood = mood;
+    await expect(client.access.remove('a')).rejects.toThrow('The change may have been made');
+    expect(calls().sort()).toEqual(['', 'GET /tasks,DELETE /tscluster/access/a']);
   });
 
   test("a manager that falls silent hands its reads on, and ends its events, also a fork's", async (context) => {

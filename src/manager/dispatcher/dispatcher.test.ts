@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { ManagerMessage } from '../../model/messages/assignment.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
+import { supersedes } from '../orchestrator/reconcile/fallback.ts';
 import { nodeDraft, rawSession, TestCluster, taskDraft } from './testing/cluster.ts';
 
 async function clusterWithNode(limits = {}) {
@@ -607,6 +608,21 @@ describe('dispatcher: status intake', () => {
     ]);
     expect(cluster.taskState('t1')).toBe(TaskState.running);
     expect(cluster.commits - commits).toBeLessThanOrEqual(2);
+  });
+
+  test('a rejected task that may have run keeps the release before it off its data', async () => {
+    const { cluster, session } = await running();
+    const reports = [
+      { taskId: 't1', status: { ...status(TaskState.rejected), mayHaveRun: true } },
+      { taskId: 't2', status: status(TaskState.rejected) },
+    ];
+    session.left.send({ kind: 'status', reports });
+    await cluster.clock.advance(10);
+    const stored = reports.map(({ taskId }) => cluster.store.view.get('task', taskId));
+    expect(stored.map((task) => supersedes(task, { ...task, specVersion: task.specVersion - 1 }))).toEqual([
+      true,
+      false,
+    ]);
   });
 
   test('states never go back, foreign tasks are left alone, unknown ones are acknowledged', async () => {

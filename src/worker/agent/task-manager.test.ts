@@ -86,3 +86,30 @@ test('a task that waits for its storage lets other tasks prepare', async () => {
   expect(states.at(-1)).toBe(TaskState.rejected);
   await manager.stop();
 });
+
+test.each([
+  { isResumed: true, mayHaveRun: true },
+  { isResumed: false, mayHaveRun: undefined },
+])('a rejection says whether an earlier agent may have started the task: %j', async ({ isResumed, mayHaveRun }) => {
+  const clock = new VirtualClock();
+  const task = assignedTask('t');
+  const done = async () => undefined;
+  const prepare = () => Promise.reject(new ClusterError('not_found', 'No such image'));
+  const manager = new TaskManager({
+    task,
+    status: task.status,
+    lost: false,
+    isResumed,
+    clock,
+    random: seededRandom(1),
+    preparing: new Semaphore(1),
+    controller: { prepare, shutdown: done, remove: done, status: done, ports: () => [] },
+    lastOutput: done,
+    dependencies: done,
+    removed: () => {},
+    observed: () => {},
+  });
+  manager.start();
+  await clock.advance(600_000);
+  expect([manager.status.state, manager.status.mayHaveRun]).toEqual([TaskState.rejected, mayHaveRun]);
+});
