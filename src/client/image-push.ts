@@ -22,17 +22,17 @@ const waitsMax = 30;
 export async function pushImage(
   http: Transport,
   image: LocalImage,
-  { repository, reference }: ManifestName,
+  { repository, reference, standsFor }: ManifestName,
   onWait: (why: string) => void,
 ): Promise<Pushed> {
   const base = `/v2/${repository}`;
   const parts = [...image.children, image];
   const layers = new Map(parts.flatMap((part) => part.layers).map((layer) => [layer.digest, layer]));
   const sent = await sendMissing(http, base, [...layers.values(), ...parts.flatMap(({ config }) => config ?? [])]);
-  const put = async ({ mediaType, body }: LocalImage, as: string) => {
+  const put = async ({ mediaType, body }: LocalImage, as: string, query = {}) => {
     for (let waits = 1; ; waits++) {
       try {
-        const call = { headers: { 'Content-Type': mediaType }, upload: Readable.from(body) };
+        const call = { query, headers: { 'Content-Type': mediaType }, upload: Readable.from(body) };
         return await http.send('PUT', `${base}/manifests/${as}`, call);
       } catch (error) {
         if (!(error instanceof DaemonError) || error.status !== 429 || waits === waitsMax) throw error;
@@ -41,7 +41,7 @@ export async function pushImage(
     }
   };
   for (const child of image.children) await put(child, child.digest);
-  await put(image, reference);
+  await put(image, reference, { standsFor: standsFor?.name, registryDigest: standsFor?.digest });
   const sizes = sent.filter(({ digest }) => layers.has(digest)).map(({ size }) => size);
   return { layers: layers.size, sentLayers: sizes.length, sentBytes: sizes.reduce((sum, size) => sum + size, 0) };
 }

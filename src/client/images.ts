@@ -18,9 +18,9 @@ export class ImagesClient {
     return this.#http.json('GET', '/tscluster/images', { query: { filters: filterText(filters) } });
   }
 
-  /** The images that the managers keep. */
-  listKept(): Promise<ClusterImageRow[]> {
-    return this.#http.json('GET', '/tscluster/cluster-images');
+  /** The images that the managers keep. A manager up to 0.4.0 ignores `origin`. */
+  listKept(origin?: 'pushed'): Promise<ClusterImageRow[]> {
+    return this.#http.json('GET', '/tscluster/cluster-images', { query: { origin } });
   }
 
   /** Removes a name from the managers, and the image with its last one. */

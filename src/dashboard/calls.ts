@@ -148,7 +148,7 @@ async function serviceDetails(client: Client, id: string): Promise<ServiceDetail
         number: revision.Revision,
         since: Date.parse(revision.Since),
         by: revision.By ?? '',
-        commit: shortenCommit(revision),
+        commit: shortenCommit(revision.Commit),
         outcome: outcomeText(revision),
         changes: before === undefined ? [`image: ${image}`] : changesOf(before, revision.Spec, networks),
       };

@@ -5,6 +5,7 @@ import type { Status } from '../live/health.ts';
 import { copiesText, originText } from '../live/images.ts';
 import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
+import { shortenCommit } from '../live/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 import { routesOf } from '../model/routing.ts';
@@ -64,8 +65,9 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
   async images(client) {
     const { images, warnings } = await client.images.list();
     const rows = images.map((image) => {
-      const { repository, tag = '<none>' } = shownImageName(image.name);
+      const { repository, tag = '<none>', digest = image.digest } = shownImageName(image.name);
       const cells = {
+        Version: describeVersion(digest, image.kept?.commit),
         Node: image.hostname,
         Size: { text: humanSize(image.sizeBytes), order: image.sizeBytes },
         Origin: originText(image),
@@ -87,6 +89,11 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
   secrets: (client) => files(client, 'secrets'),
   configs: (client) => files(client, 'configs'),
 };
+
+/** Tells the images of one name apart. Each form says what it is, since both are hexadecimal. */
+function describeVersion(digest: string, commit: string | undefined): string {
+  return commit === undefined ? digest.replace(/(:\w{12})\w+/, '$1') : `commit ${shortenCommit(commit)}`;
+}
 
 function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {
   return NodeDown === true || Claim?.State === 'missing';

@@ -23,6 +23,11 @@ export function outcomeText({ IsRollback, Outcome = '' }: ApiRevision): string {
 }
 
 /** Shortens the hash, and keeps `-dirty`. Empty: the commit is not known. */
-export function shortenCommit({ Commit = '' }: ApiRevision): string {
-  return Commit.replace(/^(\w{8})\w+/, '$1');
+export function shortenCommit(commit = ''): string {
+  return commit.replace(/^(\w{8})\w+/, '$1');
+}
+
+/** Adds the commit to the name of an image or a revision, if it is known. */
+export function appendCommit(text: string, commit: string | undefined): string {
+  return commit === undefined ? text : `${text}, commit ${shortenCommit(commit)}`;
 }

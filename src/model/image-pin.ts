@@ -12,6 +12,19 @@ export function tagOf(image: string): string {
   }
 }
 
+/** Whether the name begins with the host of a registry. An invalid name does not. */
+export function hasRegistryHost(image: string): boolean {
+  try {
+    return image.startsWith(`${parseImageReference(image).registry}/`);
+  } catch {
+    return false;
+  }
+}
+
+export function imageIn(spec: ServiceSpec): string {
+  return spec.TaskTemplate.ContainerSpec.Image;
+}
+
 export function digestIn(image: string): string | undefined {
   return image.split('@')[1];
 }

@@ -9,10 +9,19 @@ export interface Image extends StoreObject, ImageSummary {
   readonly names: readonly string[];
   /** Ms since the epoch. */
   readonly pushedAt: number;
+  /** What registries had under the names for which it was built, at its last build for each. */
+  readonly standsFor?: readonly RegistryTag[];
   /** When it last lost a name to another image. */
   readonly renamedAt?: number;
   /** Ids of the nodes that have all its platforms. A demoted manager stays until it is spare. */
   readonly holders: readonly string[];
+}
+
+export interface RegistryTag {
+  /** In its long form, with a tag. */
+  readonly name: string;
+  /** Empty: the registry has no image of that name. */
+  readonly digest: string;
 }
 
 export interface ImageSummary {

@@ -1,4 +1,6 @@
 /** Earlier specs of services, for `service history` and `service rollback`. */
+
+import { defined } from '../lib/defined.ts';
 import { sameSpec } from './equal.ts';
 import type { Revision, Service } from './objects.ts';
 import type { BuildRecord, Deployed } from './service.ts';
@@ -30,7 +32,7 @@ export function currentRevision(service: Service): Omit<Revision, 'meta'> {
     spec,
     since: service.revisedAt ?? service.meta.createdAt,
     outcome: isPaused(service) ? 'paused' : isUpdating(service) ? 'updating' : 'applied',
-    ...(author?.revision === number && { by: author.name }),
+    ...(author?.revision === number && defined({ by: author.name, deployedFrom: author.commit })),
     ...(service.rollbackRevision === number && { isRollback: true }),
   };
 }

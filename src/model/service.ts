@@ -16,7 +16,7 @@ export interface Service extends StoreObject {
   /** The last revision that a rollback made. */
   readonly rollbackRevision?: number;
   /** Who made a revision. It may be an earlier one: managers make revisions too. */
-  readonly author?: { readonly revision: number; readonly name: string };
+  readonly author?: { readonly revision: number; readonly name: string; readonly commit?: string };
   /** The last `stack deploy` that changed it. */
   readonly deployed?: Deployed;
   /** Where the images of its kept revisions came from, oldest first. */
@@ -87,6 +87,8 @@ export interface DeployStep {
    * `secretChangesMax`.
    */
   readonly RouteSecrets?: readonly SecretChange[];
+  /** With `--build`: the commit that is deployed, also to a service whose image is no build. */
+  readonly Commit?: string;
 }
 
 export interface Deployed extends DeployStep {
@@ -152,6 +154,8 @@ export interface Revision extends StoreObject {
   /** When it became the service's spec, ms since the epoch. */
   readonly since: number;
   readonly by?: string;
+  /** The `Commit` of the deploy that made it. */
+  readonly deployedFrom?: string;
   readonly isRollback?: true;
   /** How far its update had come when it was replaced. */
   readonly outcome?: 'applied' | 'updating' | 'overtaken' | 'paused' | 'rolled back';

@@ -8,6 +8,7 @@ import type { Deployed } from '../model/service.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, ServiceSpec } from '../model/spec.ts';
 import { diffSpecs, type FieldChange } from '../model/spec-diff.ts';
+import { isScaled } from '../model/update.ts';
 
 /** The newest record of any of these services. */
 export function lastDeployOf(services: readonly ApiService[]): Deployed | undefined {
@@ -36,6 +37,12 @@ export function madeByHand(
   // Scaling makes no revision.
   const { Mode } = (since.some(({ IsRollback }) => IsRollback) && Before) || After;
   return [...edits, ...diffSpecs(keepingReplicas({ ...Spec, Mode }, Spec), Spec)];
+}
+
+/** Whether the specs differ at most by scaling and restarts. */
+export function isSameRelease(one: ServiceSpec, other: ServiceSpec): boolean {
+  const { ForceUpdate = 0 } = other.TaskTemplate;
+  return isScaled({ ...one, TaskTemplate: { ...one.TaskTemplate, ForceUpdate } }, other);
 }
 
 /** It runs once for each change. Its earlier version would meet the data of the later one. */

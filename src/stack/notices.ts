@@ -38,7 +38,15 @@ export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
 };
 
 /** Warnings that always appear too, but about what may be meant. All other kinds are notes. */
-const cautionKinds = ['rolled-back', 'foreign-build', 'secret-in-build', 'open-database', 'rehearsal'];
+const cautionKinds = [
+  'rolled-back',
+  'foreign-build',
+  'registry-build',
+  'ancestor',
+  'secret-in-build',
+  'open-database',
+  'rehearsal',
+];
 
 /** What a plan does. */
 export interface Changes {
@@ -52,7 +60,7 @@ export interface Changes {
 
 export function isDue({ kind, services }: Notice, changes: Changes): boolean {
   // A build that was expected is missed most when nothing changes.
-  if (kind in warningKinds || cautionKinds.includes(kind) || kind === 'not-built') return true;
+  if (kind in warningKinds || cautionKinds.includes(kind) || ['not-built', 'kept-build'].includes(kind)) return true;
   // These compare with the way in which other clients read a stack.
   if (kind === 'dotenv') return changes.isTakeover;
   if (kind === 'env-syntax') return changes.isUpdate;

@@ -70,6 +70,12 @@ export function usersByDigest(view: ClusterView): ReadonlyMap<string, readonly s
   return users;
 }
 
+/** Lists the commits of the builds that any service remembers, by digest. */
+export function listCommits(view: ClusterView): ReadonlyMap<string, string> {
+  const records = [...view.list('service')].flatMap(({ builds = [] }) => builds);
+  return new Map(records.map(({ image, commit }) => [pinnedDigest(image) ?? image, commit]));
+}
+
 export function expiredImages(view: ClusterView, now: number): readonly Image[] {
   const all = [...view.list('image')].sort((one, other) => other.pushedAt - one.pushedAt);
   const newer = new Map<string, number>();

@@ -6,9 +6,11 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
-import { createClient } from '../../src/client/index.ts';
+import { type Client, createClient } from '../../src/client/index.ts';
 import { configOf, hexOf, savedFiles, tarOf } from '../../src/client/testing/archives.ts';
 import { createCalls } from '../../src/dashboard/calls.ts';
+import { lists } from '../../src/dashboard/lists.ts';
+import { ClusterError } from '../../src/lib/errors.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { manifestTypes } from '../../src/model/manifest.ts';
 import { beCalm } from '../e2e/cluster.ts';
@@ -48,6 +50,33 @@ async function ok(line: string, world = {}): Promise<string> {
 const failure = (pattern: RegExp) => ({ code: 1, stderr: expect.stringMatching(pattern) });
 const imageOf = (service: string) => ok(`service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} ${service}`);
 const state = async () => [await ok('image ls -q'), await ok('service ls -q'), await ok('network ls -q')];
+
+function git(line: string): string {
+  const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, encoding: 'utf8' };
+  return execFileSync('git', `-c user.name=test -c user.email=test@example.org ${line}`.split(' '), options);
+}
+
+const commit = () => ['add .', 'commit --allow-empty -m x', 'rev-parse HEAD'].map(git)[2].slice(0, 8);
+
+function initGit(): void {
+  write('.gitignore', 'calls\nbuilt\n*.tar');
+  git('init -qb main');
+}
+
+/** A world whose client `change` has altered. */
+const withClient = (change: (client: Client) => unknown) => ({
+  async createClient(endpoint) {
+    const client = createClient(endpoint);
+    change(client);
+    return client;
+  },
+});
+
+async function build(stack: string, layer: string, world = {}): Promise<string> {
+  prepare([dir, layer]);
+  await ok(`stack deploy -d --build ${stack}`, world);
+  return imageOf(`${stack}_web`);
+}
 
 beforeAll(async () => {
   dev = await DevHosts.up(3);
@@ -142,12 +171,6 @@ describe('stack deploy', () => {
 });
 
 describe('what runs is what was meant', () => {
-  async function build(stack: string, layer: string): Promise<string> {
-    prepare([dir, layer]);
-    await ok(`stack deploy -d --build ${stack}`);
-    return imageOf(`${stack}_web`);
-  }
-
   test('a rolled-back build returns only by the printed command, or when it is pushed again', async () => {
     compose({ web: { ...web, image: 'notes' }, worker: { image: 'notes' } });
     const [good, bad] = [await build('notes', 'good'), await build('notes', 'bad')];
@@ -179,12 +202,7 @@ describe('what runs is what was meant', () => {
   });
 
   test('the history shows the commit of each image, and a commit alone changes nothing', async () => {
-    const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, encoding: 'utf8' };
-    const git = (line: string) =>
-      execFileSync('git', `-c user.name=test -c user.email=test@example.org ${line}`.split(' '), options);
-    const commit = () => ['add .', 'commit --allow-empty -m x', 'rev-parse HEAD'].map(git)[2].slice(0, 8);
-    write('.gitignore', 'calls\nbuilt\n*.tar');
-    git('init -qb main');
+    initGit();
     await build('git', 'before any commit');
     expect(await ok('service history git_web')).not.toContain('COMMIT');
     const first = commit();
@@ -246,6 +264,152 @@ describe('what runs is what was meant', () => {
     await ok('service scale site_web=2');
     expect(await hints({ deploy: { replicas: 2 } })).toBe(false);
     expect(await hints({ deploy: { replicas: 2, update_config: { parallelism: 0 } } })).toBe(true);
+  });
+});
+
+describe("a build under a registry's name", () => {
+  const image = 'registry.example/team/notes';
+  const digestOf = (content: string) => `sha256:${hexOf(content)}`;
+  const registry = (answer: string | Error) =>
+    withClient(({ images }) => {
+      images.distribution = async () =>
+        typeof answer === 'string' ? { Descriptor: { digest: digestOf(answer) } } : Promise.reject(answer);
+    });
+  const [empty, down] = ['not_found', 'unavailable'].map((kind) => registry(new ClusterError(kind, 'no')));
+  beforeEach(() => compose({ web: { ...web, image } }));
+
+  test.each([
+    ['stale', registry('old')],
+    ['empty', empty],
+  ])('stays until the %s registry changes, also for a service that only names it', async (stack, unchanged) => {
+    const built = await build(stack, 'today', unchanged);
+    await ok(`stack diff ${stack}`, unchanged);
+    compose({ web: { ...web, image, environment: { V: '2' } }, worker: { image } });
+    expect(await ok(`stack deploy ${stack}`, unchanged)).not.toContain('WARNING');
+    expect(await ok(`stack deploy ${stack}`, down)).toMatch(/WARNING: .* keeps the build .* cannot be asked/);
+    await ok(`stack deploy --resolve-image never ${stack}`);
+    const images = async () => [await imageOf(`${stack}_web`), await imageOf(`${stack}_worker`)];
+    expect(await images()).toEqual([built, built]);
+    for (const content of ['new', 'old']) {
+      await ok(`stack deploy ${stack}`, registry(content));
+      expect(new Set(await images())).toEqual(new Set([`${image}:latest@${digestOf(content)}`]));
+    }
+  });
+
+  test('gives way with a warning if the registry could not be asked, until the same build records it', async () => {
+    await build('blind', 'today', down);
+    expect(await cli('stack diff blind', registry('old'))).toMatchObject(failure(/WARNING: blind_web .* may be older/));
+    await build('blind', 'today', registry('old'));
+    await ok('stack diff blind', registry('old'));
+  });
+
+  test("outlasts a rollback, is not another stack's, and gives way by the printed command", async () => {
+    const [good, now] = [await build('undone', 'good', registry('older')), registry('old')];
+    await build('undone', 'bad', now);
+    await ok('stack rollback -d undone');
+    const said = await ok('stack deploy undone', now);
+    expect(await imageOf('undone_web')).toBe(good);
+    await ok(`${/run: tscluster (.* undone_web)/.exec(said)[1].replaceAll("'", '')} -d`);
+    for (const stack of ['undone', 'apart']) {
+      await ok(`stack deploy ${stack}`, now);
+      expect(await imageOf(`${stack}_web`)).toContain(digestOf('old'));
+    }
+  });
+});
+
+describe('commits', () => {
+  beforeEach(initGit);
+
+  test('name a build in plans, errors and the Images page, and an ancestor gets a warning', async () => {
+    const [first] = [commit(), await build('named', 'one')];
+    const second = commit();
+    prepare([dir, 'two']);
+    const forward = await ok('stack deploy --build named');
+    expect([forward.includes(`commit: ${first} -> ${second}`), forward.includes('WARNING')]).toEqual([true, false]);
+    git(`reset -q --hard ${first}`);
+    prepare([dir, 'one']);
+    const plan = () => ok('stack deploy --build --dry-run named');
+    expect(await plan()).toContain(`named_web from commit ${second} back to its ancestor ${first}`);
+    for (const line of ['reflog expire --expire=now --all', 'prune']) git(line);
+    expect(await plan()).toContain(`from commit ${second}, which this checkout lacks`);
+    write('.git/shallow', git('rev-parse HEAD'));
+    expect(await plan()).not.toContain('WARNING');
+    expect(await ok('stack rollback named')).toContain(`as in revision 1, commit ${first}`);
+    const { stderr } = await cli('service update --timeout 1ms --update-monitor 1m named_web');
+    expect(stderr).toContain(`(named/web:latest, commit ${first})`);
+    const connected = vi.fn();
+    await ok('service ls', withClient(connected));
+    const { rows } = await lists.images(connected.mock.lastCall[0], { now: 0, measure: false });
+    const versions = rows.filter(({ name }) => name.startsWith('named/web')).map(({ cells }) => cells.Version);
+    expect(new Set(versions)).toEqual(new Set([`commit ${first}`, `commit ${second}`]));
+  });
+
+  /** Deploys a new build. `meanwhile` runs after the deploy has begun, and before its builder. */
+  function deploySlowly(stack: string, meanwhile: () => Promise<unknown>) {
+    const slow = withClient(({ nodes }) => {
+      vi.spyOn(nodes, 'list').mockImplementationOnce(async () => {
+        await meanwhile();
+        prepare([dir, 'slow']);
+        return nodes.list();
+      });
+    });
+    return cli(`stack deploy -d --build ${stack}`, slow);
+  }
+
+  async function deployCommit(stack: string, hash: string): Promise<void> {
+    git(`checkout -q ${hash}`);
+    await build(stack, hash);
+    git('checkout -q -');
+  }
+
+  test('a deploy that is overtaken stops before the push, and says who did what', async () => {
+    const [older, newer] = [commit(), commit()];
+    git(`checkout -q ${older}`);
+    for (const [meanwhile, deed] of [
+      [() => deployCommit('race', newer), `deployed commit ${newer}`],
+      [() => ok('service update -d --env-add A=1 race_web'), 'changed environment.A'],
+      [() => ok('service rollback -d race_web'), 'rolled it back'],
+    ]) {
+      const result = await deploySlowly('race', meanwhile);
+      expect(result).toMatchObject(failure(new RegExp(`race_web: socket\\S+ ${deed} `)));
+      expect(result.stderr + result.stdout).not.toMatch(/Pushing|Updating/);
+    }
+    const duringPush = withClient(({ images }) => {
+      vi.spyOn(images, 'push').mockImplementationOnce(async (...args) => {
+        await ok('service update -d --env-add B=1 race_web');
+        return images.push(...args);
+      });
+    });
+    expect(await cli('stack deploy --build race', duringPush)).toMatchObject(failure(/changed environment.B/));
+    await ok('stack deploy -d --build race');
+  });
+
+  test('scaling, a restart, an ancestor and a change that the file has too overtake no deploy', async () => {
+    const release = (V: string, cache = {}) => {
+      compose({ web, db: { image: 'db', environment: { V } }, cache: { image: 'cache', ...cache } });
+      return commit();
+    };
+    release('1');
+    await build('calm', 'first');
+    const [ancestor] = [release('2'), release('3', { environment: { A: '1' } })];
+    const { code, stderr } = await deploySlowly('calm', async () => {
+      await deployCommit('calm', ancestor);
+      for (const line of ['scale -d calm_web=2', 'restart -d calm_web', 'update -d --env-add A=1 calm_cache'])
+        await ok(`service ${line}`);
+    });
+    expect(code, stderr).toBe(0);
+  });
+
+  test('an automatic rollback overtakes no deploy', async () => {
+    compose({ web: { ...web, deploy: { update_config: { monitor: '10ms', failure_action: 'rollback' } } } });
+    await ok('stack deploy --build auto');
+    await ok(
+      'service update -d --constraint-add node.labels.a==b --label-add tscluster.update.progress-deadline=2s auto_web',
+    );
+    const { code, stderr } = await deploySlowly('auto', () =>
+      expect.poll(() => ok('service history auto_web')).toContain('rollback, '),
+    );
+    expect(code, stderr).toBe(0);
   });
 });
 
@@ -332,6 +496,10 @@ describe('/v2/', () => {
     expect(await begin(`?digest=${digestOf('x')}`, 'x', { 'content-encoding': 'gzip' })).toMatchObject({ status: 400 });
     for (const layer of [listed('absent'), listed('layer', 4)])
       expect(await put(manifest(layer))).toMatchObject(refusal(400, 'MANIFEST_BLOB_UNKNOWN'));
+    expect(await put(good, `${tag}?standsFor=A`)).toMatchObject(refusal(400, 'NAME_INVALID'));
+    expect(await put(good, `${tag}?standsFor=a.example/b&registryDigest=1`)).toMatchObject(
+      refusal(400, 'DIGEST_INVALID'),
+    );
     expect(await put('{')).toMatchObject(refusal(400, 'MANIFEST_INVALID'));
     expect(await put(good.padEnd(9_000_000))).toMatchObject(refusal(413, 'MANIFEST_INVALID'));
     for (const path of ['/v2/a/B/manifests/1', '/v2/a/manifests/-1', '/v2/a%0A/blobs/uploads/x'])

@@ -1,4 +1,6 @@
 /** Docker's clients see each image once, however many nodes have it. */
+
+import { defined } from '../../lib/defined.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import type { ImageDetails, ImageList, StoredImage } from '../../model/messages/image.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -41,7 +43,10 @@ export function withKept(list: ImageList, rows: readonly ClusterImageRow[]): Ima
       .filter(({ name }) => !listed.has(name)),
   );
   const kept = new Map(
-    rows.map(({ digest, origin, holders, managers }) => [digest, { kept: { origin, holders, managers } }]),
+    rows.map(({ digest, origin, holders, managers, commit }) => [
+      digest,
+      { kept: defined({ origin, holders, managers, commit }) },
+    ]),
   );
   return { ...list, images: [...list.images, ...others].map((image) => ({ ...image, ...kept.get(imageIdOf(image)) })) };
 }

@@ -48,9 +48,9 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, { ...inspected, ...masked });
   });
 
-  app.get('/tscluster/cluster-images', async (_request, reply) => {
+  app.get('/tscluster/cluster-images', async (request, reply) => {
     manager(context).assertFresh();
-    return respond.json(reply, await manager(context).images.list());
+    return respond.json(reply, await manager(context).images.list(param(request, 'origin') === 'pushed'));
   });
 
   app.delete('/images/*', async (request, reply) => {

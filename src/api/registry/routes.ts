@@ -6,7 +6,11 @@ import type { IncomingMessage } from 'node:http';
 import { finished, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, isKind, messageOf, toClusterError } from '../../lib/errors.ts';
+import { isDigest } from '../../model/blob-store.ts';
+import type { RegistryTag } from '../../model/image.ts';
+import { hasRegistryHost, tagOf } from '../../model/image-pin.ts';
 import { type ClusterImages, manifestBytesMax, PushError } from '../../model/messages/cluster-images.ts';
 import { parseImageReference } from '../../model/values/image-reference.ts';
 import { callerOf } from '../access/rights.ts';
@@ -168,6 +172,15 @@ async function listTags({ images, request, repository }: Asked): Promise<Answer>
   return { status: 200, headers: hasMore ? { ...json, link } : json, body };
 }
 
+/** Reads an extension: the name that a build stands for, and what its registry has there. */
+function readRegistryTag(request: FastifyRequest): RegistryTag | undefined {
+  const [name, digest] = [param(request, 'standsFor'), param(request, 'registryDigest')];
+  if (name === '') return undefined;
+  if (digest !== '' && !isDigest(digest)) throw new PushError('DIGEST_INVALID', 'registryDigest is no sha256 digest');
+  if (!hasRegistryHost(name)) throw new PushError('NAME_INVALID', "standsFor is no image name with a registry's host");
+  return { name: tagOf(name), digest };
+}
+
 async function putManifest({ images, request, repository, reference, by }: Asked): Promise<Answer> {
   const parts: Buffer[] = [];
   let size = 0;
@@ -178,7 +191,8 @@ async function putManifest({ images, request, repository, reference, by }: Asked
     parts.push(part);
   }
   const manifest = { mediaType: request.headers['content-type']?.split(';')[0] ?? '', body: Buffer.concat(parts) };
-  const { digest, warning } = await images.putManifest({ repository, reference }, manifest, by);
+  const name = defined({ repository, reference, standsFor: readRegistryTag(request) });
+  const { digest, warning } = await images.putManifest(name, manifest, by);
   // Not 503: Docker shows the reason of a 4xx only, and this one says that a retry may succeed.
   if (warning !== undefined) return refusal(429, 'UNAVAILABLE', warning);
   return {

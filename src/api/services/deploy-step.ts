@@ -11,7 +11,14 @@ export const secretChange = object<SecretChange>(
   { zero: { Before: '', After: '' } },
 );
 const stepRules = object<DeployStep>(
-  { Number: unsigned, Step: unsigned, Next: string, Removed: list(string), RouteSecrets: list(secretChange) },
+  {
+    Number: unsigned,
+    Step: unsigned,
+    Next: string,
+    Removed: list(string),
+    RouteSecrets: list(secretChange),
+    Commit: string,
+  },
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
 
@@ -24,7 +31,7 @@ export function deployStep(request: FastifyRequest): { readonly step?: DeploySte
   for (const name of [step.Next, ...step.Removed].filter(Boolean)) checkName(name);
   if ((step.RouteSecrets?.length ?? 0) > secretChangesMax) throw invalid(`step: at most ${secretChangesMax} secrets`);
   const commit = param(request, 'commit');
-  if (commit === '') return { step };
-  if (!/^[0-9a-f]{40,64}(-dirty)?$/.test(commit)) throw invalid('commit: give a full hash, with or without "-dirty"');
-  return { step, commit };
+  if ([commit || undefined, step.Commit].some((one) => one !== undefined && !/^[0-9a-f]{40,64}(-dirty)?$/.test(one)))
+    throw invalid('commit: give a full hash, with or without "-dirty"');
+  return commit === '' ? { step } : { step, commit };
 }

@@ -3,11 +3,14 @@
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
+import { digestIn, imageIn } from '../../model/image-pin.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ApiRevision } from '../../model/messages/api-types.ts';
 import type { Service } from '../../model/objects.ts';
 import { currentRevision, findBuild, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { listCommits } from '../../tasks/cluster-images.ts';
 import { findMigrationWait } from '../../tasks/migration.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
@@ -48,8 +51,17 @@ function history(view: ClusterView, service: Service): readonly ApiRevision[] {
     Since: time(revision.since),
     Spec: convertServiceSpec(maskServiceSpec(withPresentNetworks(view, service.id, revision.spec))),
     ...defined({ By: revision.by, Outcome: revision.outcome, IsRollback: revision.isRollback }),
-    ...defined({ Commit: findBuild(service, revision)?.commit }),
+    ...defined({
+      Commit: findBuild(service, revision)?.commit ?? findForeignCommit(view, revision.spec),
+      DeployedFrom: revision.deployedFrom,
+    }),
   }));
+}
+
+/** Finds the commit of an image that was built for another service. */
+function findForeignCommit(view: ClusterView, spec: ServiceSpec): string | undefined {
+  const image = view.get('image', digestIn(imageIn(spec)) ?? '');
+  return image && listCommits(view).get(image.id);
 }
 
 function count(text: string, what: string): number {

@@ -2,6 +2,7 @@
 import type { ApiRevision, ApiService, ApiTask, Client } from '../../client/index.ts';
 import { problemsIn } from '../../legacy/answers.ts';
 import { plural, printable } from '../../lib/text.ts';
+import { appendCommit } from '../../live/update-text.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
 import { isJobSpec } from '../../model/job.ts';
@@ -76,10 +77,12 @@ function runningText(tasks: readonly ApiTask[], history: readonly ApiRevision[])
   const counts = new Map<string, number>();
   for (const { Spec, Status, DesiredState } of tasks) {
     if (Status.State !== 'running' || DesiredState !== 'running') continue;
-    const number = history.find((one) => sameTaskSpec(one.Spec.TaskTemplate, Spec))?.Revision;
-    const text = `${number === undefined ? 'an old revision' : `revision ${number}`} (${imageWithoutDigest(Spec.ContainerSpec.Image)})`;
+    const { Revision: number, Commit } = history.find((one) => sameTaskSpec(one.Spec.TaskTemplate, Spec)) ?? {};
+    const image = appendCommit(imageWithoutDigest(Spec.ContainerSpec.Image), Commit);
+    const text = `${number === undefined ? 'an old revision' : `revision ${number}`} (${image})`;
     counts.set(text, (counts.get(text) ?? 0) + 1);
   }
-  if (counts.size === 0) return `is at revision ${history[0]?.Revision}, and no task runs`;
+  if (counts.size === 0)
+    return `is at ${appendCommit(`revision ${history[0]?.Revision}`, history[0]?.Commit)}, and no task runs`;
   return `now runs ${[...counts].map(([text, count]) => `${text} in ${plural(count, 'task')}`).join(' and ')}`;
 }

@@ -53,7 +53,7 @@ function columns(now: number): readonly Column<Row>[] {
     column('Current', 'CURRENT', (row) => (row.isCurrent ? '*' : '')),
     column('By', 'BY', (row) => row.By ?? ''),
     column('Outcome', 'OUTCOME', outcomeText),
-    column('Commit', 'COMMIT', shortenCommit),
+    column('Commit', 'COMMIT', (row) => shortenCommit(row.Commit)),
     column('Changes', 'CHANGES', (row) => row.changes.join('; ')),
   ];
 }

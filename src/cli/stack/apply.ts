@@ -75,7 +75,7 @@ export async function applyOperations(
 
 /** Numbers the writes. A deploy that completes or repeats the last one counts as that one. */
 function stepsOf(
-  { operations, repeated }: Deploy,
+  { operations, repeated, commits }: Deploy,
   services: readonly ServiceOperation[],
   secrets: readonly SecretChange[],
 ): ReadonlyMap<Operation, DeployStep> {
@@ -100,6 +100,7 @@ function stepsOf(
         Removed: removed.slice(0, removedNamesMax),
         ...(secrets.length > 0 && { RouteSecrets: secrets }),
       };
+  const [firstCommit] = commits?.values() ?? [];
   return new Map(
     writes.map((one, at) => [
       one,
@@ -108,7 +109,7 @@ function stepsOf(
         Step: start.Step + at + 1,
         Removed: start.Removed,
         Next: writes[at + 1]?.name ?? '',
-        ...defined({ RouteSecrets: start.RouteSecrets }),
+        ...defined({ RouteSecrets: start.RouteSecrets, Commit: commits?.get(one.name) ?? firstCommit }),
       },
     ]),
   );

@@ -5,20 +5,24 @@ import { scratchFile } from '../../client/archive-files.ts';
 import { placementPlatform } from '../../client/image.ts';
 import { joinPlatforms, type LocalImage, readImages } from '../../client/image-archive.ts';
 import type { ApiNode } from '../../client/index.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { withImage } from '../../model/image-pin.ts';
+import type { RegistryTag } from '../../model/image.ts';
+import { hasRegistryHost, withImage } from '../../model/image-pin.ts';
 import { constraintsMatch, type NodeFacts } from '../../model/values/constraint.ts';
-import { parseImageReference } from '../../model/values/image-reference.ts';
 import { canonicalArchitecture } from '../../model/values/platform.ts';
 import { type Build, planBuilds } from '../../stack/index.ts';
 import type { Notice } from '../../stack/notices.ts';
 import type { Context, Output } from '../context.ts';
 import { manifestName, sendImage } from '../image/send.ts';
+import { registryAuth } from '../service/registry-auth.ts';
 import { findExposedSecrets } from './build-context.ts';
 import { orderBuilds } from './build-order.ts';
 import { type Builder, buildImage, findBuilder, flagOf } from './builder.ts';
 import { readCommit } from './git.ts';
-import { type PlanOptions, planDeploy, type StackSource } from './plan.ts';
+import { readHistories, refuseIfOvertaken } from './overtaking.ts';
+import { type Deploy, inBatches, type PlanOptions, planDeploy, type StackSource } from './plan.ts';
+import { askRegistry } from './registry-builds.ts';
 
 export interface BuildOptions extends PlanOptions {
   readonly builder?: Builder['name'];
@@ -30,23 +34,31 @@ type Pin = Pick<LocalImage, 'digest' | 'platforms'>;
 
 const unbuilt: Pin = { digest: `sha256:${'0'.repeat(64)}`, platforms: [] };
 
-/** Returns the stack with its images pinned, and adds to `notices`. A dry run sends nothing. */
+interface Built {
+  /** With its images pinned. */
+  readonly source: StackSource;
+  readonly planned: Deploy;
+}
+
+/** Builds, pushes and plans, and adds to `notices`. A dry run sends nothing. */
 export async function buildStack(
   ctx: Context,
   source: StackSource,
   options: BuildOptions,
   notices: Notice[],
-): Promise<StackSource> {
+): Promise<Built> {
   const builds = planBuilds(source.stack, source.loaded);
-  if (builds.length === 0) return source;
+  if (builds.length === 0) return { source, planned: await planDeploy(ctx, source, options) };
   const client = await ctx.client();
   // A build may take minutes: what would stop the deploy is found first.
   const draft = pinned(source, new Map(builds.map((build) => [build, unbuilt])));
   await planDeploy(ctx, draft, { ...options, resolveImage: 'never', withRegistryAuth: false });
   await client.images.checkPush();
+  const histories = await readHistories(ctx, source.stack);
   const [builder, nodes] = await Promise.all([findBuilder(ctx.env, options.builder), client.nodes.list()]);
   for (const build of builds) notices.push(...(await findExposedSecrets(source.loaded.file, build, builder)));
   const commits = await readCommits(ctx, source, builds);
+  const tags = await askRegistries(ctx, builds, options);
   const progress = options.quiet === true ? undefined : ctx.stderr;
   const archives: FileHandle[] = [];
   try {
@@ -62,16 +74,37 @@ export async function buildStack(
     const images = new Map<Build, LocalImage>();
     for (const [build, wanted] of platforms)
       images.set(build, joinPlatforms(wanted.flatMap((platform) => made.get(`${build.image} ${platform}`) ?? [])));
-    for (const [build, image] of options.dryRun === true ? [] : images) {
-      // A name in the cluster would hide the registry's image from every later deploy.
-      const hasHost = build.image.startsWith(`${parseImageReference(build.image).registry}/`);
-      const name = { ...manifestName(build.image), ...(hasHost && { reference: image.digest }) };
-      await sendImage(ctx, image, name, progress === undefined);
+    const built = { ...pinned(source, images), commits };
+    const plan = () => planDeploy(ctx, built, options);
+    if (options.dryRun === true) return { source: built, planned: await plan() };
+    // A push moves the image's name, which the next deploy without a build follows.
+    await refuseIfOvertaken(ctx, built, histories, plan);
+    for (const [build, image] of images) {
+      const unnamed = hasRegistryHost(build.image) && defined({ reference: image.digest, standsFor: tags.get(build) });
+      await sendImage(ctx, image, { ...manifestName(build.image), ...unnamed }, progress === undefined);
     }
-    return { ...pinned(source, images), commits };
+    const planned = await plan();
+    // A push may take minutes too.
+    await refuseIfOvertaken(ctx, built, histories, async () => planned);
+    return { source: built, planned };
   } finally {
     await Promise.all(archives.map((archive) => archive.close()));
   }
+}
+
+/** Asks what registries have under the names of the builds: see `registry-builds.ts`. */
+async function askRegistries(
+  ctx: Context,
+  builds: readonly Build[],
+  { dryRun, resolveImage, withRegistryAuth }: BuildOptions,
+): Promise<ReadonlyMap<Build, RegistryTag | undefined>> {
+  if (dryRun === true || resolveImage === 'never') return new Map();
+  const hosted = builds.filter(({ image }) => hasRegistryHost(image));
+  const answers = await inBatches(hosted, async (build) => {
+    const auth = withRegistryAuth === true ? await registryAuth(ctx, build.image) : undefined;
+    return [build, await askRegistry(await ctx.client(), build.image, auth)] as const;
+  });
+  return new Map(answers);
 }
 
 async function readCommits(

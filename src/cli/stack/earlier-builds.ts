@@ -5,10 +5,10 @@ import { shellWord } from '../../client/ssh-login.ts';
 import { isKind } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
-import { digestIn, keepingPin, tagOf, withImage } from '../../model/image-pin.ts';
+import { shortenCommit } from '../../live/update-text.ts';
+import { digestIn, imageIn, keepingPin, tagOf, withImage } from '../../model/image-pin.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { stackLabel } from '../../model/service-labels.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
 import type { ServicePlan } from '../../stack/convert.ts';
 import type { StackFile } from '../../stack/document.ts';
 import type { Notice } from '../../stack/notices.ts';
@@ -26,6 +26,7 @@ export async function chooseBuilds(
   file: StackFile,
   resolved: readonly ServicePlan[],
   present: readonly ApiService[],
+  listPushed: ListPushed,
 ): Promise<readonly Choice[]> {
   // A worker often names the image that another service builds.
   const built = resolved
@@ -37,7 +38,7 @@ export async function chooseBuilds(
     digestIn(file.services[key]?.image ?? '') === undefined &&
     !present.some(({ Spec }) => Spec.Name === spec.Name && imageIn(Spec) === imageIn(spec));
   if (!resolved.some(changesBuild)) return resolved;
-  const [images, all] = await Promise.all([listImages(client), client.services.list()]);
+  const [images, all] = await Promise.all([listPushed(), client.services.list()]);
   return resolved.map((service) => {
     const image = imageIn(service.spec);
     const pushed = images.find(
@@ -59,20 +60,29 @@ function chooseBuild(service: ServicePlan, pushed: ClusterImageRow, all: readonl
   const kept = keepingPin(withImage(spec, name), existing?.Spec);
   // To push it again is to ask for it, unless that push may have been for another stack.
   if (kept !== undefined && undone !== undefined && (pushed.storedAt <= undone.At || others.length > 0)) {
-    const text = `${spec.Name} keeps its image, because it was rolled back from the last build of ${name}. To take that build, run: tscluster service update --image ${shellWord(imageIn(spec))} ${spec.Name}`;
+    const text = `${spec.Name} keeps its image, because it was rolled back from the last build of ${describeBuild(name, pushed)}. To take that build, run: tscluster service update --image ${shellWord(imageIn(spec))} ${spec.Name}`;
     return { ...service, spec: kept, notice: { kind: 'rolled-back', text: printable(text), services: [key] } };
   }
   if (others.length === 0 || others.length < stacks.length) return service;
-  const text = `${spec.Name} takes the build of ${name} that was deployed to the stack ${listed(others)}. To keep stacks apart, remove "image" or give each its own, and deploy with --build`;
+  const text = `${spec.Name} takes the build of ${describeBuild(name, pushed)} that was deployed to the stack ${listed(others)}. To keep stacks apart, remove "image" or give each its own, and deploy with --build`;
   return { ...service, notice: { kind: 'foreign-build', text: printable(text), services: [key] } };
 }
 
-/** The first releases store no images. */
-function listImages(client: Client): Promise<readonly ClusterImageRow[]> {
-  return client.images.listKept().catch((error: unknown) => {
-    if (isKind(error, 'not_found') || isKind(error, 'unimplemented')) return [];
-    throw error;
-  });
+export function describeBuild(name: string, { commit }: ClusterImageRow): string {
+  return commit === undefined ? name : `${name} (commit ${shortenCommit(commit)})`;
 }
 
-const imageIn = (spec: ServiceSpec): string => spec.TaskTemplate.ContainerSpec.Image;
+export type ListPushed = () => Promise<readonly ClusterImageRow[]>;
+
+/** Returns a function that reads the pushed images once, when a plan first needs them. */
+export function cachePushedImages(client: Client): ListPushed {
+  let rows: Promise<readonly ClusterImageRow[]> | undefined;
+  return async () => {
+    rows ??= client.images.listKept('pushed').catch((error: unknown) => {
+      // The first releases store no images.
+      if (isKind(error, 'not_found') || isKind(error, 'unimplemented')) return [];
+      throw error;
+    });
+    return (await rows).filter(({ origin }) => origin === 'pushed');
+  };
+}

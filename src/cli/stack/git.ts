@@ -54,6 +54,57 @@ export async function readCommit(folder: string, env: World['env']): Promise<str
   }
 }
 
+export function hashOf(commit: string): string {
+  return commit.replace(/-dirty$/, '');
+}
+
+/** Whether the checkout of one of these folders knows that `older` came before `newer`. */
+export async function isAncestor(
+  folders: readonly string[],
+  older: string,
+  newer: string,
+  env: World['env'],
+): Promise<boolean> {
+  if (hashOf(older) === hashOf(newer)) return false;
+  for (const checkout of listCheckouts(folders))
+    if (await askOfCommits(checkout, ['merge-base', '--is-ancestor'], [older, newer], env)) return true;
+  return false;
+}
+
+/** Whether the checkout that has `own` lacks `other`. A shallow one, as in CI, says nothing. */
+export async function lacksCommit(
+  folders: readonly string[],
+  other: string,
+  own: string,
+  env: World['env'],
+): Promise<boolean> {
+  for (const checkout of listCheckouts(folders)) {
+    if (!(await askOfCommits(checkout, ['cat-file', '-e'], [own], env))) continue;
+    const shallow = await runGit(checkout, ['rev-parse', '--is-shallow-repository'], env).catch(() => '');
+    return shallow.trim() === 'false' && !(await askOfCommits(checkout, ['cat-file', '-e'], [other], env));
+  }
+  return false;
+}
+
+function listCheckouts(folders: readonly string[]): ReadonlySet<string> {
+  return new Set(folders.filter((folder) => existsSync(`${folder}/.`)).flatMap((folder) => checkoutOf(folder) ?? []));
+}
+
+/** Whether git says yes. The commits come from the cluster, so none may pass for an option. */
+async function askOfCommits(
+  folder: string,
+  args: readonly string[],
+  commits: readonly string[],
+  env: World['env'],
+): Promise<boolean> {
+  const hashes = commits.map(hashOf);
+  if (!hashes.every((hash) => /^[0-9a-f]+$/.test(hash))) return false;
+  return runGit(folder, [...args, ...hashes], env).then(
+    () => true,
+    () => false,
+  );
+}
+
 async function runGit(folder: string, args: readonly string[], env: World['env']): Promise<string> {
   // In a hook these are set, and relative to another folder.
   const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...rest } = env;

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { pinImage, withDefaultTag } from '../../client/image.ts';
 import type { ApiService, Client, Filters } from '../../client/index.ts';
 import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
-import { withImage } from '../../model/image-pin.ts';
+import { imageIn, withImage } from '../../model/image-pin.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
 import type { PlanRequest, PlanResult } from '../../model/messages/control.ts';
 import { stackLabel } from '../../model/service-labels.ts';
@@ -30,8 +30,10 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { progressOf } from '../service/converge.ts';
 import { registryAuth } from '../service/registry-auth.ts';
-import { type Choice, chooseBuilds } from './earlier-builds.ts';
+import { type CommitChange, findCommitChange } from './commits.ts';
+import { type Choice, cachePushedImages, chooseBuilds, type ListPushed } from './earlier-builds.ts';
 import { addFileOption, type FileOptions } from './load.ts';
+import { askRegistry, chooseBuildOrRegistry } from './registry-builds.ts';
 
 export interface PlanOptions extends FileOptions {
   readonly build?: boolean;
@@ -67,6 +69,7 @@ export interface Deploy {
   readonly mounts?: ReadonlyMap<string, readonly PlannedMount[] | undefined>;
   readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
   readonly commits?: ReadonlyMap<string, string> | undefined;
+  readonly commitChanges?: ReadonlyMap<string, CommitChange>;
   /** About the cluster, and the images that it has chosen. */
   readonly notices?: readonly Notice[];
 }
@@ -96,6 +99,7 @@ export async function planDeploy(
   for (const { spec } of options.withRegistryAuth === true ? plan.services : []) {
     logins.set(spec.Name, await registryAuth(ctx, spec.TaskTemplate.ContainerSpec.Image));
   }
+  const listPushed = cachePushedImages(client);
   const pinned = await inBatches(plan.services, async (service) => {
     const running = services.find(({ Spec }) => Spec.Name === service.spec.Name)?.Spec;
     if (options.build !== true && !loaded.file.services[service.key]?.image) {
@@ -103,10 +107,15 @@ export async function planDeploy(
       throw loaded.located(new PathError(['services', service.key], ` ${refusals.noImage()}`));
     }
     const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
-    return { ...service, spec: await resolved(ctx, service.spec, how) };
+    // With `changed`, an unchanged image keeps its digest.
+    if (running?.Labels[imageLabel] === imageIn(service.spec) && how.when !== 'always')
+      return { ...service, spec: withImageOf(running, service.spec) };
+    const ask = how.when === 'never' ? undefined : (image: string) => askRegistry(client, image, how.auth);
+    const resolve = () => resolved(ctx, service.spec, how);
+    return chooseBuildOrRegistry(service, { present: services, listPushed, ask, resolve });
   });
   const chosen: readonly Choice[] =
-    options.build === true ? pinned : await chooseBuilds(client, loaded.file, pinned, services);
+    options.build === true ? pinned : await chooseBuilds(client, loaded.file, pinned, services, listPushed);
   const present = {
     ...known,
     networks: [...external, ...known.networks],
@@ -116,18 +125,33 @@ export async function planDeploy(
   };
   const operations = operationsOf({ ...plan, services: chosen }, present, options.prune === true);
   const checked = await check(requestOf(operations));
-  const byHand = new Map<string, readonly FieldChange[]>();
-  const repeated = new Set<string>();
-  const changed = operations.filter((one) => one.kind === 'service').filter(({ action }) => action === 'changed');
-  await inBatches(changed, async (one) => {
-    if (one.existing?.TsCluster?.Deployed === undefined) return;
-    const history = await client.services.history(one.existing.ID);
-    if (isRepeat(one.existing, history, one.spec)) repeated.add(one.name);
-    byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
-  });
+  const past = await compareWithHistories(client, operations, { known, commits, listPushed });
   const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
   const notices = [...cautions, ...chosen.flatMap(({ notice }) => notice ?? [])];
-  return { operations, checked, mounts, logins, byHand, repeated, commits, notices };
+  return { operations, checked, mounts, logins, ...past, commits, notices };
+}
+
+/** Finds out what the earlier revisions of each written service say about its change. */
+async function compareWithHistories(
+  client: Client,
+  operations: readonly Operation[],
+  { known, commits, listPushed }: { known: Referenced; commits: Deploy['commits']; listPushed: ListPushed },
+): Promise<Pick<Deploy, 'byHand' | 'repeated' | 'commitChanges'>> {
+  const byHand = new Map<string, readonly FieldChange[]>();
+  const repeated = new Set<string>();
+  const written = operations
+    .filter((one) => one.kind === 'service')
+    .filter(({ action }) => action === 'changed' || action === 'new');
+  const changes = await inBatches(written, async (one) => {
+    const { name, existing } = one;
+    const isKnown = existing?.TsCluster?.Deployed !== undefined;
+    const history = isKnown ? await client.services.history(existing.ID) : [];
+    if (isKnown && isRepeat(existing, history, one.spec)) repeated.add(name);
+    if (isKnown) byHand.set(name, madeByHand(existing, history, networkNames(known.networks)));
+    const change = await findCommitChange(one, history, commits?.get(name), listPushed);
+    return change === undefined ? [] : [[name, change] as const];
+  });
+  return { byHand, repeated, commitChanges: new Map(changes.flat()) };
 }
 
 export async function readReferenced(client: Client): Promise<Referenced> {
@@ -141,7 +165,7 @@ export async function readReferenced(client: Client): Promise<Referenced> {
 
 const lookupsMax = 10;
 
-async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>): Promise<readonly R[]> {
+export async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>): Promise<readonly R[]> {
   const results: R[] = [];
   for (let at = 0; at < items.length; at += lookupsMax) {
     results.push(...(await Promise.all(items.slice(at, at + lookupsMax).map(act))));
@@ -175,14 +199,13 @@ async function ended(
   };
 }
 
-/** Pins the tag to a digest. With `changed`, an unchanged image keeps its own. */
+/** Pins the tag to a digest. */
 async function resolved(
   ctx: Context,
   spec: ServiceSpec,
   { running, when, auth }: { running: ServiceSpec | undefined; when: string; auth: string | undefined },
 ): Promise<ServiceSpec> {
   const written = spec.TaskTemplate.ContainerSpec.Image;
-  if (running?.Labels[imageLabel] === written && when !== 'always') return withImageOf(running, spec);
   const tagged = withImage(spec, withDefaultTag(written));
   if (when === 'never') return tagged;
   return pinImage(await ctx.client(), tagged, (text) => ctx.stderr.write(text), auth, running);

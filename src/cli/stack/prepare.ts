@@ -7,6 +7,7 @@ import { networkNames } from '../../stack/operations.ts';
 import type { Context } from '../context.ts';
 import { getWidth } from '../output/screen.ts';
 import { type BuildOptions, buildStack } from './build.ts';
+import { warnOfAncestors } from './commits.ts';
 import { findImageVolumes } from './image-volumes.ts';
 import { changesOf, leaderNotices } from './notices.ts';
 import { type Deploy, planDeploy, type StackSource } from './plan.ts';
@@ -27,9 +28,11 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
   const notices: Notice[] = [];
   try {
     const read = await readStack(ctx, stack, options, notices);
-    const source = options.build === true ? await buildStack(ctx, read, options, notices) : read;
-    const planned = await planDeploy(ctx, source, options);
-    notices.push(...(planned.notices ?? []));
+    const { source, planned } =
+      options.build === true
+        ? await buildStack(ctx, read, options, notices)
+        : { source: read, planned: await planDeploy(ctx, read, options) };
+    notices.push(...(planned.notices ?? []), ...(await warnOfAncestors(ctx, source.loaded, planned.commitChanges)));
     const [saved, foreign, anonymous] = await Promise.all([
       findSavedVolumes(ctx, planned),
       foreignNotices(ctx, source, planned),

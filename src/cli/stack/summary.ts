@@ -3,6 +3,7 @@
 import { problemsIn } from '../../legacy/answers.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
+import { shortenCommit } from '../../live/update-text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
 import { makeWay, outlineProblem } from '../../model/outline.ts';
 import type { Problem } from '../../model/problem.ts';
@@ -11,6 +12,7 @@ import { changeText, type FieldChange } from '../../model/spec-diff.ts';
 import type { PlannedMount } from '../../stack/convert.ts';
 import type { Operation } from '../../stack/operations.ts';
 import { renderWays } from '../output/problems.ts';
+import type { CommitChange } from './commits.ts';
 import type { Deploy } from './plan.ts';
 
 export interface Entry {
@@ -18,6 +20,7 @@ export interface Entry {
   readonly Name: string;
   readonly Action: Operation['action'];
   readonly Changes: readonly (FieldChange & { readonly ByHand: boolean })[];
+  readonly Commit?: CommitChange;
   readonly Note?: string;
   readonly Mounts?: readonly PlannedMount[];
   /** From this deploy on, its tasks wait for the node that has their volume. */
@@ -29,7 +32,7 @@ export interface Entry {
 
 /** `warnings`: those that the leader does not give, by the name of a service. */
 export function summaryOf(
-  { operations, checked, byHand, mounts }: Deploy,
+  { operations, checked, byHand, mounts, commitChanges }: Deploy,
   warnings?: ReadonlyMap<string, readonly string[]>,
 ): readonly Entry[] {
   const shown = operations.filter((one) => !(one.kind === 'service' && one.isInterim));
@@ -49,6 +52,7 @@ export function summaryOf(
         ByHand: edits.some(({ Field, New }) => Field === change.Field && New === change.Old),
       })),
       ...defined({
+        Commit: kind === 'service' ? commitChanges?.get(name) : undefined,
         Note: note ?? rolls,
         GetsOwnVolume: result?.kinds?.includes('tied') || undefined,
         Tasks: result?.forecast,
@@ -99,8 +103,16 @@ function textOf(lines: readonly string[]): string {
   return lines.map((line) => `${printable(line)}\n`).join('');
 }
 
-function detailLines({ Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = [] }: Entry, width?: number): string[] {
+function describeCommits({ Old, New }: CommitChange): string {
+  return `commit: ${Old === undefined ? '' : `${shortenCommit(Old)} -> `}${shortenCommit(New) || '(unknown)'}`;
+}
+
+function detailLines(
+  { Commit, Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = [] }: Entry,
+  width?: number,
+): string[] {
   return [
+    ...(Commit === undefined ? [] : [`    ${describeCommits(Commit)}`]),
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
     ...(GetsOwnVolume

@@ -2,6 +2,7 @@
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
+import { appendCommit } from '../../live/update-text.ts';
 import { keepingReplicas } from '../../model/autoscale.ts';
 import type { ApiNetwork } from '../../model/messages/api-types.ts';
 import { modeBefore } from '../../model/revisions.ts';
@@ -114,7 +115,7 @@ async function wayBack(
     keepingReplicas({ ...earlier.Spec, Mode: modeBefore(record, Spec.Mode) }, Spec),
     networks,
   );
-  return { ...operation, existing, note: `as in revision ${earlier.Revision}` };
+  return { ...operation, existing, note: appendCommit(`as in revision ${earlier.Revision}`, earlier.Commit) };
 }
 
 async function undo(client: Client, { name, spec, isInterim, existing }: ServiceOperation): Promise<unknown> {

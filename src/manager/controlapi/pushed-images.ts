@@ -14,7 +14,7 @@ const namesMax = 100;
 /** By store. Two new images share no object, so no conflict keeps them from taking one name. */
 const recording = new SerialQueues<ClusterView>();
 
-export const recordImage: Handler<'image.record'> = ({ store }, { image, repository, names, nodeId }) =>
+export const recordImage: Handler<'image.record'> = ({ store }, { image, repository, names, nodeId, standsFor }) =>
   recording.run(store.view, () =>
     store.transact((tx) => {
       for (const other of [...tx.list('image')]) {
@@ -23,7 +23,13 @@ export const recordImage: Handler<'image.record'> = ({ store }, { image, reposit
           tx.update('image', { ...other, names: left, renamedAt: tx.now });
       }
       const known = tx.get('image', image.id);
-      const pushed = { repository, pushedAt: tx.now, names: [...new Set([...(known?.names ?? []), ...names])] };
+      const otherTags = known?.standsFor?.filter(({ name }) => name !== standsFor?.name) ?? [];
+      const pushed = {
+        repository,
+        pushedAt: tx.now,
+        names: [...new Set([...(known?.names ?? []), ...names])],
+        ...(standsFor && { standsFor: [...otherTags, standsFor].slice(-namesMax) }),
+      };
       if (pushed.names.length > namesMax) throw tooMany(`this image has ${namesMax} names`);
       if (known === undefined) {
         if (tx.count('image') >= pushedMax) throw tooMany(`the cluster has ${pushedMax} pushed images`);

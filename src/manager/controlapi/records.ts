@@ -22,7 +22,8 @@ export function recorded(draft: Draft, before: Service | undefined, { by, step }
   const Before = before?.deployed?.Number === step?.Number ? before?.deployed?.Before : before && pointOf(before);
   return {
     ...(before && step && followsInterim(before, step) ? withPreviousOf(before, draft) : draft),
-    ...(isRevised && by !== undefined && { author: { revision: After.Revision, name: by } }),
+    ...(isRevised &&
+      by !== undefined && { author: defined({ revision: After.Revision, name: by, commit: step?.Commit }) }),
     ...(step && { deployed: { ...step, At: now, After, ...(Before && { Before }) } }),
   };
 }

@@ -1,6 +1,7 @@
 /** The images of one manager, whether it leads or not: `design/images.md`. */
 
 import { createHash } from 'node:crypto';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
 import { isDigest } from '../../model/blob-store.ts';
@@ -108,8 +109,8 @@ export class ManagerImages implements ClusterImages {
     stream.send({ kind: 'copies', copies: this.#copies.list() });
   }
 
-  list(): Promise<readonly ClusterImageRow[]> {
-    return listImages(this.#options, this.#copies.list());
+  list(onlyPushed = false): Promise<readonly ClusterImageRow[]> {
+    return listImages(this.#options, this.#copies.list(), onlyPushed);
   }
 
   tags(repository: string): readonly string[] {
@@ -178,7 +179,8 @@ export class ManagerImages implements ClusterImages {
       // A blob that the client has not asked for had no pin so far.
       const { summary: image } = await contentsOf(blobs, digest);
       const names = reference.tag === undefined ? [] : [familiarName(reference)];
-      await call('image.record', { image, repository: familiarRepository(reference), names, nodeId, by });
+      const repository = familiarRepository(reference);
+      await call('image.record', defined({ image, repository, names, nodeId, by, standsFor: name.standsFor }));
     });
     const warning = await this.#awaitMajority(digest);
     this.#uploads.handOver(parts.keys());

@@ -2,24 +2,29 @@
 
 import { ByteStream } from '../../lib/byte-stream.ts';
 import { deadline } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { ImageSummary } from '../../model/image.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
-import { pulledImages, usersByDigest } from '../../tasks/cluster-images.ts';
+import { listCommits, pulledImages, usersByDigest } from '../../tasks/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 
 const answerLimitMs = 3_000;
 
-export async function listImages(options: ImagesOptions, own: readonly ImageSummary[]): Promise<ClusterImageRow[]> {
+export async function listImages(
+  options: ImagesOptions,
+  own: readonly ImageSummary[],
+  onlyPushed: boolean,
+): Promise<ClusterImageRow[]> {
   const { view } = options.store;
-  const pulled = pulledImages(view);
-  const answers = (pulled.size === 0 ? [] : options.consensus.members()).map(async ({ nodeId, addr }) =>
+  const pulled = onlyPushed ? [] : [...pulledImages(view)];
+  const answers = (pulled.length === 0 ? [] : options.consensus.members()).map(async ({ nodeId, addr }) =>
     (nodeId === options.nodeId ? own : await copiesAt(options, addr)).map((copy) => ({ ...copy, nodeId })),
   );
   const copies = (await Promise.all(answers)).flat();
-  const [managers, users] = [managersOf(options), usersByDigest(view)];
+  const [managers, users, commits] = [managersOf(options), usersByDigest(view), listCommits(view)];
   const row = ({ id, platforms, totalBytes }: ImageSummary, holders: readonly string[]) => ({
     digest: id,
     platforms: platforms.map(({ os, architecture, variant }) => [os, architecture, variant].filter(Boolean).join('/')),
@@ -35,9 +40,10 @@ export async function listImages(options: ImagesOptions, own: readonly ImageSumm
   );
   const rows: ClusterImageRow[] = [];
   for (const image of pushed) {
-    const { id, repository, names, holders, pushedAt } = image;
+    const { id, repository, names, holders, pushedAt, standsFor } = image;
+    const build = defined({ commit: commits.get(id), standsFor });
     if (names.length > 0 || users.has(id) || !inIndex.has(id))
-      rows.push({ ...row(image, holders), repository, names, origin: 'pushed', storedAt: pushedAt });
+      rows.push({ ...row(image, holders), repository, names, origin: 'pushed', storedAt: pushedAt, ...build });
   }
   for (const [id, spec] of pulled) {
     const found = copies.filter((copy) => copy.id === id);

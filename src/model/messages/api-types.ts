@@ -77,6 +77,8 @@ export interface ApiRevision {
   readonly IsRollback?: true;
   /** The git commit that its image was built from, perhaps with `-dirty`. */
   readonly Commit?: string;
+  /** The commit of the `stack deploy --build` that made it, whatever its image. */
+  readonly DeployedFrom?: string;
 }
 
 export interface ApiUpdateStatus {

@@ -1,6 +1,7 @@
 /** The images that the managers keep, as the API sees them: `design/images.md`. */
 
 import { ClusterError, type ErrorKind } from '../../lib/errors.ts';
+import type { RegistryTag } from '../image.ts';
 
 const refusalKinds = {
   DIGEST_INVALID: 'invalid',
@@ -32,6 +33,8 @@ export const manifestBytesMax = 4 * 1024 * 1024;
 export interface ManifestName {
   readonly repository: string;
   readonly reference: string;
+  /** In the push of a build: what a registry has under the name that it was built for. */
+  readonly standsFor?: RegistryTag;
 }
 
 export interface ManifestBytes {
@@ -54,7 +57,8 @@ export interface ClusterImages {
   tags(repository: string): readonly string[];
   /** Removes the pushed images that no name, task or revision refers to. */
   prune(filter: PruneFilter, by: string): Promise<PrunedBuilds>;
-  list(): Promise<readonly ClusterImageRow[]>;
+  /** `onlyPushed`: no other manager has to be asked. */
+  list(onlyPushed?: boolean): Promise<readonly ClusterImageRow[]>;
   /** Undefined: this manager lacks the blob. Otherwise the blob stays for at least an hour. */
   blobSize(digest: string): Promise<number | undefined>;
   /** Reads only as fast as the caller does. Errors: `not_found`. */
@@ -97,6 +101,9 @@ export interface ClusterImageRow {
   readonly managers: number;
   /** Names of the services that keep it. */
   readonly neededBy: readonly string[];
+  /** The git commit that it was built from, as long as a service remembers that. */
+  readonly commit?: string;
+  readonly standsFor?: readonly RegistryTag[];
 }
 
 /** The answer to `DELETE /images/NAME`, as in Docker. */

@@ -8,7 +8,7 @@ import type { Histogram } from '../../lib/histogram.ts';
 import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { DataPathMode } from '../data-path.ts';
-import type { ImageSummary } from '../image.ts';
+import type { ImageSummary, RegistryTag } from '../image.ts';
 import type { MoveDocument } from '../move.ts';
 import type { NetworkState } from '../network.ts';
 import type { Receiver } from '../notify.ts';
@@ -136,7 +136,13 @@ export interface ControlMethods {
   'backups.open': { request: { text: string }; response: { id: string } };
   /** The manager `nodeId` has received a push. `names` move to it. */
   'image.record': {
-    request: { image: ImageSummary; repository: string; names: readonly string[]; nodeId: string };
+    request: {
+      image: ImageSummary;
+      repository: string;
+      names: readonly string[];
+      nodeId: string;
+      standsFor?: RegistryTag;
+    };
     response: Record<string, never>;
   };
   /** The platforms that a manager has of these pushed images. */

@@ -52,7 +52,7 @@ export interface ImageOnNode extends ImageFacts {
   /** Names of the services that need it. */
   readonly neededBy: readonly string[];
   /** The API adds it for an image that the managers keep. */
-  readonly kept?: Pick<ClusterImageRow, 'origin' | 'holders' | 'managers'>;
+  readonly kept?: Pick<ClusterImageRow, 'origin' | 'holders' | 'managers' | 'commit'>;
 }
 
 /** The images of all nodes, or those that they have removed. */
