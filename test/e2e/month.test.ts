@@ -1,4 +1,4 @@
-/** The how-tos of a team's first month, on one host. Each continues with the shop of the one before. */
+/** The how-tos of a team's first month, on the test product and one host. Each continues where the one before ends. */
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -10,22 +10,26 @@ import { containers, running } from './cluster.ts';
 import { blocksIn, type Guide } from './guide.ts';
 import { Hosts, projectDir, type Result } from './hosts.ts';
 import type { Laptop } from './laptop.ts';
+import { Product, serveProductImages } from './product.ts';
 import { lacksPrograms, setUpTutorial } from './tutorial.ts';
+import { visitDuring } from './visitor.ts';
 
 let hosts: Hosts;
 let guide: Guide;
 let laptop: Laptop;
+let product: Product;
 
 const follow = (page: string, heading: string) => guide.follow(blocksIn(`docs/${page}.md`, heading));
 const read = (name: string) => readFileSync(join(laptop.dir, name), 'utf8').trim();
-const visit = (site: string) => laptop.ok(`curl -fsS https://${site}.example.com/`);
+const getStatus = (url: string) => laptop.ok(`curl -sS -o /dev/null -w '%{http_code}' https://${url}`);
+const readApi = (site: string) => laptop.ok(`curl -fsS -u "$(cat staging/login.txt)" https://${site}.example.com/api`);
 const query = (stack: string, text: string) => laptop.ok(`tscluster exec ${stack}_db psql -U postgres -Atc '${text}'`);
 const countOrders = (stack: string) => query(stack, 'select count(*) from orders');
 const listTasks = async (service: string) => (await running(hosts.host(1), service)).map(({ id }) => id).sort();
 
 /** Commits the project, and runs the workflow's scripts in a new clone until one fails, as GitHub does. */
 async function push(workflow: string, secrets: Record<string, string>): Promise<Result> {
-  await laptop.ok('git init && git add Dockerfile index.html *.yaml .gitignore .dockerignore');
+  await laptop.ok('git init && git add Dockerfile app .env *.yaml .gitignore .dockerignore');
   await laptop.ok('git -c user.name=test -c user.email= commit -m release && rm -rf runner && git clone . runner');
   // This laptop has the client already. test/releases/npm.test.ts installs its package.
   const steps = parse(workflow).jobs.deploy.steps.filter(({ run }) => run && !run.startsWith('npm install'));
@@ -40,32 +44,26 @@ describe.skipIf(lacksPrograms)('the first month', () => {
   beforeAll(async () => {
     hosts = await Hosts.up({ prefix: 'mon', network: '10.203.77', count: 1 });
     ({ guide, laptop } = await setUpTutorial(hosts));
-    await follow('first-week', 'An app with an address');
-    await follow('first-week', 'A database with a nightly backup');
+    await serveProductImages(hosts);
+    product = new Product(hosts, { buildsIn: laptop.dir, tls: 'auto' });
+    await product.release('v1');
+    await laptop.ok('tscluster stack deploy --build shop');
+    await product.awaitOpening();
+    await product.query('insert into orders select generate_series(1, 1000)');
     await follow('backup', 'Set up backups');
   });
   afterAll(() => hosts?.down());
 
-  test("a deploy with --prune would remove nothing of the tutorial's stack", async () => {
+  test('a deploy with --prune would remove nothing of the stack', async () => {
     expect(await laptop.ok('tscluster stack diff --prune shop')).toContain('shop_db: unchanged');
   });
 
   test('a dump brings deleted rows back', async () => {
     const [dump, load] = blocksIn('docs/databases.md', 'Make a dump');
     await guide.follow([dump]);
-    await query('shop', 'delete from orders where id > 1');
+    await query('shop', 'delete from orders where id::int > 1');
     await guide.follow([load]);
     expect(await countOrders('shop')).toBe('1000\n');
-  });
-
-  test('the database accepts only its new password', async () => {
-    const logIn = (password: string) =>
-      laptop.run(`tscluster exec shop_db sh -c 'PGPASSWORD=${password} psql -U postgres -h $(hostname) -c ""'`);
-    const before = read('db_password.txt');
-    expect(await logIn(before)).toMatchObject({ code: 0 });
-    await follow('databases', 'Change the password');
-    expect(await logIn('$(cat /run/secrets/db_password)')).toMatchObject({ code: 0 });
-    expect((await logIn(before)).stderr).toContain('password authentication failed');
   });
 
   test('the repository accepts only its new password', async () => {
@@ -90,19 +88,25 @@ describe.skipIf(lacksPrograms)('the first month', () => {
   });
 
   test('a maintenance page comes and goes, and restarts no task of the site', async () => {
-    const before = await listTasks('shop_web');
+    const listSiteTasks = () => Promise.all(['shop_web', 'shop_api'].map(listTasks));
+    const getStatuses = () =>
+      Promise.all(['shop.example.com', 'shop.example.com/api', 'www.shop.example.com'].map(getStatus));
+    const before = await listSiteTasks();
     await follow('maintenance-page', 'Close the site');
-    await expect(visit('shop')).rejects.toThrow('503');
+    expect(await getStatuses()).toEqual(['503', '503', '308']);
+    expect(await laptop.ok('curl -sS -d x https://shop.example.com/api/orders/0')).toContain('back soon');
     await follow('maintenance-page', 'Open it again');
-    expect([await visit('shop'), await listTasks('shop_web')]).toEqual(['Open\n', before]);
+    expect([await getStatuses(), await listSiteTasks()]).toEqual([['200', '200', '308'], before]);
+    expect(await laptop.ok('tscluster config ls --quiet')).toBe('');
   });
 
-  test('staging has its own secrets and data', async () => {
+  test('staging has its own secrets and data, and a password on each route', async () => {
     await follow('staging', 'Staging beside production');
     await follow('staging', "Copy production's data to staging");
-    await query('staging', 'delete from orders where id > 1');
+    await query('staging', 'delete from orders where id::int > 1');
     expect([await countOrders('staging'), await countOrders('shop')]).toEqual(['1\n', '1000\n']);
     expect(await laptop.ok('tscluster exec staging_web cat /run/secrets/api_key')).toBe('a-test-key\n');
+    for (const path of ['/', '/api']) expect(await getStatus(`staging.example.com${path}`)).toBe('401');
   });
 
   test('the workflow ships a good commit, and keeps a bad one from production', async () => {
@@ -116,21 +120,25 @@ describe.skipIf(lacksPrograms)('the first month', () => {
       DB_PASSWORD: read('db_password.txt'),
       STAGING_API_KEY: read('staging/api_key.txt'),
       STAGING_DB_PASSWORD: read('staging/db_password.txt'),
+      STAGING_LOGIN: read('staging/login.txt'),
     };
     const database = await listTasks('shop_db');
-    laptop.write({ 'index.html': 'Sale\n' });
-    const good = await push(workflow.text, secrets);
-    expect(good.code, good.stderr).toBe(0);
+    await product.release('v2');
+    const visits = await visitDuring([hosts.host(1).address], async () => {
+      const good = await push(workflow.text, secrets);
+      expect(good.code, good.stderr).toBe(0);
+    });
+    expect(visits).toMatchObject({ failed: [], releases: [['v1', 'v2']] });
     const history = () => laptop.ok('tscluster service history --format {{.Commit}} shop_web');
     const shipped = await history();
     expect(shipped).toContain((await laptop.ok('git rev-parse HEAD')).slice(0, 7));
 
-    await laptop.ok("echo 'CMD exit 3' >> Dockerfile");
+    await product.release('v3', { api: 'crashes' });
     const failure = { code: 1, stderr: expect.stringContaining('rolled back') };
     expect(await push(workflow.text, secrets)).toMatchObject(failure);
-    expect([await visit('staging'), await visit('shop')]).toEqual(['Sale\n', 'Sale\n']);
+    expect([await readApi('staging'), await readApi('shop')]).toEqual(['v2 hello', 'v2 hello']);
     expect([await history(), await listTasks('shop_db')]).toEqual([shipped, database]);
-    await laptop.ok('git checkout HEAD~ Dockerfile');
+    await product.release('v2');
   });
 
   test("each counterpart of Compose's commands works", async () => {

@@ -71,7 +71,7 @@ export async function setUpTutorial(hosts: Hosts): Promise<{ guide: Guide; lapto
   await manager.ok([...beCalm, '--rebalance', 'off']);
   await manager.ok(['secret', 'create', 'eab', '-'], pebble.externalAccount);
   await manager.ok(['update', '--acme-directory', pebble.directory, '--acme-eab', 'eab']);
-  for (const name of ['shop', 'staging']) await pebble.point(`${name}.example.com`, manager.address);
+  for (const name of ['shop', 'www.shop', 'staging']) await pebble.point(`${name}.example.com`, manager.address);
   laptop.write({
     'restic.env': `RESTIC_REPOSITORY=${await serveRepository(hosts)}\nRESTIC_PASSWORD=two\n`,
     'root.pem': pebble.rootPem,
