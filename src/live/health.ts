@@ -2,7 +2,7 @@
 
 import { asSentence, capitalize, plural } from '../lib/text.ts';
 import type { Problem } from '../model/problem.ts';
-import { isFault, undrainedCode, worstFirst } from '../model/problem.ts';
+import { isFault, mergeByCause, undrainedCode, worstFirst } from '../model/problem.ts';
 import { followsFailure, hasEnded, hasFailed, isReplaced, isStopping, sortedByName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
@@ -38,6 +38,7 @@ export function serviceStatus(service: ServiceRow): Status {
   if (stopped) return { level: 'idle', text: 'Stopped' };
   if (worst?.level === 'critical') return { level: 'critical', text: mode === 'job' ? 'Failed' : 'Down' };
   if (worst !== undefined) return problemStatus(worst);
+  if (service.isSetAside) return { level: 'idle', text: 'Taken back' };
   if (schedule !== undefined && schedule.Runs[0]?.Outcome !== 'running') return { level: 'idle', text: 'Scheduled' };
   if (schedule === undefined && running === 0 && done > 0 && done >= desired)
     return { level: 'idle', text: 'Complete' };
@@ -82,7 +83,7 @@ export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Statu
 
 export function allProblems({ problems, services }: ClusterState): readonly Problem[] {
   const troubled = [...services.values()].filter((service) => service.problems.length > 0);
-  return worstFirst([...problems, ...sortedByName(troubled).flatMap((service) => service.problems)]);
+  return mergeByCause(worstFirst([...problems, ...sortedByName(troubled).flatMap((service) => service.problems)]));
 }
 
 /**

@@ -55,6 +55,7 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     problems: [...shortageIn(service, done, total), ...problemsIn(service)],
     ...defined({
       stopped: service.Stopped,
+      isSetAside: service.ServiceStatus?.IsSetAside,
       schedule: service.Schedule,
       cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined,
       update: update ?? undefined,

@@ -49,6 +49,8 @@ export interface ServiceRow {
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
   readonly stopped?: true;
+  /** It is a migration whose release was taken back. */
+  readonly isSetAside?: true;
   readonly schedule?: ApiSchedule;
   /** Of each task, in cores. */
   readonly cpuLimit?: number;

@@ -9,7 +9,10 @@ const words: Readonly<Record<string, string>> = {
 
 /** Empty unless the service's last update went wrong. */
 export function updateText({ UpdateStatus, ServiceStatus }: ApiService): string {
-  return ServiceStatus?.Held?.HasFailed ? 'held by a migration' : (words[UpdateStatus?.State ?? ''] ?? '');
+  const { Held, IsSetAside } = ServiceStatus ?? {};
+  if (IsSetAside) return 'taken back';
+  if (Held?.HasFailed) return `held by a ${Held.Dependency === undefined ? 'migration' : 'dependency'}`;
+  return words[UpdateStatus?.State ?? ''] ?? '';
 }
 
 /** `1 paused, 2 rolled back`. */
@@ -18,8 +21,8 @@ export function updatesText(services: readonly ApiService[]): string {
   return [...new Set(texts)].map((text) => `${texts.filter((other) => other === text).length} ${text}`).join(', ');
 }
 
-export function outcomeText({ IsRollback, Outcome = '' }: ApiRevision): string {
-  return `${IsRollback ? 'rollback, ' : ''}${Outcome}`;
+export function outcomeText({ IsRollback, StillRuns, Outcome = '' }: ApiRevision): string {
+  return `${IsRollback ? 'rollback, ' : ''}${Outcome}${StillRuns ? ', still runs' : ''}`;
 }
 
 /** Shortens the hash, and keeps `-dirty`. Empty: the commit is not known. */

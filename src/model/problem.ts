@@ -19,6 +19,8 @@ export interface Problem {
    * got worse.
    */
   readonly parts?: readonly string[];
+  /** The service whose failed release it follows from. People get those of one cause as one. */
+  readonly cause?: string;
   /** Only `doctor` finds it, by measuring on the nodes. */
   readonly isMeasured?: true;
 }
@@ -81,6 +83,24 @@ export function isFault({ level }: Problem): boolean {
 export function worstFirst(problems: readonly Problem[]): readonly Problem[] {
   const levels = ['critical', 'warning', 'advice'];
   return problems.toSorted((one, other) => levels.indexOf(one.level) - levels.indexOf(other.level));
+}
+
+/**
+ * Makes one problem of those with the same cause, with their worst level and all their commands.
+ * A held release says most about it. Programs get the whole list, since they go by the codes.
+ */
+export function mergeByCause(problems: readonly Problem[]): readonly Problem[] {
+  return problems.flatMap((problem) => {
+    if (problem.cause === undefined) return problem;
+    const all = problems.filter(({ cause }) => cause === problem.cause);
+    if (all[0] !== problem) return [];
+    const [worst = problem] = worstFirst(all);
+    const held = all.filter(({ code }) => code === 'migration-failed');
+    const [shown = worst] = worstFirst(held);
+    // To roll the migration itself back would release nothing.
+    const steps = (held.length > 0 ? held : all).flatMap(({ remedy }) => remedy);
+    return { ...shown, level: worst.level, remedy: [...new Map(steps.map((step) => [stepText(step), step])).values()] };
+  });
 }
 
 /** A rule that a node has found in its firewall is told once, with the packets that it drops. */

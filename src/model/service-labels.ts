@@ -71,7 +71,7 @@ export const ownLabels = {
   dependsOn: row('tscluster.depends-on', {
     value: list(dependency),
     default: [],
-    help: 'Services that start before this one when it is new, as depends_on sets them (SERVICE=CONDITION)',
+    help: 'Services that start and are updated before this one, as depends_on sets them (SERVICE=CONDITION)',
   }),
   routes: row('tscluster.routes', {
     value: routeList,

@@ -48,6 +48,26 @@ export interface Service extends StoreObject {
   readonly stopped?: true;
   /** The `specVersion` that the last `service start` began. Earlier tasks have no successor. */
   readonly startVersion?: number;
+  /** When that was, ms since the epoch. */
+  readonly startedAt?: number;
+  /** Of a migration whose release was rolled back. Read it with `findTakenBack`. */
+  readonly takenBack?: TakenBack;
+}
+
+export interface TakenBack {
+  /** The migration's iteration, or else its `specVersion`. The record ends with the next one. */
+  readonly Run: number;
+  readonly Kept: readonly KeptCode[];
+}
+
+/** What one dependant has run without the migration. */
+export interface KeptCode {
+  readonly Service: string;
+  readonly Image: string;
+  /** The release had given it another image. */
+  readonly HadOtherImage?: true;
+  /** Otherwise, the earlier values of what the release had changed. Empty text: there was none. */
+  readonly Settings: Readonly<Record<string, string>>;
 }
 
 export interface BuildRecord {
@@ -167,6 +187,8 @@ export interface UpdateStatus {
   readonly state: 'updating' | 'paused' | 'completed' | 'rollback_started' | 'rollback_paused' | 'rollback_completed';
   readonly startedAt?: number;
   readonly completedAt?: number;
+  /** Absent: it is not paused, or a leader of an earlier release paused it. */
+  readonly pausedAt?: number;
   readonly message: string;
 }
 

@@ -18,8 +18,8 @@ export function stopped({
   return { ...service, stopped: true };
 }
 
-export function started(service: Service): Omit<Service, 'meta'> {
+export function started(service: Service, now: number): Omit<Service, 'meta'> {
   const { stopped: _, ...draft } = stopped(service);
   const specVersion = service.specVersion + 1;
-  return { ...draft, specVersion, startVersion: specVersion };
+  return { ...draft, specVersion, startVersion: specVersion, startedAt: now };
 }

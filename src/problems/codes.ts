@@ -41,6 +41,7 @@ export const problemCodes = [
   'mount-not-backed-up',
   'stopped',
   'migration-failed',
+  'dependency-failed',
   'update-paused',
   'rollback-paused',
   'rolled-back',

@@ -22,10 +22,10 @@ import { whyThere } from '../scheduler/why-there.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
 import { imaginedTask } from '../tasks/imagined.ts';
-import { findMigrationWait } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';
+import { findReleaseWait } from '../tasks/release-order.ts';
 import { mayMove } from '../tasks/restarts.ts';
 import { currentTask, isGlobal, slotOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
@@ -65,7 +65,10 @@ export function explainService(view: ClusterView, service: Service, now: number)
     Running: running,
     Desired: desired,
     Completed: completed,
-    Findings: [...problems.map(({ text }) => text), ...progressOf(view, service, current.length === 0 && desired > 0)],
+    Findings: [
+      ...problems.map(({ text }) => text),
+      ...progressOf(view, service, now, current.length === 0 && desired > 0),
+    ],
     Tasks: tasks,
     More: current.length - shown.length,
     ...(failed === undefined || shown.includes(failed)
@@ -234,9 +237,9 @@ function modeOf({ spec: { Mode } }: Service): string {
 }
 
 /** The work under way, which is no problem. `isEmpty`: it should have tasks, and has none. */
-function* progressOf(view: ClusterView, service: Service, isEmpty: boolean): Iterable<string> {
-  const migrationWait = findMigrationWait(view, service);
-  if (migrationWait?.hasFailed === false) yield `its new tasks wait: ${migrationWait.text}`;
+function* progressOf(view: ClusterView, service: Service, now: number, isEmpty: boolean): Iterable<string> {
+  const wait = findReleaseWait(view, service, now);
+  if (wait?.hasFailed === false) yield `its new tasks wait: ${wait.text}`;
   if (isUpdating(service)) yield `update ${service.updateStatus?.state}: ${service.updateStatus?.message}`;
   if (isEmpty) yield 'no task has been created yet: is there a leader?';
 }

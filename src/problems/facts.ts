@@ -43,7 +43,7 @@ export function factsOf(backend: Pick<ManagerBackend, 'view' | 'members'>, own: 
 /** A problem whose subject the caller knows. By default it is a warning. */
 export interface Found
   extends Pick<Problem, 'check' | 'text'>,
-    Partial<Pick<Problem, 'level' | 'remedy' | 'outline' | 'parts'>> {
+    Partial<Pick<Problem, 'level' | 'remedy' | 'outline' | 'parts' | 'cause'>> {
   readonly code: ProblemCode;
 }
 

@@ -37,6 +37,7 @@ import { listAllOperations, listOperations } from '../volumes/operations.ts';
 import { uncoveredProblems } from './backups.ts';
 import type { ServiceFacts } from './facts.ts';
 import { about, type Found, on, serviceCommands, start } from './facts.ts';
+import { findHeldRelease, judgeAsMigration } from './held-release.ts';
 import { outageOf } from './outage.ts';
 import { routeProblems } from './routes.ts';
 import { notRestartedText, taskProblems } from './tasks.ts';
@@ -70,6 +71,7 @@ function findProblems(facts: ServiceFacts): readonly Found[] {
   const finders = isStopped(facts.service)
     ? [stopped, ofVolumes, routeProblems]
     : [
+        findHeldRelease,
         ofRelease,
         ofSchedule,
         ofVolumes,
@@ -80,7 +82,10 @@ function findProblems(facts: ServiceFacts): readonly Found[] {
         ofUpgrade,
         uncoveredProblems,
       ];
-  return finders.flatMap((find) => [...find(facts)]);
+  return judgeAsMigration(
+    facts,
+    finders.flatMap((find) => [...find(facts)]),
+  );
 }
 
 /** A service that is down has a critical problem, also where no cause of its own is one. */
@@ -126,17 +131,10 @@ function* stopped({ service }: ServiceFacts): Iterable<Found> {
   };
 }
 
-function* ofRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Found> {
+function* ofRelease({ now, service }: ServiceFacts): Iterable<Found> {
   const { spec, previousSpec, updateStatus } = service;
   const { state, message, completedAt = now } = updateStatus ?? {};
   const back = previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
-  const migrationWait = findMigrationWait(view, service);
-  if (migrationWait?.hasFailed) {
-    const logs = migrationsOf(spec.Labels).map((name) => ({ run: `tscluster service logs ${name}` }));
-    const text = `the new tasks of ${spec.Name} wait: ${migrationWait.text}`;
-    const level = isDown ? 'critical' : 'warning';
-    yield { code: 'migration-failed', level, check: 'services', text, remedy: [...logs, ...back] };
-  }
   if (isPaused(service)) {
     const remedy = [...serviceCommands(service, 'logs'), ...(state === 'paused' ? back : [])];
     const code = state === 'paused' ? 'update-paused' : 'rollback-paused';

@@ -1,30 +1,35 @@
-import { hasSchedule } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { ownLabels, type StartCondition } from '../model/service-labels.ts';
+import { findTakenBack } from '../model/taken-back.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import { findMigrationWait, type StartWait } from '../tasks/migration.ts';
+import { describeDependency, listDependencies, mustComplete } from '../tasks/dependencies.ts';
+import { findMigrationWait, isSetAside, type StartWait } from '../tasks/migration.ts';
+import { awaitsFirstTask, findReleaseWait } from '../tasks/release-order.ts';
 
 /**
  * Returns the wait for the dependency that blocks the task, or undefined if it may start. Only the
- * first tasks of a service wait: once it has run, a failure of a service that it depends on must
- * not keep it down. Migrations are awaited at every deploy (`tasks/migration.ts`).
+ * first tasks of a service, a start or a job's run wait: once it has run, a failure of a service
+ * that it depends on must not keep it down. New code always waits for its migrations.
  */
-export function dependencyWaitOf(
-  view: ClusterView,
-  { serviceId, serviceLabels, spec }: Task,
-  now: number,
-): StartWait | undefined {
+export function dependencyWaitOf(view: ClusterView, { serviceId, spec }: Task, now: number): StartWait | undefined {
   const own = view.get('service', serviceId);
-  const migrationWait = own && findMigrationWait(view, own, now, spec);
+  if (own === undefined) return undefined;
+  if (isSetAside(view, own)) return { text: 'its release was taken back', hasFailed: true };
+  if (ownLabels.dependsOn.read(own.spec.Labels).length === 0) return undefined;
+  const migrationWait = findMigrationWait(view, own, now, spec);
   if (migrationWait !== undefined) return migrationWait;
-  const dependencies = ownLabels.dependsOn.read(serviceLabels);
-  if (dependencies.length === 0 || someTask(view, serviceId, hasStarted)) return undefined;
-  const missing = dependencies.find(({ name, condition }) => {
-    const service = view.serviceByName(name);
-    return service !== undefined && wantsTasks(service) && !someTask(view, service.id, fulfils[condition]);
-  });
-  return missing && { text: `service ${missing.name} has to ${words[missing.condition]} first`, hasFailed: false };
+  const wait = awaitsFirstTask(view, own) ? findReleaseWait(view, own, now) : undefined;
+  return wait?.dependency === undefined ? findCreationWait(view, own) : wait;
+}
+
+/** A service that has never started waits for any time, because nothing of it is down. */
+function findCreationWait(view: ClusterView, own: Service): StartWait | undefined {
+  if (someTask(view, own.id, hasStarted)) return undefined;
+  const missing = listDependencies(view, own)
+    .filter((one) => !mustComplete(one) || findTakenBack(one.service) === undefined)
+    .find(({ service, condition }) => !someTask(view, service.id, fulfils[condition]));
+  return missing && { text: describeDependency(missing), hasFailed: false };
 }
 
 const fulfils: Readonly<Record<StartCondition, (task: Task) => boolean>> = {
@@ -34,18 +39,8 @@ const fulfils: Readonly<Record<StartCondition, (task: Task) => boolean>> = {
   service_completed_successfully: ({ status }) => status.state === TaskState.complete,
 };
 
-const words: Readonly<Record<StartCondition, string>> = {
-  service_started: 'start',
-  service_healthy: 'be healthy',
-  service_completed_successfully: 'complete',
-};
-
 function hasStarted({ status: { state } }: Task): boolean {
   return state >= TaskState.starting && state <= TaskState.failed;
-}
-
-function wantsTasks({ spec: { Mode: mode, Labels } }: Service): boolean {
-  return mode.Replicated?.Replicas !== 0 && !hasSchedule(Labels);
 }
 
 function someTask(view: ClusterView, serviceId: string, fits: (task: Task) => boolean): boolean {

@@ -2,14 +2,17 @@
 
 import { ClusterError } from '../lib/errors.ts';
 import { keepingReplicas } from '../model/autoscale.ts';
+import { sameTaskSpec } from '../model/equal.ts';
 import { hasSchedule, isJobSpec } from '../model/job.ts';
 import type { ApiNetwork, ApiSecret, ApiService } from '../model/messages/api-types.ts';
 import type { PlanRequest } from '../model/messages/control.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
 import { diffLabels, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
+import { hasChanged, sameProgram, staysOffRelease } from '../model/taken-back.ts';
 import { twinVolume } from '../model/twin.ts';
 import type { FilePlan, NetworkPlan, StackPlan } from './convert.ts';
+import { isAwaited } from './last-deploy.ts';
 import { inOrder } from './order.ts';
 import { refusals } from './refusals.ts';
 
@@ -72,16 +75,46 @@ export function operationsOf(plan: StackPlan, present: Present, prune: boolean):
       if (prune) return { ...common, action: 'removed' };
       return { ...common, action: 'unchanged', isStray: true, note: 'not in the file: --prune removes it' };
     });
+  const services = plan.services.map(({ spec }) => serviceOperation(spec, present));
   const operations = [
     ...strays,
     ...plan.networks.map((network) => networkOperation(network, present)),
     ...plan.secrets.map((file) => fileOperation('secret', file, present)),
     ...plan.configs.map((file) => fileOperation('config', file, present)),
-    ...inOrder(plan.services.map(({ spec }) => serviceOperation(spec, present))),
+    ...inOrder(services.map((one) => (staysAside(one, services) ? leaveAside(one) : one))),
   ];
   refuseTwins(operations.filter((one) => one.kind === 'service'));
   const hasChanges = operations.some(({ action }) => action !== 'unchanged');
   return operations.map((one) => (one.kind === 'service' ? withRerun(one, present, hasChanges) : one));
+}
+
+/** Whether it is a migration that a rollback has left unfinished. */
+function isTakenBack({ TsCluster, ServiceStatus, Stopped }: ApiService): boolean {
+  if (Stopped) return ServiceStatus?.IsSetAside === true;
+  return TsCluster?.TakenBack !== undefined && ServiceStatus?.Outcome !== 'succeeded';
+}
+
+/** Whether the deploy brings neither that release again, nor another program for its migration. */
+function staysAside(job: ServiceOperation, services: readonly ServiceOperation[]): boolean {
+  const { name, spec, existing } = job;
+  const record = existing?.TsCluster?.TakenBack;
+  if (existing === undefined || record === undefined || !isTakenBack(existing)) return false;
+  if (!sameProgram(existing.Spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec)) return false;
+  const others = services.filter((one) => one !== job);
+  const dependants = others.filter((one) => isAwaited(name, [one.spec.Labels]));
+  const isOff = (one: ServiceOperation): boolean =>
+    staysOffRelease(record, one.name, one.spec.TaskTemplate.ContainerSpec);
+  // A later migration of the same release needs this one only if it runs itself.
+  const later = dependants.filter((one) => staysAside(one, others));
+  // A release that has changed no dependant consists of the migration, so each deploy brings it.
+  const isKnown = record.Kept.some(hasChanged) || later.length > 0;
+  return isKnown && dependants.length > 0 && dependants.every((one) => later.includes(one) || isOff(one));
+}
+
+/** Any write would run it, so it gets its other changes when a release needs it. */
+function leaveAside(job: ServiceOperation): ServiceOperation {
+  const note = 'it does not run, because its release was taken back';
+  return { ...job, action: 'unchanged', changes: [], spec: job.existing?.Spec ?? job.spec, note };
 }
 
 /** Errors: `conflict` if a renamed service would run beside its old self, on the same files. */
@@ -146,11 +179,22 @@ function serviceOperation(written: ServiceSpec, present: Present): ServiceOperat
   const existing = present.services.find(({ Spec }) => Spec.Name === written.Name);
   if (existing === undefined) return { kind: 'service', name: wanted.Name, action: 'new', spec: wanted, changes: [] };
   const operation = changeOf(existing, keeping(wanted, existing.Spec), present.networks);
-  if (operation.action === 'changed') return operation;
-  if (present.failed.includes(existing.ID)) {
+  // A change that replaces no task would leave it aside.
+  const isAside = isTakenBack(existing) && sameTaskSpec(existing.Spec.TaskTemplate, operation.spec.TaskTemplate);
+  if (operation.action === 'changed' && !isAside) return operation;
+  const hasFailed = present.failed.includes(existing.ID);
+  if (hasFailed || isAside) {
     const spec = withForceUpdate(operation.spec, (existing.Spec.TaskTemplate.ForceUpdate ?? 0) + 1);
-    return { ...operation, action: 'changed', spec, note: 'it has failed, and runs again' };
+    return {
+      ...operation,
+      action: 'changed',
+      spec,
+      note: `it ${hasFailed ? 'has failed' : 'was taken back'}, and runs again`,
+    };
   }
+  const { Dependency, HasFailed } = existing.ServiceStatus?.Held ?? {};
+  if (HasFailed && Dependency !== undefined)
+    return { ...operation, action: 'changed', note: 'its held update resumes' };
   const isPaused = existing.UpdateStatus?.State?.endsWith('paused') === true;
   return isPaused ? { ...operation, action: 'changed', note: 'its paused update resumes' } : operation;
 }

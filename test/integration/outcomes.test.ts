@@ -108,6 +108,7 @@ describe.concurrent('outcomes', () => {
     });
     await passes(run(`service scale ${stack}_app=2`));
     expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*held by a migration/);
+    expect((await run(`service run ${stack}_app true`)).stderr).toMatch(/takes revision 2 \(x:2\).*runs revision 1 /);
     await passes(deploy(stack, file('x:3', ['true'])));
     expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*overtaken/);
   });

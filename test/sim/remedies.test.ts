@@ -470,6 +470,18 @@ const ofServices: Record<string, Row> = {
     ...logs,
     next: (scene) => scene.update('web', '--image once').then(() => scene.runs('app')),
   },
+  'dependency-failed': {
+    async provoke(scene) {
+      await scene.create('web', '--health-cmd true good');
+      await scene.create('app', '--label tscluster.depends-on=web=service_healthy good');
+      await scene.runs('app');
+      await scene.update('web', '--image bad');
+      await scene.update('app', '--image better');
+    },
+    prints: 'tscluster service explain web',
+    shows: /update paused/,
+    next: (scene) => scene.update('web', '--image better'),
+  },
   'no-node': {
     provoke: (scene) => scene.create('web', '--constraint node.labels.ssd==1 good'),
     prints: 'tscluster service explain web',

@@ -3,7 +3,7 @@
 import { plural } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
 import { getReceiverUrl } from '../../model/notify.ts';
-import { isFault } from '../../model/problem.ts';
+import { isFault, mergeByCause } from '../../model/problem.ts';
 import { getBackupSecretName } from '../../model/restic-env.ts';
 import { clusterRoutes } from '../../model/routing.ts';
 import { type ClusterFacts, type Examined, hasLeader, isSilent, namesOf } from '../../problems/facts.ts';
@@ -13,14 +13,16 @@ import { isProbed, pairsOf } from '../../problems/packets.ts';
 
 export function reportOf(facts: ClusterFacts): DoctorReport {
   const problems = problemsOf(facts);
-  const all = problems.filter(isFault).map(
-    ({ check, subject, text, remedy }): Finding => ({
-      check,
-      ...(subject.kind === 'node' && { node: subject.name }),
-      problem: text,
-      remedy: remedy.map(({ on = facts.manager, run }) => ({ on, run })),
-    }),
-  );
+  const all = mergeByCause(problems)
+    .filter(isFault)
+    .map(
+      ({ check, subject, text, remedy }): Finding => ({
+        check,
+        ...(subject.kind === 'node' && { node: subject.name }),
+        problem: text,
+        remedy: remedy.map(({ on = facts.manager, run }) => ({ on, run })),
+      }),
+    );
   // A fault of a network is a problem of each service on it.
   const findings = [...new Map(all.map((one) => [JSON.stringify(one), one])).values()];
   if (!hasLeader(facts)) {

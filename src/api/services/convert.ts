@@ -13,11 +13,13 @@ import { publishedAddress } from '../../model/network.ts';
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.ts';
 import type { Problem } from '../../model/problem.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import { findTakenBack } from '../../model/taken-back.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countTasks } from '../../tasks/count.ts';
-import { findMigrationWait } from '../../tasks/migration.ts';
+import { isSetAside } from '../../tasks/migration.ts';
 import { serviceOutcome } from '../../tasks/outcome.ts';
+import { findReleaseWait } from '../../tasks/release-order.ts';
 import { head, time } from '../common.ts';
 import { scheduleFields } from './schedule.ts';
 
@@ -39,6 +41,7 @@ export function convertService(service: Service, ingressPool: string) {
       TsCluster: defined({
         EndpointError: service.endpointError,
         Deployed: service.deployed,
+        TakenBack: findTakenBack(service),
         RolledBackFrom: service.rolledBackFrom,
       }),
     }),
@@ -143,9 +146,10 @@ export function serviceStatus(
   view: ClusterView,
   service: Service,
   problems: readonly Problem[],
+  now: number,
 ): ApiService['ServiceStatus'] {
   const { running, desired, completed } = countTasks(view, service);
-  const migrationWait = findMigrationWait(view, service);
+  const wait = findReleaseWait(view, service, now);
   const texts = (...codes: string[]) => problems.flatMap(({ code, text }) => (codes.includes(code) ? text : []));
   const [DataWaits, DataCopies] = [texts('volume-unavailable', 'volume-moving', 'volume-held'), texts('second-copy')];
   return {
@@ -153,7 +157,10 @@ export function serviceStatus(
     DesiredTasks: desired,
     CompletedTasks: completed,
     Outcome: serviceOutcome(view, service),
-    ...(migrationWait !== undefined && { Held: { Message: migrationWait.text, HasFailed: migrationWait.hasFailed } }),
+    ...(wait && {
+      Held: { Message: wait.text, HasFailed: wait.hasFailed, ...defined({ Dependency: wait.dependency }) },
+    }),
+    ...(isSetAside(view, service) && { IsSetAside: true }),
     ...nonEmpty({ Problems: problems }),
     ...defined({ Crowded: texts('crowded')[0], RouteProblem: texts('route-fault')[0] }),
     ...(DataWaits.length + DataCopies.length > 0 && { TsCluster: { DataWaits, DataCopies } }),

@@ -3,6 +3,7 @@
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
+import { sameTaskSpec } from '../../model/equal.ts';
 import { digestIn, imageIn } from '../../model/image-pin.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ApiRevision } from '../../model/messages/api-types.ts';
@@ -11,7 +12,8 @@ import { currentRevision, findBuild, revisionsOf, withPresentNetworks } from '..
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listCommits } from '../../tasks/cluster-images.ts';
-import { findMigrationWait } from '../../tasks/migration.ts';
+import { findReleaseWait } from '../../tasks/release-order.ts';
+import { isRunningOn } from '../../tasks/task.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -24,7 +26,7 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
 
   app.get('/tscluster/services/:id/history', (request, reply) => {
     const view = freshView(context);
-    return respond.json(reply, history(view, lookup(view, 'service', pathId(request))));
+    return respond.json(reply, history(view, lookup(view, 'service', pathId(request)), context.clock.now()));
   });
 
   app.post('/tscluster/services/:id/rollback', async (request, reply) => {
@@ -41,12 +43,17 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
 }
 
 /** The current spec, then earlier ones, newest first. */
-function history(view: ClusterView, service: Service): readonly ApiRevision[] {
-  const current = {
-    ...currentRevision(service),
-    ...(findMigrationWait(view, service) && { outcome: 'held by a migration' }),
-  };
-  return [current, ...revisionsOf(view, service.id).toReversed()].map((revision) => ({
+function history(view: ClusterView, service: Service, now: number): readonly ApiRevision[] {
+  const wait = findReleaseWait(view, service, now);
+  const outcome = `held by a ${wait?.dependency === undefined ? 'migration' : 'dependency'}`;
+  const revisions = [
+    { ...currentRevision(service), ...(wait && { outcome }) },
+    ...revisionsOf(view, service.id).toReversed(),
+  ];
+  const tasks = wait === undefined ? [] : [...view.tasksOfService(service.id)];
+  const running = tasks.find((task) => isRunningOn(task, view.get('node', task.nodeId)));
+  const runs = running && revisions.find(({ spec }) => sameTaskSpec(spec.TaskTemplate, running.spec));
+  return revisions.map((revision) => ({
     Revision: revision.number,
     Since: time(revision.since),
     Spec: convertServiceSpec(maskServiceSpec(withPresentNetworks(view, service.id, revision.spec))),
@@ -55,6 +62,7 @@ function history(view: ClusterView, service: Service): readonly ApiRevision[] {
       Commit: findBuild(service, revision)?.commit ?? findForeignCommit(view, revision.spec),
       DeployedFrom: revision.deployedFrom,
     }),
+    ...(revision === runs && revision !== revisions[0] && { StillRuns: true }),
   }));
 }
 

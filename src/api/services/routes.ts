@@ -152,7 +152,7 @@ function statusWriter(
   // Whoever lists services must not take them for the real ones.
   const rehearsal = about(wholeCluster, rehearsalProblems(view));
   return (json, service) =>
-    withMember(json, 'ServiceStatus', serviceStatus(view, service, worstFirst([...rehearsal, ...find(service)])));
+    withMember(json, 'ServiceStatus', serviceStatus(view, service, worstFirst([...rehearsal, ...find(service)]), now));
 }
 
 function matches(service: Service, filters: Filters): boolean {

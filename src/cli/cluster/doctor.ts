@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { plural, printable } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
-import { isFault } from '../../model/problem.ts';
+import { isFault, mergeByCause } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { renderProblem } from '../output/problems.ts';
@@ -44,7 +44,7 @@ function renderList(title: string, lines: readonly string[]): readonly string[] 
 
 /** Puts the faults last, where they stay on the screen. That of a network comes once. */
 function renderForTerminal(ctx: Context, { problems = [] }: DoctorReport): readonly string[] {
-  const ordered = [...problems.filter((one) => !isFault(one)), ...problems.filter(isFault)];
+  const ordered = [...problems.filter((one) => !isFault(one)), ...mergeByCause(problems).filter(isFault)];
   return [...new Set(ordered.map((problem) => renderProblem(ctx, ctx.stdout, problem)))];
 }
 

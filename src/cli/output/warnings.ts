@@ -1,7 +1,7 @@
 import type { ApiInfo, ApiService } from '../../client/index.ts';
 import { problemsIn } from '../../legacy/answers.ts';
 import { printable, printableLines } from '../../lib/text.ts';
-import { stepText } from '../../model/problem.ts';
+import { mergeByCause, stepText } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { fetchProblems, renderProblem, type ShownProblem } from './problems.ts';
 import { getWidth } from './screen.ts';
@@ -17,7 +17,7 @@ export function printServiceWarning({ stderr }: Context, warning: string): void 
 
 /** `services` must come from a list with `status`. */
 export function printProblems(ctx: Context, services: readonly ApiService[]): void {
-  warnOfProblems(ctx, services.flatMap(problemsIn));
+  warnOfProblems(ctx, mergeByCause(services.flatMap(problemsIn)));
 }
 
 export async function printInfoProblems(ctx: Context, info: ApiInfo): Promise<void> {

@@ -34,9 +34,10 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
     return;
   }
   const networks = networkNames(await client.networks.list());
+  const current = revisions.find(({ StillRuns }) => StillRuns) ?? revisions[0];
   const rows = revisions.map((revision, at): Row => {
     const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
-    return { ...revision, isCurrent: at === 0, changes: changes.map(changeText) };
+    return { ...revision, isCurrent: revision === current, changes: changes.map(changeText) };
   });
   // Programs read the formats, so one that does not name the commit gives what it always gave.
   const hasCommit = format === undefined ? rows.some(({ Commit }) => Commit !== undefined) : format.includes('Commit');

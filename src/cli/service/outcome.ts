@@ -28,9 +28,10 @@ export interface Target {
   readonly slots?: readonly number[];
 }
 
-/** Whether its update is paused, or held by a migration that has failed. */
+/** Whether its update is paused, or held by a dependency or by a migration that has failed. */
 export function isStalled({ UpdateStatus, ServiceStatus }: ApiService): boolean {
-  return UpdateStatus?.State?.endsWith('paused') === true || ServiceStatus?.Held?.HasFailed === true;
+  const { HasFailed = false, Dependency } = ServiceStatus?.Held ?? {};
+  return UpdateStatus?.State?.endsWith('paused') === true || HasFailed || Dependency !== undefined;
 }
 
 export interface Look {
@@ -182,7 +183,7 @@ export class Outcome {
   }
 
   #failure({ service, tasks }: Look, progress: Progress, isOther: boolean): string | undefined {
-    if (service.Stopped || service.Schedule) return undefined;
+    if (service.Stopped || service.Schedule || service.ServiceStatus?.IsSetAside) return undefined;
     const { State = '', Message = '' } = service.UpdateStatus ?? {};
     if (State.endsWith('paused') && this.target.staysPaused !== true) {
       return `service ${State === 'paused' ? 'update' : 'rollback'} paused: ${Message}`;
@@ -205,6 +206,10 @@ export class Outcome {
   /** The same tasks must run for the monitor period. */
   #verify({ service, tasks, nodes, now, date }: Look, progress: Progress, isFirst: boolean): string[] {
     if (service.Stopped) return this.#verifyStop(tasks, nodes);
+    if (service.ServiceStatus?.IsSetAside) {
+      this.verdict = 'done';
+      return ['not run: its release was taken back'];
+    }
     if (service.Schedule) {
       this.verdict = 'done';
       return [`job scheduled: ${scheduleText(service.Schedule, date)}`];
@@ -248,6 +253,9 @@ export class Outcome {
     for (const other of this.#dependencies()) {
       this.#progressAt = Math.max(this.#progressAt, other.#progressAt, other.#workedAt);
     }
+    // The leader ends this wait, and the dependency may not be among the services of this command.
+    const held = service.ServiceStatus?.Held;
+    if (held?.Dependency !== undefined && !held.HasFailed) this.#progressAt = now;
     if (progress.isWorking) this.#workedAt = now;
     if (progress.isWorking || !this.#hasDeadline) return;
     const deadlineMs = ownLabels.progressDeadline.read(service.Spec.Labels);

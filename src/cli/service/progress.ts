@@ -11,7 +11,7 @@ import { hasRestartLimit } from '../../tasks/outcome.ts';
 import type { Context } from '../context.ts';
 import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';
-import { hasEndedBy, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
+import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
 import { failureReport, taskReport } from './failure-report.ts';
 import { Outcome, type Target } from './outcome.ts';
 
@@ -19,6 +19,8 @@ export interface WaitOptions {
   readonly quiet?: boolean | undefined;
   /** Nanoseconds for the whole wait; 0: no limit. Absent: each service's progress deadline. */
   readonly timeout?: number | undefined;
+  /** The end of `timeout`, if an earlier wait of the command has used some of it. */
+  readonly limit?: TimeLimit;
   /** Each line names its service. Absent: if there are several. */
   readonly named?: boolean;
   /** Called before the failures are printed. */
@@ -59,10 +61,9 @@ export async function waitForServices(
 async function watch(
   ctx: Context,
   all: readonly Outcome[],
-  { timeout, quiet, named = false }: WaitOptions,
+  { timeout, limit = timeLimit(ctx, timeout), quiet, named = false }: WaitOptions,
 ): Promise<void> {
   const display = new Display(ctx, quiet === true);
-  const limit = timeLimit(ctx, timeout);
   const open = () => all.filter(({ verdict }) => verdict === undefined);
   const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
   if (all.length === 0) return;

@@ -7,6 +7,7 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { Display } from '../output/display.ts';
 import { waitUntil } from '../waiting.ts';
+import { noteHeldRelease } from './held-release.ts';
 import { runJob } from './run-job.ts';
 
 interface Options {
@@ -48,6 +49,7 @@ async function run(ctx: Context, service: string, Args: readonly string[], optio
     ...defined({ Entrypoint: options.entrypoint }),
   });
   try {
+    await noteHeldRelease(ctx, service);
     await execute(ctx, { container: await startingTask(ctx, ID), args: [], options: { ...options, detachKeys: [] } });
   } finally {
     await services.remove(ID).catch(() => {}); // the managers remove it too, a moment later

@@ -1,8 +1,11 @@
 /** `restart`, `stop` and `start`, of services and of stacks. */
 import type { Command } from 'commander';
+import { stackLabel } from '../../model/service-labels.ts';
 import type { Verb } from '../../model/stopped.ts';
+import { groupDependants } from '../../stack/stop-order.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
+import { timeLimit } from '../waiting.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
 
 export function verbCommand(verb: Verb, of: 'service' | 'stack') {
@@ -13,9 +16,16 @@ export function verbCommand(verb: Verb, of: 'service' | 'stack') {
       .argument(`<${of}s...>`)
       .option('-d, --detach', 'Exit immediately instead of waiting for the tasks')
       .option('-q, --quiet', 'Suppress progress output')
-      .action(async (names: string[], options: WaitOptions & { detach?: true }) => {
+      .action(async (names: string[], given: WaitOptions & { detach?: true }) => {
+        const options = { ...given, limit: timeLimit(ctx, given.timeout) };
         const { services } = await ctx.client();
         const earlier = await services.list();
+        const isOrdered = verb === 'stop' && of === 'stack' && options.detach !== true;
+        const ofStacks = earlier
+          .map(({ Spec }) => Spec)
+          .filter(({ Labels }) => names.some((name) => name === Labels[stackLabel]));
+        const groups = isOrdered ? groupDependants(ofStacks) : [];
+        if (!(await stopInTurn(ctx, groups, options))) return;
         const changed: string[] = [];
         await forEach(ctx, names, async (name) => {
           const { Services } = await services.act(verb, of, name);
@@ -23,10 +33,26 @@ export function verbCommand(verb: Verb, of: 'service' | 'stack') {
           changed.push(...Services);
         });
         const targets = earlier
-          .filter(({ Spec }) => changed.includes(Spec.Name))
+          .filter(({ Spec }) => changed.includes(Spec.Name) && !groups.some((group) => group.includes(Spec.Name)))
           .map((before) => ({ ref: before.Spec.Name, before }));
-        if (options.detach !== true) await waitForServices(ctx, targets, options);
+        if (options.detach !== true) await waitForServices(ctx, targets, { ...options, named: changed.length > 1 });
       });
   };
   return { define };
+}
+
+/** Stops each group after the one before it. False: the wait has ended early, and said why. */
+async function stopInTurn(
+  ctx: Context,
+  groups: readonly (readonly string[])[],
+  options: WaitOptions,
+): Promise<boolean> {
+  const { services } = await ctx.client();
+  for (const group of groups) {
+    for (const name of group) await services.act('stop', 'service', name);
+    if (await waitForServices(ctx, group, { ...options, named: true })) continue;
+    ctx.stderr.write('Only a part of the stack is stopped. The same command again stops the rest.\n');
+    return false;
+  }
+  return true;
 }

@@ -24,6 +24,7 @@ import { isDriverKnown, listOwnDrivers } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
+import { takeBackMigrations } from '../store/taken-back.ts';
 import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
 import { recordCommit, recorded } from './records.ts';
@@ -131,6 +132,7 @@ function rollBack(
     checkVersion(service, request.version);
     const spec = restored(tx, service, choose(tx, service), request.deploy !== undefined);
     keepRevision(tx, service, !isScaled(service.spec, spec));
+    takeBackMigrations(tx, service, spec, request.deploy !== undefined);
     const rollback = { spec, message: manualRollbackMessage, startedAt: tx.now, by: 'user' } as const;
     const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
     tx.update('service', auth === undefined ? draft : { ...draft, registryAuth: auth });

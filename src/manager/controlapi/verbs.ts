@@ -5,6 +5,7 @@ import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import { isStopped, started, stopped, type Verb, verbs } from '../../model/stopped.ts';
+import { findTakenBack } from '../../model/taken-back.ts';
 import { respecced } from '../../model/update.ts';
 import { isMigration } from '../../tasks/migration.ts';
 import { completionOf } from '../../tasks/outcome.ts';
@@ -18,7 +19,11 @@ export const actOnServices: Handler<'service.act'> = ({ store }, { verb, of, id,
   store.transact((tx) => {
     if (!verbs.includes(verb)) throw invalid(`the leader cannot ${verb} a service: upgrade it`);
     const services = of === 'service' ? [lookup(tx, 'service', id)] : servicesOfStack(tx, id, verb);
-    for (const service of services) act(tx, service, verb, by);
+    for (const service of services) {
+      // The start of a stack gives no new attempt to a migration that was taken back.
+      if (of === 'stack' && verb !== 'stop' && findTakenBack(service) !== undefined) resume(tx, service);
+      else act(tx, service, verb, by);
+    }
     return { services: services.map(({ spec }) => spec.Name) };
   });
 
@@ -30,9 +35,13 @@ function servicesOfStack(tx: Transaction, stack: string, verb: Verb): readonly S
   return services.filter((service) => verb !== 'restart' || isStopped(service) || !runsOnce(service));
 }
 
+function resume(tx: Transaction, { stopped: _, ...service }: Service): void {
+  tx.update('service', service);
+}
+
 function act(tx: Transaction, service: Service, verb: Verb, by: string | undefined): void {
   if (isStopped(service)) {
-    if (verb !== 'stop') tx.update('service', started(service));
+    if (verb !== 'stop') tx.update('service', started(service, tx.now));
   } else if (verb === 'stop') {
     tx.update('service', stopped(service));
   } else if (verb === 'restart') {

@@ -1,10 +1,14 @@
 /** Converts the objects that leaders of earlier releases wrote. */
 
 import { isFirstRelease } from '../../model/kinds.ts';
-import type { Task } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { currentRevision, revisionsOf } from '../../model/revisions.ts';
 import { isStopped, started } from '../../model/stopped.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
+import { migrationsOf, sentAt } from '../../tasks/migration.ts';
+import { completionOf } from '../../tasks/outcome.ts';
 import type { Store } from '../store/port.ts';
+import { takeBackMigrations } from '../store/taken-back.ts';
 import { changeBackupStatus } from '../volumes/backups.ts';
 
 /**
@@ -15,6 +19,27 @@ export async function convertObjects(store: Store): Promise<void> {
   await convertEvictions(store);
   await keepContainerIds(store);
   await startStoppedServices(store);
+  await markTakenBack(store);
+}
+
+/** Up to 0.4.0, only a dependant's history showed that a failed migration was taken back. */
+async function markTakenBack(store: Store): Promise<void> {
+  const { view } = store;
+  const rollbacks = [...view.list('service')].flatMap((service) => {
+    const jobs = migrationsOf(service.spec.Labels)
+      .flatMap((name) => view.serviceByName(name) ?? [])
+      .filter((job) => completionOf(view, job) !== 'succeeded');
+    if (jobs.length === 0) return [];
+    const revisions = [...revisionsOf(view, service.id), currentRevision(service)];
+    const at = revisions.findLastIndex(({ isRollback }) => isRollback);
+    const [left, kept] = [revisions[at - 1], revisions[at]];
+    if (left === undefined || kept === undefined) return [];
+    const isUnmarked = (job: Service): boolean =>
+      job.takenBack === undefined && sentAt(job) <= kept.since && completionOf(view, job) === 'failed';
+    return jobs.every(isUnmarked) ? { service: { ...service, spec: left.spec }, kept: kept.spec } : [];
+  });
+  if (rollbacks.length > 0)
+    await store.batch(rollbacks, (tx, { service, kept }) => takeBackMigrations(tx, service, kept));
 }
 
 /** A restore of 0.2.0 stopped whole services, and has ended with its leader. */
@@ -23,7 +48,7 @@ async function startStoppedServices(store: Store): Promise<void> {
   await store.transact((tx) => {
     const ids = tx.cluster()?.backups?.stoppedServices ?? [];
     for (const service of ids.flatMap((id) => tx.get('service', id) ?? []))
-      if (isStopped(service)) tx.update('service', started(service));
+      if (isStopped(service)) tx.update('service', started(service, tx.now));
     changeBackupStatus(tx, ({ stoppedServices: _, ...status }) => status);
   });
 }

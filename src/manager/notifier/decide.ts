@@ -7,7 +7,7 @@
 import { groupBy } from '../../lib/group-by.ts';
 import type { Missed, Notice, Notices } from '../../model/cluster.ts';
 import type { Problem } from '../../model/problem.ts';
-import { isFault, partsMax, worstFirst } from '../../model/problem.ts';
+import { isFault, mergeByCause, partsMax, worstFirst } from '../../model/problem.ts';
 
 /** A change is told once it has lasted this long. Restarts are shorter. */
 const lastingMs = 60_000;
@@ -92,7 +92,7 @@ export function decideNotification(observation: Observation): Notification {
   const missed = Object.entries(observation.missed).filter(([key]) => !toldKeys.has(key));
   // What is still there will get a message of its own.
   const isAwaited = ([key]: readonly [string, string]) => present.has(key) && notices.get(key)?.isOver !== false;
-  const problemsIn = (some: readonly Alert[]) => worstFirst(some.flatMap(({ problems }) => problems));
+  const problemsIn = (some: readonly Alert[]) => mergeByCause(worstFirst(some.flatMap(({ problems }) => problems)));
   return {
     begun: problemsIn(having('begun')),
     worse: problemsIn(having('worse', 'spread')),

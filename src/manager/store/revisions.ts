@@ -3,7 +3,7 @@ import { networksOf } from '../../model/network.ts';
 import type { Service } from '../../model/objects.ts';
 import { currentRevision, revisionsMax, revisionsOf } from '../../model/revisions.ts';
 import { isUpdating } from '../../model/update.ts';
-import { findMigrationWait } from '../../tasks/migration.ts';
+import { findReleaseWait } from '../../tasks/release-order.ts';
 import type { Transaction } from './port.ts';
 
 /** Saves the current spec as a revision and prunes the oldest. Call before replacing the spec. */
@@ -11,7 +11,7 @@ export function keepRevision(tx: Transaction, service: Service, isRolledBack = f
   const names = networksOf(service.spec.TaskTemplate).map((id) => [id, tx.get('network', id)?.spec.Name ?? id]);
   tx.create('revision', {
     ...currentRevision(service),
-    ...((isUpdating(service) || findMigrationWait(tx, service) !== undefined) && { outcome: 'overtaken' }),
+    ...((isUpdating(service) || findReleaseWait(tx, service, tx.now) !== undefined) && { outcome: 'overtaken' }),
     ...(isRolledBack && { outcome: 'rolled back' }),
     ...(names.length > 0 && { networks: Object.fromEntries(names) }),
   });

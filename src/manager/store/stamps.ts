@@ -53,13 +53,13 @@ function settledNode(node: Node, now: number): Node {
 }
 
 function settledService(service: Service, now: number): Service {
-  const { meta, revisedAt = meta.createdAt, updateStatus, jobStatus } = service;
-  const limits: Limits<Service> = { revisedAt: now };
-  const revised = revisedAt > now ? { ...service, ...limits } : service;
+  const { meta, revisedAt = meta.createdAt, updateStatus, jobStatus, deployed } = service;
+  const limits: Limits<Service> = { revisedAt: now, startedAt: now };
+  const revised = atMost(revisedAt > now ? { ...service, revisedAt } : service, limits);
   const updated = withField(
-    revised,
+    withField(revised, 'deployed', deployed && atMost(deployed, { At: now })),
     'updateStatus',
-    updateStatus && atMost(updateStatus, { startedAt: now, completedAt: now }),
+    updateStatus && atMost(updateStatus, { startedAt: now, completedAt: now, pausedAt: now }),
   );
   return withField(updated, 'jobStatus', jobStatus && atMost(jobStatus, { lastExecution: now }));
 }

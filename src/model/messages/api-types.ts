@@ -5,7 +5,7 @@
 
 import type { ClaimState } from '../claim.ts';
 import type { Problem } from '../problem.ts';
-import type { Deployed, ServiceOutcome, UndoneImage } from '../service.ts';
+import type { Deployed, ServiceOutcome, TakenBack, UndoneImage } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -47,8 +47,10 @@ export interface ApiService extends ApiObject {
     readonly Outcome?: ServiceOutcome;
     /** A tscluster extension: its part of the list of problems. Absent: it has none. */
     readonly Problems?: readonly Problem[];
-    /** A tscluster extension: the new spec waits for a migration. */
-    readonly Held?: { readonly Message: string; readonly HasFailed: boolean };
+    /** A tscluster extension: the new spec waits for a migration, or for a change of `Dependency`. */
+    readonly Held?: { readonly Message: string; readonly HasFailed: boolean; readonly Dependency?: string };
+    /** A tscluster extension: a migration that does not run, since its release was taken back. */
+    readonly IsSetAside?: true;
     /** A tscluster extension: a warning that one node has all replicas, although another fits. */
     readonly Crowded?: string;
     /** A tscluster extension: why a route does not work, or soon will not. */
@@ -63,6 +65,7 @@ export interface ApiService extends ApiObject {
   readonly TsCluster?: {
     readonly EndpointError?: string;
     readonly Deployed?: Deployed;
+    readonly TakenBack?: TakenBack;
     readonly RolledBackFrom?: readonly UndoneImage[];
   };
 }
@@ -75,6 +78,8 @@ export interface ApiRevision {
   readonly By?: string;
   readonly Outcome?: string;
   readonly IsRollback?: true;
+  /** Its tasks run, while the newest revision is held. */
+  readonly StillRuns?: true;
   /** The git commit that its image was built from, perhaps with `-dirty`. */
   readonly Commit?: string;
   /** The commit of the `stack deploy --build` that made it, whatever its image. */

@@ -7,6 +7,7 @@ import type { Task } from '../../model/objects.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { deployStepMs } from '../../tasks/release-order.ts';
 import { isGlobal } from '../../tasks/slot.ts';
 import { isLive, isOnNode } from '../../tasks/task.ts';
 import { isOneNode, isPerSlot, writesTo } from '../../tasks/volumes.ts';
@@ -20,9 +21,6 @@ import type { NodeInfo } from '../node-info.ts';
 import { placeAt, refusalAt } from '../schedule.ts';
 import type { PlacementRequest, VolumePlacement, VolumeWait } from './placement.ts';
 import { forever } from './placement.ts';
-
-/** How long a first claim waits for the next service of a deploy, whose client may have gone. */
-const deployStepMs = 5_000;
 
 /**
  * Narrows the nodes for a task whose volumes start empty. `left` has the copies that it gives up.

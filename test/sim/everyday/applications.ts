@@ -28,7 +28,15 @@ export function listApplications(): readonly Application[] {
   const job = { ReplicatedJob: {} };
   const nightly = buildSpec('dump', job, ['data', 'dumps'], { 'tscluster.schedule': '30 3 * * *' });
   const migrated = buildSpec('db', 1, ['data'], { 'tscluster.depends-on': 'migrate=service_completed_successfully' });
+  const after = (list: string) => ({ 'tscluster.depends-on': list });
+  const chain = [
+    shapes['health check'](db, besideDb),
+    buildSpec('migrate', job, [], after('db=service_healthy')),
+    buildSpec('api', 2, [], after('db=service_healthy,migrate=service_completed_successfully')),
+    buildSpec('edge', { Global: {} }, [], after('api=service_started')),
+  ];
   return [
+    fromSpecs('chain of dependencies', chain),
     fromSpecs('affinity, on a shared volume', [shapes.affinity(buildSpec('agent', 1, ['data']), besideDb), db]),
     fromSpecs('affinity, global', [db, shapes.affinity(buildSpec('agent', { Global: {} }, []), besideDb)]),
     fromSpecs('host port, global', [shapes['host port'](buildSpec('edge', { Global: {} }, []), besideDb)]),

@@ -30,6 +30,7 @@ const blocking = [
   'update-paused',
   'rollback-paused',
   'migration-failed',
+  'dependency-failed',
   'given-up',
   'restarting',
   'crash-loop',

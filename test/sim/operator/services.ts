@@ -110,8 +110,9 @@ export class ServiceCommands {
     const job = this.#terminal.view?.serviceByName(Name);
     const ContainerSpec = { Image: isBroken ? brokenImage : 'registry.example/migrate:1' };
     const TaskTemplate = { ContainerSpec, RestartPolicy: { Condition: 'none' } } as const;
+    const Labels = { 'tscluster.depends-on': `${neighbour}=service_healthy` };
     if (job !== undefined) await this.deploy(job, isBroken);
-    else await this.#create('migrate', { Name, Labels: {}, Mode: { ReplicatedJob: {} }, TaskTemplate });
+    else await this.#create('migrate', { Name, Labels, Mode: { ReplicatedJob: {} }, TaskTemplate });
     const dependsOn = { 'tscluster.depends-on': `${Name}=service_completed_successfully` };
     await this.deploy(service, false, { ...service.spec.Labels, ...dependsOn });
   }

@@ -7,7 +7,7 @@ import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isPaused } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { findOldCodeTemplate } from '../../../tasks/migration.ts';
+import { findOldCodeTemplate } from '../../../tasks/release-order.ts';
 import { isRunningOn } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';
@@ -38,8 +38,8 @@ export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
 }
 
 /** Returns the task whose spec a new slot copies. Undefined: it gets that of the service. */
-export function templateTaskOf(view: ClusterView, service: Service): Task | undefined {
-  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return findOldCodeTemplate(view, service);
+export function templateTaskOf(view: ClusterView, service: Service, now: number): Task | undefined {
+  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return findOldCodeTemplate(view, service, now);
   // A step up is to carry load, which the spec that has failed would not.
   return [...view.tasksOfService(service.id)].findLast(
     (task) => isRunningOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),

@@ -194,7 +194,7 @@ function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Ac
   const last = kept.at(-1);
   // No earlier task decides what the next one may do.
   if (last === undefined || startsAfresh(last, context.service.startVersion)) {
-    const like = templateTaskOf(context.view, context.service)?.id;
+    const like = templateTaskOf(context.view, context.service, context.now)?.id;
     return [{ kind: 'create', desired: goalOf(context.service), restarts: [], ...defined({ like }) }];
   }
   // It has completed, or the restart policy has given it up.

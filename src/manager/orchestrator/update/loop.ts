@@ -9,7 +9,9 @@ import { portConflict } from '../../../model/port-conflict.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
-import { findMigrationWait, migrationsOf } from '../../../tasks/migration.ts';
+import { collectUpstream } from '../../../tasks/dependencies.ts';
+import { findMigrationWait, isSetAside } from '../../../tasks/migration.ts';
+import { findReleaseWait } from '../../../tasks/release-order.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isJob, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept, isWanted } from '../../../tasks/task.ts';
@@ -49,8 +51,8 @@ export class UpdateLoop extends CommitLoop {
   readonly #slots = new Map<string, Set<Slot>>();
   /** By service: slots whose handover must be reconciled because the update status changed. */
   readonly #handovers = new Map<string, Set<Slot>>();
-  /** Services whose update waits, with the names of their migrations. */
-  readonly #awaitedMigrations = new Map<string, readonly string[]>();
+  /** Services whose update waits, with the names of all that they depend on. */
+  readonly #awaited = new Map<string, ReadonlySet<string>>();
 
   constructor(options: OrchestratorOptions) {
     super({
@@ -95,7 +97,7 @@ export class UpdateLoop extends CommitLoop {
   #recordService(before: Service | undefined, after: Service | undefined): void {
     const service = after ?? before;
     if (service === undefined) return;
-    this.#recordMigration(service.spec.Name);
+    this.#wakeWaiting();
     const rollout = this.#rollouts.get(service.id);
     const isSame =
       before?.specVersion === after?.specVersion && before?.updateStatus?.startedAt === after?.updateStatus?.startedAt;
@@ -119,15 +121,17 @@ export class UpdateLoop extends CommitLoop {
     for (const slot of slots) slotsIn(this.#handovers, after.id).add(slot);
   }
 
-  #recordMigration(name: string): void {
-    for (const [serviceId, names] of this.#awaitedMigrations) if (names.includes(name)) slotsIn(this.#slots, serviceId);
+  /** Wakes the updates that wait for this service, or without a name all that wait. */
+  #wakeWaiting(name?: string): void {
+    for (const [serviceId, names] of this.#awaited)
+      if (name === undefined || names.has(name)) slotsIn(this.#slots, serviceId);
   }
 
   #recordTask(before: Task | undefined, after: Task | undefined): void {
     const task = after ?? before;
     if (task === undefined) return;
     const { serviceId, serviceName, specVersion } = task;
-    this.#recordMigration(serviceName);
+    this.#wakeWaiting(serviceName);
     // A task that was decided before a change of its service may be committed after it. One that
     // stops may leave its slot to the task of an update that was taken back.
     const mayOutdateSlot = before === undefined || isWanted(before) !== isWanted(task);
@@ -143,6 +147,7 @@ export class UpdateLoop extends CommitLoop {
   #recordNode(before: Node | undefined, after: Node | undefined): void {
     const node = after ?? before;
     if (node === undefined || (before !== undefined && after !== undefined && isAlike(before, after))) return;
+    this.#wakeWaiting();
     const { view } = this.#options.store;
     for (const task of view.tasksOfNode(node.id)) {
       if (this.#rollouts.has(task.serviceId)) slotsIn(this.#slots, task.serviceId).add(slotOf(task));
@@ -184,7 +189,7 @@ export class UpdateLoop extends CommitLoop {
 
   #forget(serviceId: string): void {
     this.#rollouts.delete(serviceId);
-    this.#awaitedMigrations.delete(serviceId);
+    this.#awaited.delete(serviceId);
     this.#alarms.set(serviceId, undefined);
   }
 
@@ -200,19 +205,24 @@ export class UpdateLoop extends CommitLoop {
       return handovers;
     }
     const now = this.#options.clock.now();
-    const migrationWait = findMigrationWait(this.#options.store.view, rollout.service, now);
-    if (migrationWait !== undefined) {
-      this.#awaitedMigrations.set(serviceId, migrationsOf(rollout.service.spec.Labels));
-      this.#alarms.set(serviceId, migrationWait.until);
+    const { view } = this.#options.store;
+    const { service } = rollout;
+    const migrationWait = findMigrationWait(view, service, now);
+    const wait = findReleaseWait(view, service, now) ?? migrationWait;
+    const isHeld = wait !== undefined || isSetAside(view, service);
+    if (isHeld) this.#awaited.set(serviceId, collectUpstream(view, service.spec.Name));
+    else this.#awaited.delete(serviceId);
+    // An update that has begun goes on judging its new tasks, and only begins no further slot.
+    if (isHeld && (migrationWait !== undefined || service.updateProgress === undefined)) {
+      this.#alarms.set(serviceId, wait?.until);
       return handovers;
     }
-    this.#awaitedMigrations.delete(serviceId);
-    const { begin, change, wakeAt } = rollout.decide(now);
-    this.#alarms.set(serviceId, wakeAt);
+    const { begin, change, wakeAt = wait?.until } = rollout.decide(now);
+    this.#alarms.set(serviceId, wakeAt && Math.min(wakeAt, wait?.until ?? wakeAt));
     return [
       ...(change === undefined ? [] : [{ ...common, kind: 'service', change } as const]),
       ...handovers,
-      ...begin.map((slot) => ({ ...common, kind: 'begin', slot }) as const),
+      ...(isHeld ? [] : begin).map((slot) => ({ ...common, kind: 'begin', slot }) as const),
     ];
   }
 
@@ -261,7 +271,9 @@ function applyChange(tx: Transaction, service: Service, change: ServiceChange): 
     return;
   }
   const { meta: _, updateProgress: __, ...draft } = service;
-  tx.update('service', { ...draft, ...change.fields });
+  const { updateStatus: status } = change.fields;
+  const pause = status?.state.endsWith('paused') === true && { updateStatus: { ...status, pausedAt: tx.now } };
+  tx.update('service', { ...draft, ...change.fields, ...pause });
 }
 
 /**

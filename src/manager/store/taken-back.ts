@@ -1,0 +1,46 @@
+/** Writes the record of `model/taken-back.ts`. */
+import type { Service } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { describeKeptCode, findTakenBack, getRunNumber, hasChanged } from '../../model/taken-back.ts';
+import { hasRunBefore, isMigration, listDependants, migrationsOf } from '../../tasks/migration.ts';
+import { completionOf } from '../../tasks/outcome.ts';
+import { sameDeploy } from '../../tasks/release-order.ts';
+import type { Transaction } from './port.ts';
+
+/**
+ * Marks the unfinished migrations of the release that `service` leaves for the spec `kept`.
+ * `isWholeDeploy`: this is a step of `stack rollback`.
+ */
+export function takeBackMigrations(tx: Transaction, service: Service, kept: ServiceSpec, isWholeDeploy = false): void {
+  const { Labels, TaskTemplate } = service.spec;
+  const awaited = migrationsOf(Labels);
+  for (const job of [...tx.list('service')].filter(({ id }) => id !== service.id)) {
+    const isOfDeploy = isWholeDeploy && sameDeploy(job, service) && isMigration(tx, job);
+    if (!isOfDeploy && !awaited.includes(job.spec.Name)) continue;
+    const completion = completionOf(tx, job);
+    // A migration that somebody runs ahead of the next release is no part of this one.
+    const isOfRelease = isOfDeploy || completion === 'failed' || !hasRunBefore(tx, service, TaskTemplate);
+    if (completion !== 'succeeded' && isOfRelease) recordKeptCode(tx, job, service, kept);
+  }
+}
+
+function recordKeptCode(tx: Transaction, job: Service, service: Service, kept: ServiceSpec): void {
+  const known = findTakenBack(job)?.Kept ?? [];
+  const others = listDependants(tx, job).filter(({ id }) => id !== service.id);
+  const isDependant = migrationsOf(service.spec.Labels).includes(job.spec.Name);
+  const added = [...others, ...(isDependant ? [service] : [])].flatMap((dependant) => {
+    const spec = dependant === service ? kept : dependant.spec;
+    // A rollback can also return to code that has never run, and that may need the migration.
+    return hasRunBefore(tx, dependant, spec.TaskTemplate) ? describeKeptCode(dependant.spec, spec) : [];
+  });
+  // The rollback of a later change says nothing about this release.
+  const leavesRelease = !hasRunBefore(tx, service, service.spec.TaskTemplate);
+  const own = added.filter(
+    (one) =>
+      leavesRelease &&
+      one.Service === kept.Name &&
+      !known.some((old) => old.Service === one.Service && hasChanged(old)),
+  );
+  const byName = new Map([...added, ...known, ...own].map((one) => [one.Service, one]));
+  tx.update('service', { ...job, takenBack: { Run: getRunNumber(job), Kept: [...byName.values()] } });
+}

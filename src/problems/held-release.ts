@@ -1,0 +1,70 @@
+/** The problems of a release that a failed migration or dependency holds. Pure. */
+
+import { type Task } from '../model/objects.ts';
+import { isStopped } from '../model/stopped.ts';
+import { type ClusterView } from '../model/view.ts';
+import { isMigration, isSetAside, migrationsOf } from '../tasks/migration.ts';
+import { givenUpTasks } from '../tasks/outcome.ts';
+import { findReleaseWait } from '../tasks/release-order.ts';
+import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
+
+/** The codes under which a migration's own failure appears. */
+const failureCodes: readonly Found['code'][] = ['given-up', 'update-paused', 'restarting', 'crash-loop'];
+
+export function* findHeldRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Found> {
+  const wait = findReleaseWait(view, service, now);
+  if (wait?.hasFailed !== true) return;
+  const { Name, Labels } = service.spec;
+  const text = `the new tasks of ${Name} wait: ${wait.text}`;
+  const back = service.previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
+  if (wait.dependency !== undefined) {
+    const runsOnce = isMigration(view, service);
+    const remedy = [{ run: `tscluster service explain ${wait.dependency}` }, ...(runsOnce ? [] : back)];
+    const level = isDown && !runsOnce ? 'critical' : 'warning';
+    const failure = findFailedRun(view, [
+      wait.dependency,
+      ...migrationsOf(view.serviceByName(wait.dependency)?.spec.Labels ?? {}),
+    ]);
+    yield {
+      code: 'dependency-failed',
+      level,
+      check: 'services',
+      text: `${text}; deploy again to go on`,
+      remedy,
+      cause: failure?.serviceName ?? wait.dependency,
+    };
+    return;
+  }
+  const failure = findFailedRun(view, migrationsOf(Labels));
+  yield {
+    code: 'migration-failed',
+    level: isDown ? 'critical' : 'warning',
+    check: 'services',
+    text: failure?.status.err ? `${text}: ${failure.status.err}` : text,
+    remedy: [...migrationsOf(Labels).map((name) => ({ run: `tscluster service logs ${name}` })), ...back],
+    ...(failure && { cause: failure.serviceName }),
+  };
+}
+
+function findFailedRun(view: ClusterView, names: readonly string[]): Task | undefined {
+  return names.flatMap((name) => view.serviceByName(name) ?? []).flatMap((job) => givenUpTasks(view, job))[0];
+}
+
+/** Marks a migration's failure as the cause of its problems. Once taken back, it calls nobody. */
+export function judgeAsMigration({ view, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
+  const { Name } = service.spec;
+  const isFailure = ({ code }: Found): boolean => failureCodes.includes(code);
+  if (!isStopped(service) && isSetAside(view, service)) {
+    const text = `the migration ${Name} has not succeeded, and does not run until a deploy brings its release again`;
+    const note = {
+      code: 'given-up',
+      level: 'advice',
+      check: 'services',
+      text,
+      remedy: serviceCommands(service, 'logs'),
+    } as const;
+    return [note, ...found.filter((one) => !isFailure(one) && one.code !== 'not-starting')];
+  }
+  if (!found.some(isFailure) || !isMigration(view, service)) return found;
+  return found.map((one) => (isFailure(one) ? { ...one, cause: Name } : one));
+}

@@ -1,0 +1,278 @@
+/** The order of a stack's releases, judged by the containers that the hosts start. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
+import { convertObjects } from '../../src/manager/legacy/objects.ts';
+import { Scene } from './scene.ts';
+
+const healthy = { condition: 'service_healthy' };
+const completed = { condition: 'service_completed_successfully' };
+const modes = [
+  ['service that does not restart', { restart: 'no' }],
+  ['job', { restart: 'no', deploy: { mode: 'replicated-job' } }],
+] as const;
+
+/** A database, a migration, an API that names only the migration, its front end, and a worker. */
+async function openShop(migration: object = { restart: 'no' }) {
+  const scene = await Scene.make();
+  const { world, shell } = scene;
+  const quick = () => ({ update_config: { monitor: '2s' }, rollback_config: { monitor: '1s' } });
+  const checked = { healthcheck: { test: ['CMD', 'true'] } };
+  const environment: Record<string, string> = { WORD: 'one' };
+  const services = {
+    db: { image: 'pg', environment, ...checked, deploy: quick() },
+    migrate: { image: 'once', environment, depends_on: { db: healthy }, ...migration },
+    api: { image: 'app:1', environment, ...checked, depends_on: { migrate: completed }, deploy: quick() },
+    web: { image: 'web', environment, depends_on: { api: healthy }, deploy: quick() },
+    worker: { image: 'worker', environment, depends_on: { db: healthy }, deploy: quick() },
+  };
+  /** The tasks that have started since the last command, with what was healthy or updating then. */
+  const starts: { name: string; id: string; healthy: string[]; dbState?: string }[] = [];
+  const started = world.files.started.bind(world.files);
+  world.files.started = (task, ...rest) => {
+    const { view } = shell.host.process.store;
+    starts.push({
+      name: task.serviceName.replace('shop_', ''),
+      id: task.id,
+      healthy: starts.filter(({ id }) => view.get('task', id)?.runningSince).map(({ name }) => name),
+      dbState: view.serviceByName('shop_db')?.updateStatus?.state,
+    });
+    return started(task, ...rest);
+  };
+  for (const { executor } of world.agents)
+    executor.failImage('absent:1', new ClusterError('not_found', 'No such image'));
+  const run = async (line: string, code = 0) => {
+    starts.length = 0;
+    const result = await shell.run(line);
+    expect(result.code, `${line}: ${result.stdout}${result.stderr}`).toBe(code);
+    return result.stdout + result.stderr;
+  };
+  const deploy = (code = 0, flags = '--wait') => {
+    writeFileSync(join(shell.dir, 'shop.yml'), JSON.stringify({ services }));
+    return run(`stack deploy --resolve-image never -c shop.yml ${flags} shop`, code);
+  };
+  const findStart = (name: string) => starts.find((one) => one.name === name);
+  await deploy();
+  return {
+    scene,
+    services,
+    environment,
+    run,
+    deploy,
+    findStart,
+    listStarted: () => [...new Set(starts.map(({ name }) => name))].sort(),
+    expectOrder() {
+      for (const [name, first] of Object.entries({ worker: 'db', api: 'db', web: 'api' }))
+        expect(findStart(name)?.healthy, name).toContain(first);
+    },
+    async failMigration() {
+      services.migrate.image = 'bad';
+      services.api.image = 'app:2';
+      await deploy(1);
+    },
+  };
+}
+
+describe.each(modes)('with a migration that is a %s', (_, mode) => {
+  test('a deploy, a restart and a start keep the order', async () => {
+    const { environment, deploy, run, expectOrder, findStart } = await openShop(mode);
+    environment.WORD = 'two';
+    await deploy();
+    expectOrder();
+    expect([findStart('worker').dbState, findStart('migrate').dbState]).toEqual(['updating', 'completed']);
+    for (const verbs of [['restart'], ['stop', 'start']]) {
+      for (const verb of verbs) await run(`stack ${verb} shop`);
+      expectOrder();
+      expect(findStart('migrate')).toBeUndefined();
+    }
+  });
+
+  test.each(['pause', 'rollback'])(
+    'a failed database (%s) holds the release, until a deploy without it',
+    async (action) => {
+      const { scene, services, environment, deploy, listStarted } = await openShop(mode);
+      Object.assign(services.db, { environment: { ...environment } }).deploy.update_config.failure_action = action;
+      await deploy();
+      services.db.image = 'absent:1';
+      environment.WORD = 'two';
+      expect(await deploy(1)).toContain('shop_db comes first');
+      await scene.world.pass(10_000);
+      expect(listStarted()).toEqual([]);
+      services.db.image = 'pg';
+      await deploy();
+      expect(listStarted()).toEqual(['api', 'migrate', 'web', 'worker']);
+    },
+  );
+
+  test('a migration that never ran stays so after the rollback, and runs with its release', async () => {
+    const { scene, services, environment, deploy, run, listStarted } = await openShop(mode);
+    services.db.image = 'bad';
+    services.api.image = 'app:2';
+    environment.WORD = 'two';
+    await deploy(1);
+    await run('stack rollback shop');
+    await scene.world.pass(10_000);
+    expect(listStarted()).toEqual(['db']);
+    for (const verb of ['stop', 'start']) await run(`stack ${verb} shop`);
+    expect(listStarted()).not.toContain('migrate');
+    services.db.image = 'pg';
+    await deploy();
+    expect(listStarted()).toContain('migrate');
+  });
+});
+
+test.each([...modes, ['service that is tried again', {}]])(
+  'after a rollback, a failed migration that is a %s runs only for its release',
+  async (_, mode) => {
+    const { scene, services, environment, deploy, run, listStarted, failMigration } = await openShop(mode);
+    await failMigration();
+    await run('stack rollback shop');
+    await scene.world.pass(10_000); // for an attempt that has its node already
+    services.api.image = 'app:1';
+    environment.WORD = 'two';
+    expect(await deploy()).toContain('its release was taken back');
+    expect(listStarted()).toEqual(['api', 'db', 'web', 'worker']);
+    for (const verb of ['stop', 'start']) await run(`stack ${verb} shop`);
+    expect(listStarted()).toEqual(['api', 'db', 'web', 'worker']);
+    expect(scene.found('given-up').level).toBe('advice');
+    for (const image of ['app:2', 'app:3']) {
+      services.api.image = image;
+      await deploy(1);
+      expect(listStarted()).toEqual(['migrate']);
+      await run('stack rollback shop');
+    }
+    services.api.image = 'app:1';
+    services.migrate.command = 'mended';
+    scene.exits.set('bad', 0);
+    await deploy();
+    expect(listStarted()).toEqual(['migrate']);
+  },
+);
+
+test('a release without a new image is known by its variables, also after its revisions are gone', async () => {
+  const { services, deploy, run, listStarted } = await openShop();
+  services.migrate.image = 'bad';
+  services.api.environment = { WORD: 'one', RELEASE: '2' };
+  await deploy(1);
+  await run('stack rollback shop');
+  for (let round = 0; round < 12; round++) {
+    services.api.environment = { WORD: String(round) };
+    await deploy(0, round < 11 ? '' : '--wait');
+  }
+  expect(listStarted()).toEqual(['api']);
+  services.api.environment.RELEASE = '2';
+  await deploy(1);
+  expect(listStarted()).toEqual(['migrate']);
+});
+
+test('a failed migration is one problem, and commands say which revision runs', async () => {
+  const { scene, services, environment, deploy, run, listStarted, failMigration } = await openShop();
+  environment.WORD = 'two';
+  await failMigration();
+  for (const code of ['given-up', 'update-paused', 'migration-failed']) expect(scene.found(code), code).toBeDefined();
+  expect((await scene.shell.run('service ls')).stderr).toMatch(/^.*shop_api wait: .*has failed: .*exit \(1\).*\n$/);
+  expect(await run('service history --format {{.Revision}}{{.Current}}:{{.Outcome}} shop_api')).toBe(
+    '2:held by a migration\n1*:applied, still runs\n',
+  );
+  // A leader of 0.4.0 records no rollback.
+  await run('stack rollback shop');
+  await scene.edit('service', scene.view.serviceByName('shop_migrate').id, () => ({ takenBack: undefined }));
+  scene.world.run(convertObjects(scene.world.leader().process.store));
+  await scene.world.pass(500);
+  services.api.image = 'app:1';
+  await deploy();
+  expect(listStarted()).not.toContain('migrate');
+});
+
+test('the wait outlives the client and the leader, and holds no crashed, added or lost task', async () => {
+  const { scene, services, environment, deploy, run, expectOrder } = await openShop();
+  const listWorkers = () =>
+    scene.world.agents
+      .flatMap(({ executor }) => executor.running().map((id) => scene.view.get('task', id)))
+      .filter((task) => task?.serviceName === 'shop_worker');
+  services.db.deploy.placement = { constraints: ['node.labels.ssd==1'] };
+  environment.WORD = 'two';
+  await deploy(0, '');
+  scene.exits.clear();
+  const [first] = listWorkers();
+  scene.host(first.nodeId).executor.exit(first.id, 1);
+  await scene.runs('shop_worker');
+  await run('service scale shop_worker=2');
+  const lost = listWorkers()[0].nodeId;
+  await scene.powerOff(lost);
+  await scene.runs('shop_worker', 2);
+  scene.world.leader().crash();
+  await scene.world.pass(130_000);
+  expect(listWorkers().map(({ spec }) => spec.ContainerSpec.Env[0])).toEqual(['WORD=one', 'WORD=one']);
+  scene.exits.set('once', 0);
+  await run(`node update --label-add ssd=1 ${listWorkers()[0].nodeId}`);
+  await scene.waitFor('web is updated', () => scene.view.serviceByName('shop_web').updateStatus?.state === 'completed');
+  expectOrder();
+});
+
+test('a later change does not wait for a paused update, nor an automatic rollback for any', async () => {
+  const { scene, run, listStarted } = await openShop();
+  const update = (flags: string, code = 0) => run(`service update --no-resolve-image ${flags}`, code);
+  await update('--image absent:1 shop_db', 1);
+  await update('--env-add A=1 shop_worker');
+  await update('-d --image next --update-monitor 1m --update-failure-action rollback shop_worker');
+  await scene.waitFor('it starts', () => listStarted().includes('worker'));
+  await update('-d --image pg:2 --constraint-add node.labels.ssd==1 shop_db');
+  scene.exits.set('next', 1);
+  const readState = (name: string) => scene.view.serviceByName(name).updateStatus?.state;
+  await scene.waitFor('it is back', () => readState('shop_worker') === 'rollback_completed', 30_000);
+  expect(readState('shop_db')).toBe('updating');
+});
+
+test('an update waits for a dependency that the deploy adds', async () => {
+  const { services, deploy, findStart } = await openShop();
+  services.cache = { ...services.db };
+  Object.assign(services.web, { image: 'web:2', depends_on: { cache: healthy } }).deploy.update_config.order =
+    'start-first';
+  await deploy();
+  expect(findStart('web').healthy).toEqual(['cache']);
+});
+
+test('a dependency that stays down delays a start and a restart only for a while', async () => {
+  const { scene, run, listStarted } = await openShop();
+  await run('stack stop shop');
+  await scene.update('shop_db', '--constraint-add node.labels.ssd==1');
+  for (const verb of ['start', 'restart']) {
+    await run(`stack ${verb} -d shop`);
+    await scene.world.pass(100_000);
+    expect(listStarted(), verb).toEqual([]);
+    await scene.world.pass(40_000);
+    expect(listStarted(), verb).toEqual(['api', 'web', 'worker']);
+  }
+});
+
+test('a stop ends dependants first, and the same command finishes it', async () => {
+  const { scene, run } = await openShop();
+  const isStopped = (name: string) => scene.view.serviceByName(`shop_${name}`).stopped === true;
+  expect(await run('stack stop --timeout 1ms shop', 1)).toContain('The same command again');
+  expect(['web', 'worker', 'api', 'db'].map(isStopped)).toEqual([true, true, false, false]);
+  const look = () => {
+    if (isStopped('db') && scene.nodesOf('shop_api').length > 0) scene.world.fail('the database stops before the API');
+    scene.world.clock.timer(10, look);
+  };
+  look();
+  await run('stack stop shop');
+  expect(scene.nodesOf('shop_db')).toEqual([]);
+});
+
+test.each(['service_healthy', 'service_completed_successfully'])('a circle of %s blocks nothing', async (condition) => {
+  const scene = await Scene.make();
+  for (const [name, other] of ['ab', 'ba', 'cc'])
+    await scene.create(
+      name,
+      `--label com.docker.stack.namespace=ring --label tscluster.depends-on=${other}=${condition} good`,
+    );
+  for (const name of 'abc') await scene.runs(name);
+  for (const name of 'abc') await scene.update(name, '--env-add A=1');
+  await scene.waitFor('all are updated', () =>
+    [...'abc'].every((name) => scene.view.serviceByName(name).updateStatus?.state === 'completed'),
+  );
+  await scene.sh('stack stop ring', 'stack start --timeout 30s ring');
+  expect([...'abc'].flatMap((name) => scene.nodesOf(name))).toHaveLength(3);
+});
