@@ -76,7 +76,8 @@ async function openShop(migration: object = { restart: 'no' }) {
 
 describe.each(modes)('with a migration that is a %s', (_, mode) => {
   test('a deploy, a restart and a start keep the order', async () => {
-    const { environment, deploy, run, expectOrder, findStart } = await openShop(mode);
+    const { services, environment, deploy, run, expectOrder, findStart } = await openShop(mode);
+    services.db.deploy.update_config.monitor = '6s';
     environment.WORD = 'two';
     await deploy();
     expectOrder();
@@ -128,7 +129,6 @@ test.each([...modes, ['service that is tried again', {}]])(
     const { scene, services, environment, deploy, run, listStarted, failMigration } = await openShop(mode);
     await failMigration();
     await run('stack rollback shop');
-    await scene.world.pass(10_000); // for an attempt that has its node already
     services.api.image = 'app:1';
     environment.WORD = 'two';
     expect(await deploy()).toContain('its release was taken back');

@@ -18,5 +18,5 @@ export async function noteHeldRelease(ctx: Context, reference: string): Promise<
 
 function nameRevision(revision: ApiRevision): string {
   const { Image } = revision.Spec.TaskTemplate.ContainerSpec;
-  return `revision ${revision.Revision} (${shortenCommit(revision) || imageWithoutDigest(Image)})`;
+  return `revision ${revision.Revision} (${shortenCommit(revision.Commit) || imageWithoutDigest(Image)})`;
 }

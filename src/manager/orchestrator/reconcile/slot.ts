@@ -16,11 +16,21 @@ import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdated } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
+import { isSetAside } from '../../../tasks/migration.ts';
 import { slotOutcome, startsAfresh } from '../../../tasks/outcome.ts';
 import { isWorking, workedSince } from '../../../tasks/proof.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
-import { endedByItself, isKept, isLost, isPending, isRunningOn, isWanted, mayRunOn } from '../../../tasks/task.ts';
+import {
+  endedByItself,
+  isKept,
+  isLost,
+  isOnNode,
+  isPending,
+  isRunningOn,
+  isWanted,
+  mayRunOn,
+} from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../../tasks/volumes.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
@@ -174,6 +184,8 @@ function mayReturn(task: Task, { service, view, nodeOf }: SlotContext): boolean 
  */
 function startIfDue(task: Task, tasks: readonly Task[], context: SlotContext): SlotDecision {
   if (task.desired !== TaskState.ready) return { actions: [] };
+  // This attempt of a migration was prepared before the rollback. Placement holds the next one.
+  if (isOnNode(task) && isSetAside(context.view, context.service)) return { actions: [stop(task, context)] };
   const { now } = context;
   const { notBefore = now } = task;
   const others = tasks.filter((other) => other !== task && mayRunOn(other, context.nodeOf(other.nodeId)));

@@ -1,0 +1,81 @@
+/** The product, whose programs try nothing twice, through releases that also restart its database. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { isAll } from '../support/tier.ts';
+import { beCalm, formCluster } from './cluster.ts';
+import { Hosts } from './hosts.ts';
+import { lacksPostgres, Product, serveProductImages } from './product.ts';
+import { askShop, visitDuring } from './visitor.ts';
+
+let hosts: Hosts;
+let product: Product;
+const acknowledged: string[] = [];
+
+const ok = (line: string) => hosts.host(1).ok(line.split(' '));
+const askApi = async () => (await askShop(hosts.host(1).address, '/api')).body.trim();
+const workerRestart = ['worker stopped v1', 'worker started v1'];
+
+async function deploy(code = 0): Promise<void> {
+  const result = await product.deploy();
+  expect(result.code, result.stdout + result.stderr).toBe(code);
+}
+
+/** Returns what the migration and the worker have recorded meanwhile. No row or task may be lost. */
+async function observe(work: () => Promise<unknown>): Promise<readonly string[]> {
+  const before = await product.readJournal();
+  const visits = await visitDuring([hosts.host(1).address], () => work().then(() => product.awaitOpening()));
+  expect(visits.acknowledged).not.toEqual([]);
+  acknowledged.push(...visits.acknowledged);
+  expect(await product.findMissing(acknowledged)).toEqual([]);
+  expect(await ok('service ps --format {{.CurrentState}} shop_api shop_worker')).not.toContain('Failed');
+  return (await product.readJournal()).slice(before.length);
+}
+
+describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => {
+  beforeAll(async () => {
+    hosts = await Hosts.up({ prefix: 'ord', network: '10.203.89', count: 2 });
+    await serveProductImages(hosts);
+    await formCluster(hosts, 1);
+    await hosts.host(1).ok(beCalm);
+    product = new Product(hosts);
+    await product.release('v1');
+    await deploy();
+    await product.awaitOpening();
+  });
+  afterAll(() => hosts?.down());
+
+  test('takes a changed .env', async () => {
+    product.env.GREETING = 'welcome';
+    expect(await observe(deploy)).toEqual(['migrate began v1', 'migrate ended v1', ...workerRestart]);
+    expect(await askApi()).toBe('v1 welcome');
+  });
+
+  test('returns from a failed migration', async () => {
+    await product.release('v2', { migrate: 'crashes' });
+    expect(await observe(() => deploy(1).then(() => ok('stack rollback shop')))).toEqual(['migrate began v2']);
+  });
+
+  test.runIf(isAll)('takes a further deploy without that migration', async () => {
+    for (const key of ['web', 'api', 'worker']) product.compose.services[key].image = 'product:v1';
+    product.env.GREETING = 'again';
+    expect(await observe(deploy)).toEqual(workerRestart);
+    expect(await askApi()).toBe('v1 again');
+  });
+
+  test('stops and starts in its order, without that migration', async () => {
+    expect(await observe(() => ok('stack stop shop').then(() => ok('stack start shop')))).toEqual(workerRestart);
+  });
+
+  test.runIf(isAll)('restarts in its order', async () => {
+    expect(await observe(() => ok('stack restart shop'))).toEqual(workerRestart);
+  });
+
+  test.runIf(isAll)('migrates before the mended release', async () => {
+    await product.release('v3');
+    expect(await observe(deploy)).toEqual([
+      'migrate began v3',
+      'migrate ended v3',
+      'worker stopped v1',
+      'worker started v3',
+    ]);
+  });
+});
