@@ -25,12 +25,16 @@ afterAll(() => dev?.down('SIGKILL'));
 
 test('a drain says what stays, and ends well once all has left', async () => {
   await ok(create('db --constraint node.hostname==n3 --mount source=data,target=/data redis'));
+  await ok(create('gone --constraint node.hostname==n3 --mount source=left,target=/left redis'));
+  await ok('service rm gone');
   await ok(create('agent --mode global --mount source=cache,target=/cache nginx'));
   await expect.poll(async () => (await cli('volume move --dry-run data n2')).stderr).toContain('db.1');
   expect(await drain('--timeout 1ms n3')).toMatchObject(ended(1, '  volume "data" of db.1\n'));
   expect(await drain('n3')).toMatchObject(ended(1, 'gets no further. Still on the node:\n  volume "data" of db.1\nIt'));
   await ok('service update -d --constraint-rm node.hostname==n3 --constraint-add node.hostname==n2 db');
-  expect(await drain('n3')).toMatchObject(ended(0, 'no task waits for them: cache\nNode n3 may be switched off.\n'));
+  expect(await drain('n3')).toMatchObject(
+    ended(0, 'no task waits for them: cache, left\nNode n3 may be switched off.\n'),
+  );
   expect(await ok('volume ls -f name=data --format {{.Node}}:{{.HomeOf}}')).toBe('n2:db.1\nn3:\n');
   expect(await ok('node ps n3')).not.toContain('Running');
   expect(await cli('node update --detach=false n3')).toMatchObject(ended(1, 'waits only for a drain'));

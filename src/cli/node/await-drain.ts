@@ -3,7 +3,7 @@ import type { ApiNode, Client } from '../../client/index.ts';
 import { plural, printable } from '../../lib/text.ts';
 import { hasEnded, type MoveDocument } from '../../model/move.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
-import { displayName } from '../../tasks/name.ts';
+import { displayName, parseSlot } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { Display } from '../output/display.ts';
@@ -80,10 +80,15 @@ async function readRemains(client: Client, id: string, stale: ReadonlySet<string
     client.volumes.moves(),
   ]);
   const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
+  // A claim outlives its service, for the next one of that name.
+  const present = new Set(names.values());
   const volumes = (Volumes ?? []).flatMap(({ Name: name, Status }) =>
     (Status?.Nodes ?? [])
       .filter(({ NodeID, Mark }) => NodeID === node.ID && Mark === undefined)
-      .map(({ Claim }) => ({ name, slots: Claim?.Slots ?? [] })),
+      .map(({ Claim }) => ({
+        name,
+        slots: (Claim?.Slots ?? []).filter((slot) => present.has(parseSlot(slot).service)),
+      })),
   );
   const concerns = ({ ID, Phase, From, To, Volumes: moved }: MoveDocument) => {
     if (!hasEnded(Phase)) return [From, To].includes(nodeName(node));
