@@ -1,7 +1,7 @@
 import { kindsOfLabels } from '../model/label-kinds.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
-import type { OneOffCommand } from '../model/one-off.ts';
+import { hasOwnSettings, type OneOffCommand, oneOffSettingsKind } from '../model/one-off.ts';
 import type { DeployStep } from '../model/service.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { Verb } from '../model/stopped.ts';
@@ -109,7 +109,8 @@ export class ServicesClient {
   }
 
   /** Creates the temporary service of `service run`. Its task waits for an `exec` of no command. */
-  createOneOff(service: string, body: OneOffCommand): Promise<{ ID: string }> {
+  async createOneOff(service: string, body: OneOffCommand): Promise<{ ID: string }> {
+    if (hasOwnSettings(body)) await requireKind(this.#http, oneOffSettingsKind);
     return this.#http.json('POST', `/tscluster/services/${enc(service)}/one-off`, { body });
   }
 

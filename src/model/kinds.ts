@@ -10,7 +10,7 @@ import { dataPathKind } from './data-path.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { hasReceiver, notifyKind } from './notify.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
-import { isOneOff, oneOffKind } from './one-off.ts';
+import { isOneOff, oneOffKind, oneOffSettingsKind } from './one-off.ts';
 import { accessRulesKind, hasAccessRules } from './routes.ts';
 import { proxyNodes, routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
@@ -63,7 +63,7 @@ const firstRelease: readonly string[] = [
 const secondRelease: readonly string[] = [...firstRelease, 'access', 'volume'];
 
 export function readableKinds(): readonly string[] {
-  return [...tableNames, ...entryKinds.keys(), claimsKind];
+  return [...tableNames, ...entryKinds.keys(), claimsKind, oneOffSettingsKind];
 }
 
 /** 9e4b1e2, the only release whose nodes do not report their certificate. */

@@ -9,6 +9,8 @@ import type { Labels } from './spec.ts';
 export const oneOffLabel = 'tscluster.one-off';
 /** Nodes that report this kind can also run a one-off. */
 export const oneOffKind = 'one-off tasks';
+/** Other managers drop `User` and `Env` of a command, and would run it without them. */
+export const oneOffSettingsKind = 'user and variables of one-off tasks';
 
 /** Templates and leases of a one-off are those of this slot. */
 export interface Original {
@@ -37,6 +39,14 @@ export interface OneOffCommand {
   /** Empty: the service's own. */
   readonly Args: readonly string[];
   readonly Entrypoint?: string;
+  readonly User?: string;
+  /** `NAME=value`, without templates. They replace the service's variables of those names. */
+  readonly Env?: readonly string[];
   readonly Tty: boolean;
   readonly OpenStdin: boolean;
+}
+
+/** Whether the command needs `oneOffSettingsKind`. */
+export function hasOwnSettings({ User = '', Env = [] }: OneOffCommand): boolean {
+  return User !== '' || Env.length > 0;
 }

@@ -3,26 +3,29 @@
  * attaches to it with an `exec` that has no command.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { assertWritable } from '../../model/kinds.ts';
 import type { ExecRequest } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
-import type { OneOffCommand } from '../../model/one-off.ts';
+import { hasOwnSettings, type OneOffCommand, oneOffSettingsKind } from '../../model/one-off.ts';
 import { boolean, list, object, string } from '../../model/rules/types.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
-import type { ApiContext } from '../context.ts';
+import { type ApiContext, freshView } from '../context.ts';
 import { pathId } from '../query.ts';
 
 const commandBody = object<OneOffCommand>(
-  { Args: list(string), Entrypoint: string, Tty: boolean, OpenStdin: boolean },
+  { Args: list(string), Entrypoint: string, User: string, Env: list(string), Tty: boolean, OpenStdin: boolean },
   { zero: { Args: [], Tty: false, OpenStdin: false } },
 );
 
 export function oneOffRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/tscluster/services/:id/one-off', async (request, reply) => {
     const control = controlOf(context, request);
+    const command = decodeBody(request.body, commandBody);
+    if (hasOwnSettings(command)) assertWritable(freshView(context), oneOffSettingsKind);
     const { id } = await control.call('service.oneOff', {
       service: pathId(request),
-      command: decodeBody(request.body, commandBody),
+      command,
     });
     return context.respond.json(reply, { ID: id }, 201);
   });

@@ -53,7 +53,7 @@ export async function execute(ctx: Context, { container, args, options }: Call):
   const client = await ctx.client();
   const id = await client.containers.createExec(container, {
     Cmd: args,
-    Env: await environment(ctx, options),
+    Env: await readVariables(ctx, options),
     Tty: tty,
     Privileged: options.privileged === true,
     User: options.user ?? '',
@@ -75,8 +75,11 @@ export function checkTerminal(ctx: Context, isNeeded: boolean): void {
   if (isNeeded && !ctx.terminal.isTTY) throw new CliError('the input device is not a TTY');
 }
 
-/** A name without a value takes it from the CLI's environment. */
-async function environment(ctx: Context, { env = [], envFile = [] }: Options): Promise<readonly string[]> {
+/** Reads `-e` and `--env-file`. A name without a value takes it from the CLI's environment. */
+export async function readVariables(
+  ctx: Context,
+  { env = [], envFile = [] }: Pick<Options, 'env' | 'envFile'>,
+): Promise<readonly string[]> {
   const given = env.flatMap((entry) => {
     if (entry.includes('=')) return [entry];
     const value = ctx.env[entry];

@@ -1,10 +1,11 @@
 import type { Command } from 'commander';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { isKind } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
-import { checkTerminal, execute } from '../container/exec.ts';
+import { checkTerminal, execute, readVariables } from '../container/exec.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { collect } from '../options.ts';
 import { Display } from '../output/display.ts';
 import { waitUntil } from '../waiting.ts';
 import { noteHeldRelease } from './held-release.ts';
@@ -12,8 +13,10 @@ import { runJob } from './run-job.ts';
 
 interface Options {
   readonly entrypoint?: string;
+  readonly env?: readonly string[];
   readonly interactive?: true;
   readonly tty?: true;
+  readonly user?: string;
 }
 
 const pollMs = 100;
@@ -25,32 +28,41 @@ export function define(command: Command, ctx: Context): void {
     .argument('<service>')
     .argument('[command...]')
     .option('--entrypoint <program>', "Run this program instead of the service's entrypoint")
+    .option('-e, --env <variable>', 'Set environment variables', collect)
     .option('-i, --interactive', 'Pass standard input to the command')
+    .option('--rm', 'Has no effect, because the container is always removed')
     .option('-t, --tty', 'Allocate a pseudo-TTY')
+    .option('-u, --user <name>', 'Username or UID (format: "<name|uid>[:<group|gid>]")')
     .action((service: string, words: string[], options: Options) =>
       run(ctx, service, words[0] === '--' ? words.slice(1) : words, options),
     );
 }
 
 async function run(ctx: Context, service: string, Args: readonly string[], options: Options): Promise<void> {
+  const { user, env, interactive, tty } = options;
   if (Args.length === 0 && !options.entrypoint) {
     const found = service.includes('.') ? undefined : await (await ctx.client()).services.inspect(service);
-    if (found?.Schedule && !options.interactive && !options.tty) return runJob(ctx, found);
+    if (found?.Schedule && !interactive && !tty && !user && !env) return runJob(ctx, found);
     // The service's own command would start a second server on its files.
     throw new CliError(`Error: name a command: tscluster service run ${service} -- COMMAND`);
   }
-  const [Tty, OpenStdin] = [options.tty === true, options.interactive === true];
+  const [Tty, OpenStdin] = [tty === true, interactive === true];
   checkTerminal(ctx, Tty && OpenStdin);
   const { services } = await ctx.client();
   const { ID } = await services.createOneOff(service, {
     Args,
     Tty,
     OpenStdin,
-    ...defined({ Entrypoint: options.entrypoint }),
+    ...defined({ Entrypoint: options.entrypoint, User: user }),
+    ...nonEmpty({ Env: await readVariables(ctx, options) }),
   });
   try {
     await noteHeldRelease(ctx, service);
-    await execute(ctx, { container: await startingTask(ctx, ID), args: [], options: { ...options, detachKeys: [] } });
+    await execute(ctx, {
+      container: await startingTask(ctx, ID),
+      args: [],
+      options: { ...defined({ interactive, tty }), detachKeys: [] },
+    });
   } finally {
     await services.remove(ID).catch(() => {}); // the managers remove it too, a moment later
   }

@@ -1,5 +1,5 @@
 /** `service run`: creates the temporary job (`model/one-off.ts`). */
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { jobStatusAfter } from '../../model/job.ts';
@@ -13,6 +13,7 @@ import { ownLabels } from '../../model/service-labels.ts';
 import type { ContainerSpec, Labels, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { escapeTemplate } from '../../model/values/template.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { followedBy } from '../../tasks/neighbours.ts';
@@ -95,12 +96,18 @@ function taskOf(task: TaskSpec, command: OneOffCommand, Constraints: readonly st
 /** Other tasks would find it by the hostname, and proxies by the labels. */
 function containerOf(
   { Hostname: _, Labels: __, ...container }: ContainerSpec,
-  { Args, Entrypoint, Tty, OpenStdin }: OneOffCommand,
+  { Args, Entrypoint, User, Env = [], Tty, OpenStdin }: OneOffCommand,
 ): ContainerSpec {
   const args = Args.length > 0 ? { Args } : {};
   const command =
     Entrypoint === undefined ? args : { Command: Entrypoint === '' ? Args : [Entrypoint, ...Args], Args: [] };
-  return { ...container, ...command, TTY: Tty, OpenStdin, Healthcheck: { Test: ['NONE'] } };
+  const settings = { ...(User && { User }), ...nonEmpty({ Env: overrideVariables(container.Env ?? [], Env) }) };
+  return { ...container, ...command, ...settings, TTY: Tty, OpenStdin, Healthcheck: { Test: ['NONE'] } };
+}
+
+function overrideVariables(inherited: readonly string[], given: readonly string[]): readonly string[] {
+  const all = [...inherited, ...given.map(escapeTemplate)];
+  return [...new Map(all.map((variable) => [variable.split('=', 1)[0], variable])).values()];
 }
 
 function constraintsOf(view: ClusterView, service: Service, slot: Slot): readonly string[] {

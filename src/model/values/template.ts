@@ -37,6 +37,11 @@ export function expandTemplate(text: string, context: TemplateContext, what: str
   return within(`expanding ${what} failed`, () => renderAll(parseTemplate(text), context));
 }
 
+/** Returns the template that expands to exactly this text. */
+export function escapeTemplate(text: string): string {
+  return text.replaceAll('{{', '{{"{{"}}');
+}
+
 /** Expands every text of a mount that Swarm expands, also in labels and options of its volume. */
 export function expandMount(mount: Mount, expand: (text: string) => string): Mount {
   const { Source: source, Target: target, VolumeOptions: volume } = mount;
