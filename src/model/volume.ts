@@ -120,6 +120,14 @@ export function asksOneNode({ VolumeOptions }: Mount): boolean {
   return oneNodeLabel.read(VolumeOptions?.Labels);
 }
 
+/**
+ * Whether a deploy has put this volume in the place of a relative folder. Its name is the record of
+ * that (`stack/mounts/sources.ts`).
+ */
+export function standsForFolder(mount: Mount): boolean {
+  return asksOneNode(mount) && /^[a-zA-Z\d-]+\.[a-zA-Z\d-]+\.[\da-f]{8}$/.test(mount.Source ?? '');
+}
+
 /** Whether the volume is a folder of its node: the driver `local` without options. */
 export function isLocalVolume({ driver, options }: VolumeFacts): boolean {
   return driver === undefined && Object.keys(options).length === 0;

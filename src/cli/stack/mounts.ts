@@ -14,7 +14,6 @@ import {
   filesAdvice,
   leftBehindAdvice,
   nestingProblems,
-  ownerAdvice,
   submoduleAdvice,
 } from '../../stack/mounts/advice.ts';
 import {
@@ -74,7 +73,7 @@ export async function settleMounts(ctx: Context, given: StackSource, notices: No
     const choice = known ?? chooseByContent(source, content, cluster);
     const submodules = ['empty folder', 'tracked'].includes(content) ? await files.missingSubmodules(source.path) : [];
     settled.set(source, { ...choice, source, content, submodules });
-    return [...submoduleAdvice(submodules), ...(choice.kind === 'volume' ? ownerAdvice(source, content) : [])];
+    return submoduleAdvice(submodules);
   });
   const volumes = sources.filter((source) => settled.get(source)?.kind === 'volume');
   // Such a folder is mounted only for what gets written below it.

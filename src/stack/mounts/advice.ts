@@ -150,17 +150,6 @@ export function developmentAdvice({ path, uses }: MountSource): string | undefin
   return isSourceCode ? `If the Dockerfile copies this code to ${uses[0].use.target}, remove this line` : undefined;
 }
 
-export function ownerAdvice({ uses }: MountSource, content: Content): Advice[] {
-  const user = uses.map(({ entry }) => entry.user).find((name) => name && !/^(0|root|)(:|$)/.test(name));
-  if (user === undefined || content === 'missing') return [];
-  return [
-    {
-      kind: 'owner',
-      text: `becomes a volume with the owner that ${uses[0].use.target} has in the image, or else root. If user ${user} cannot write there, add "RUN install -d -o ${user.split(':')[0]} ${uses[0].use.target}" to a Dockerfile`,
-    },
-  ];
-}
-
 /**
  * Under Compose, a folder shows what another service writes below it. Here, its services have to
  * mount the inner volume at that place themselves.

@@ -12,7 +12,7 @@ import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/values/template.ts';
 import { findVolumeFileSystem, findVolumePlugin } from '../../model/values/volume-options.ts';
-import type { AnonymousVolume } from '../../model/volume.ts';
+import { type AnonymousVolume, standsForFolder } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Dependencies } from '../executor/port.ts';
 import type { Sandbox } from '../network/network-driver.ts';
@@ -147,6 +147,7 @@ async function volumeMount(context: MountContext, mount: Mount, at: number): Pro
     copy: options?.NoCopy !== true,
     subpath: options?.Subpath ?? '',
     isDeclared: Boolean(options?.DriverConfig?.Name || options?.Labels?.[stackLabel]),
+    ...(standsForFolder(mount) && { writer: mount.ReadOnly === true ? { uid: 0, gid: 0 } : await context.user() }),
   };
   const source = await context.volumes.use(request, context.withImage, context.signal);
   if (isAnonymous) context.onAnonymous?.({ name: request.name, target: mount.Target });

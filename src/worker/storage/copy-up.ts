@@ -1,8 +1,9 @@
 /** Fills an empty volume with what the image has at the mount's target. */
-import { stat } from 'node:fs/promises';
+import { chown, stat } from 'node:fs/promises';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { embed } from '../system/embedded.ts';
 import type { FilePrograms } from './file-programs.ts';
+import type { Owner } from './packed-files.ts';
 import { resolveInRoot } from './rootfs.ts';
 
 interface Copy {
@@ -30,4 +31,20 @@ export async function copyUp(programs: FilePrograms, { image, target, volume }: 
     const kind = isKind(error, 'deadline') ? 'unavailable' : 'failed_precondition';
     throw new ClusterError(kind, `failed to populate volume: ${messageOf(error)}${advice}`, { cause: error });
   }
+}
+
+/**
+ * Fills an empty folder, and gives it to `writer` if that leaves it root's. An earlier writer keeps
+ * it, so that it does not matter whether a service of root starts before or after that one.
+ */
+export async function fillForWriter(
+  folder: string,
+  writer: Owner,
+  fill: (folder: string) => Promise<void>,
+): Promise<void> {
+  const before = await stat(folder);
+  await fill(folder);
+  const after = await stat(folder);
+  const owner = before.uid === 0 ? writer : before;
+  if (after.uid === 0 && owner.uid !== 0) await chown(folder, owner.uid, after.gid || owner.gid);
 }

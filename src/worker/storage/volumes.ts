@@ -27,12 +27,13 @@ import { removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
 import { Archives } from './archives.ts';
 import { checkRoom, refuseInnerMounts } from './confined.ts';
-import { copyUp } from './copy-up.ts';
+import { copyUp, fillForWriter } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
 import { watchFolders } from './folder-watch.ts';
 import { acceptIncoming, locateIncoming } from './incoming.ts';
 import { isRemote, listMountsIn, mountTable } from './mount-table.ts';
 import { findDisk } from './own-disks.ts';
+import type { Owner } from './packed-files.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
 import { rsync } from './rsync.ts';
@@ -66,6 +67,8 @@ export interface VolumeRequest extends VolumeKind {
   readonly subpath: string;
   /** A stack file or `volume create` defines the volume, so no options mean a local volume. */
   readonly isDeclared?: boolean;
+  /** Gets an empty local volume that would be root's. Root, for a task that only reads it. */
+  readonly writer?: Owner;
 }
 
 type WithImage = (work: (root: string) => Promise<void>) => Promise<void>;
@@ -371,8 +374,9 @@ export class Volumes implements NodeVolumes {
 
   async #folder(request: VolumeRequest, withImage: WithImage, isNew: boolean): Promise<string> {
     const volume = this.#locateData(request.name);
-    const fill = (folder: string) =>
-      withImage((image) => copyUp(this.#programs, { image, target: request.target, volume: folder }));
+    const { target, writer } = request;
+    const copy = (folder: string) => withImage((image) => copyUp(this.#programs, { image, target, volume: folder }));
+    const fill = (folder: string) => (writer === undefined ? copy(folder) : fillForWriter(folder, writer, copy));
     // Files without a record were restored by hand, or their record was lost. They must stay.
     const isMissing = !(await this.#records.hasFiles(request.name));
     if (isMissing) {
