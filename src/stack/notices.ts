@@ -45,6 +45,7 @@ const cautionKinds = [
   'ancestor',
   'secret-in-build',
   'open-database',
+  'pruned-route',
   'rehearsal',
 ];
 

@@ -337,13 +337,23 @@ describe('one deploy', () => {
 
   test.each([
     ['gives an address to a new service', { b: at('x') }, { a: at('x'), b: at() }, ['x>a']],
-    ['renames a service', { b: at('x') }, { a: at('x') }, ['x>a']],
+    ['replaces a site by another', { b: at('x') }, { a: at('y') }, ['y>a']],
     ['replaces port 443 by a route', { a: at(), b: front }, { a: at('x'), b: at() }, ['x>a']],
     ['replaces a route by port 443', { a: at(), b: at('x') }, { a: front, b: at() }, []],
   ])('%s', async (_what, before, after, expected) => {
     const { deploy, api } = await cluster();
     expect((await deploy({ services: before })).code).toBe(0);
     expect([(await deploy({ services: after })).stderr, served(api)]).toEqual(['', expected]);
+  });
+
+  test('renames a service, and warns of the outage in the plan and the deploy', async () => {
+    const { deploy, diff, api } = await cluster();
+    await deploy({ services: { b: at('x', 'y') } });
+    const renamed = { services: { a: at('x') } };
+    const warning = /^WARNING: x will be down from the removal of app_b until app_a works.*\n +1\. .*\n +2\. /;
+    expect((await diff(renamed)).stderr).toMatch(warning);
+    expect(await deploy(renamed)).toMatchObject({ code: 0, stderr: expect.stringMatching(warning) });
+    expect(served(api)).toEqual(['x>a']);
   });
 
   test('takes no address from a service that keeps it', async () => {

@@ -4,6 +4,7 @@ import { printable, printableLines } from '../../lib/text.ts';
 import { foreignNames } from '../../stack/foreign-names.ts';
 import { isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
 import { networkNames } from '../../stack/operations.ts';
+import { warnOfPrunedRoutes } from '../../stack/pruned-routes.ts';
 import type { Context } from '../context.ts';
 import { getWidth } from '../output/screen.ts';
 import { type BuildOptions, buildStack } from './build.ts';
@@ -40,7 +41,14 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
     ]);
     const backups = [...saved.values()].flat().map((text) => ({ kind: 'has-backup', text }));
     const changes = changesOf(source.plan, planned);
-    const all = [...notices, ...foreign, ...anonymous, ...leaderNotices(source.plan, planned), ...backups];
+    const all = [
+      ...notices,
+      ...foreign,
+      ...anonymous,
+      ...leaderNotices(source.plan, planned),
+      ...backups,
+      ...warnOfPrunedRoutes(planned.operations),
+    ];
     return { source, planned, entries: summaryOf(planned, saved), notices: all.filter((one) => isDue(one, changes)) };
   } catch (error) {
     printNotices(ctx, notices.filter(mayExplainRefusal));
