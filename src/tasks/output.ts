@@ -25,3 +25,6 @@ function endOf(text: string, bytesMax: number): string {
 export function outputField(output: TaskOutput | undefined): { readonly Output?: ApiTaskOutput } {
   return output === undefined ? {} : { Output: { Log: output.log, ...defined({ HealthCheck: output.healthCheck }) } };
 }
+
+/** A task that takes longer to start shows what its health check says. */
+export const slowStartMs = 10_000;

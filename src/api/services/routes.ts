@@ -24,6 +24,7 @@ import { type Filters, parseFilters } from '../filters.ts';
 import { maskService } from '../passwords.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
 import { serviceSpec } from '../schemas.ts';
+import { explainFailedChecks } from '../tasks/failed-check.ts';
 import { convertService, convertServiceWithDefaults, modeName, serviceStatus } from './convert.ts';
 import { deployStep } from './deploy-step.ts';
 import { serviceNotes } from './notes.ts';
@@ -124,7 +125,8 @@ function explainingRoutes(app: FastifyInstance, context: ApiContext): void {
     const view = freshView(context);
     const service = lookup(view, 'service', pathId(request));
     const explanation = explainService(view, service, context.clock.now());
-    return respond.json(reply, { ...explanation, ...nonEmpty({ Notes: await serviceNotes(context, service) }) });
+    const Tasks = await explainFailedChecks(context, explanation.Tasks);
+    return respond.json(reply, { ...explanation, Tasks, ...nonEmpty({ Notes: await serviceNotes(context, service) }) });
   });
 }
 

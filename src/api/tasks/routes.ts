@@ -19,6 +19,7 @@ import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { flag, param, pathId } from '../query.ts';
 import { convertTask, isUnknown, withAttachments } from './convert.ts';
+import { addFailedCheck, explainFailedChecks } from './failed-check.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'service', 'node', 'desired-state', 'runtime', '_up-to-date']);
 const knownJson = memoJson((task: Task) => convertTask(task));
@@ -68,9 +69,11 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
     );
   });
 
-  app.get('/tscluster/tasks/:id/explain', (request, reply) => {
+  app.get('/tscluster/tasks/:id/explain', async (request, reply) => {
     const view = freshView(context);
-    return respond.json(reply, explainTask(view, findTaskToExplain(view, pathId(request)), context.clock.now()));
+    const explanation = explainTask(view, findTaskToExplain(view, pathId(request)), context.clock.now());
+    const [completed] = await explainFailedChecks(context, [explanation]);
+    return respond.json(reply, completed);
   });
 
   app.post('/tscluster/tasks/:id/move', async (request, reply) => {
@@ -97,10 +100,11 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
     });
   }
 
-  app.get('/tasks/:id', (request, reply) => {
+  app.get('/tasks/:id', async (request, reply) => {
     const view = freshView(context);
+    const task = await addFailedCheck(context, lookup(view, 'task', pathId(request)));
     const reading = prepareAdvice(view, context.clock.now());
-    return respond.buffer(reply, Buffer.from(taskJson(reading, lookup(view, 'task', pathId(request)), true)));
+    return respond.buffer(reply, Buffer.from(taskJson(reading, task, true)));
   });
 }
 

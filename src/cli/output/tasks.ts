@@ -30,7 +30,7 @@ interface Row {
 }
 
 const errorWidth = 30;
-/** Slots whose last failure `--no-trunc` shows. */
+/** Slots whose last failure or failing health check `--no-trunc` shows. */
 const failuresMax = 10;
 
 /** What tasks refer to by id. */
@@ -70,13 +70,15 @@ export async function printTasks(
 /** These go to the error stream, so that scripts read Docker's table and nothing else. */
 async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> {
   const client = await ctx.client();
-  const failed = rows.filter(({ task }) => task.Status.State === 'failed');
-  const newest = failed.filter(({ name }, at) => failed[at - 1]?.name !== name);
+  const failed = rows.filter(({ task }) => ['failed', 'starting'].includes(task.Status.State));
+  const newest = failed.filter(
+    ({ name }, at) => failed[at - 1]?.name !== name || failed[at - 1]?.task.Status.State === 'starting',
+  );
   for (const { task, fullName } of newest.slice(0, failuresMax)) {
     const whole = await client.tasks.inspect(task.ID).catch(() => task); // the history may have dropped it since
     const lines = outputLines(whole.Status.Output);
     if (lines.length > 0)
-      ctx.stderr.write(printableLines(`\n${fullName}: ${task.Status.Err ?? ''}\n${lines.join('\n')}\n`));
+      ctx.stderr.write(printableLines(`\n${fullName}: ${task.Status.Err ?? task.Status.State}\n${lines.join('\n')}\n`));
   }
 }
 

@@ -54,11 +54,11 @@ async function describePlace(client: Client, { NodeID, Status }: ApiTask): Promi
 export function taskReport(task: ApiTask, where = ''): readonly string[] {
   const { State, Output, NeverHealthy } = task.Status;
   const slow =
-    "  It was never healthy, and was stopped for that. If it only starts slowly, give its health check more time: start_period: 5m (--health-start-period). If the check calls the service's own name, write hostname: NAME";
+    "  It was never healthy, and was stopped for that. If the check is right and it only starts slowly, give it more time: start_period: 5m (--health-start-period). If the check calls the service's own name, write hostname: NAME";
   return [
     printable(`Task ${shortId(task.ID)}: ${State}${causeText(task)}${where}`),
-    ...(NeverHealthy === true ? [slow] : []),
     ...outputLines(Output),
+    ...(NeverHealthy === true ? [slow] : []),
   ];
 }
 

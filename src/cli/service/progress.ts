@@ -14,6 +14,7 @@ import { Display } from '../output/display.ts';
 import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
 import { failureReport, taskReport } from './failure-report.ts';
 import { Outcome, type Target } from './outcome.ts';
+import { SlowStarts } from './slow-start.ts';
 
 export interface WaitOptions {
   readonly quiet?: boolean | undefined;
@@ -64,11 +65,12 @@ async function watch(
   { timeout, limit = timeLimit(ctx, timeout), quiet, named = false }: WaitOptions,
 ): Promise<void> {
   const display = new Display(ctx, quiet === true);
+  const slowStarts = new SlowStarts();
   const open = () => all.filter(({ verdict }) => verdict === undefined);
   const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
   if (all.length === 0) return;
   await waitUntil(ctx, { see, limit, display, wakesOn: 'service' }, async () => {
-    const news = await lookAt(ctx, open(), named);
+    const news = await lookAt(ctx, open(), named, slowStarts);
     display.show(
       all.flatMap((one) => linesOf(one, named)),
       !named,
@@ -84,7 +86,12 @@ async function watch(
 }
 
 /** Returns what is new. */
-async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): Promise<readonly string[]> {
+async function lookAt(
+  ctx: Context,
+  open: readonly Outcome[],
+  named: boolean,
+  slowStarts: SlowStarts,
+): Promise<readonly string[]> {
   const client = await ctx.client();
   const nodes = await client.nodes.list();
   const news: string[] = [];
@@ -101,8 +108,11 @@ async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): P
       const crashed = one.firstCrash(tasks);
       // The task may be gone by now, which says nothing about its service.
       const report = crashed === undefined ? [] : await client.tasks.inspect(crashed.ID).then(taskReport, () => []);
+      const checks = one.verdict === undefined ? await slowStarts.report(client, tasks, ctx.clock.monotonic()) : [];
       news.push(
-        ...[...lines, ...report].map((line) => (named && !line.startsWith(' ') ? `${one.name}: ${line}` : line)),
+        ...[...lines, ...report, ...checks].map((line) =>
+          named && !line.startsWith(' ') ? `${one.name}: ${line}` : line,
+        ),
       );
     } catch (error) {
       if (!isKind(error, 'not_found')) throw error;
