@@ -161,6 +161,8 @@ export interface TaskStatus {
   readonly halted?: true;
   /** While it runs. Absent: it has no route, or its node does not check. */
   readonly routed?: RoutedPorts;
+  /** Where it listens while a routed port is closed. Absent: nowhere, or its node cannot tell. */
+  readonly listeners?: readonly Listener[];
   /** It is rejected, but an earlier run of its agent may have started it. */
   readonly mayHaveRun?: true;
   /** Only in an agent's report. The store has it in `Task.output`, which no assignment carries. */
@@ -172,6 +174,14 @@ export interface RoutedPorts {
   readonly open: readonly number[];
   readonly closed: readonly number[];
 }
+
+/** A listening TCP socket of a task. */
+export interface Listener {
+  readonly address: string;
+  readonly port: number;
+}
+
+export const listenersMax = 5;
 
 export interface ContainerStatus {
   /** The runtime's container id. Clients see a different one (`tasks/container-id.ts`). */

@@ -65,7 +65,10 @@ function findClosedRoute({ spec }: Service, running: readonly Task[], now: numbe
     running.every(({ status }) => status.routed?.closed.includes(port)),
   );
   if (route?.port === undefined) return undefined;
-  return { text: `no task accepts ${routeAddress(route)}, because ${describeClosedPort(route.port)}`, verb: 'logs' };
+  return {
+    text: `no task accepts ${routeAddress(route)}, because ${describeClosedPort(route.port, running[0])}`,
+    verb: 'logs',
+  };
 }
 
 /** It may be running at this moment. */

@@ -1,6 +1,34 @@
 /** Says why a task refuses connections on a port. Pure. */
+import { listed } from '../lib/listed.ts';
+import type { Task } from '../model/objects.ts';
+import type { Listener } from '../model/task.ts';
+import { withoutPrefix } from '../model/values/ip.ts';
 
-/** The cause of a closed port, and its remedy. */
-export function describeClosedPort(port: number): string {
-  return `port ${port} is closed: the program has to listen on 0.0.0.0:${port}, not on 127.0.0.1 or another port`;
+/** Gives the cause of a closed port and its remedy, or the usual causes if the task shows none. */
+export function describeClosedPort(port: number, task?: Pick<Task, 'status' | 'attachments'>): string {
+  const listeners = task?.status.listeners ?? [];
+  const need = `has to listen on 0.0.0.0:${port}`;
+  if (listeners.length === 0) return `port ${port} is closed: the program ${need}, not on 127.0.0.1 or another port`;
+  const onPort = listeners.filter((listener) => listener.port === port);
+  const shown = onPort.length > 0 ? onPort : listeners;
+  const cause = `port ${port} is closed: the program listens on ${listed(shown.map(formatListener))}, but ${need}`;
+  const ofHostname = (task?.attachments ?? []).flatMap(({ addresses }) => addresses.map(withoutPrefix));
+  const remedies = [
+    ...(onPort.length === 0 ? ['change its port or that of the route'] : []),
+    ...(shown.some(({ address }) => ofHostname.includes(address))
+      ? ['it uses the address of its hostname, so write environment: { HOSTNAME: 0.0.0.0 }']
+      : []),
+  ];
+  return [cause, ...remedies].join('; ');
+}
+
+/** Describes the port by one of these running tasks, if all refuse it and one listens elsewhere. */
+export function findClosedCause(port: number, running: readonly Task[]): string | undefined {
+  if (!running.every(({ status }) => status.routed?.closed.includes(port))) return undefined;
+  const telling = running.find(({ status }) => status.listeners !== undefined);
+  return telling && describeClosedPort(port, telling);
+}
+
+function formatListener({ address, port }: Listener): string {
+  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 }

@@ -63,7 +63,7 @@ test.each([
     says: 'waits for a new task whose port 80 is closed',
   },
   { name: 'crashing', command: 'exit 3', code: 1, says: 'non-zero exit (3)' },
-  { name: 'loopback', command: serve('127.0.0.1'), deadline: '20s', code: 1, says: 'not on 127.0.0.1' },
+  { name: 'loopback', command: serve('127.0.0.1'), deadline: '20s', code: 1, says: 'listens on 127.0.0.1:80' },
 ])('a $name release costs no request, and exits with $code', async ({ name, command, deadline, code, says }) => {
   await expect.poll(answer).toMatch(/^200 /);
   const before = await answer();

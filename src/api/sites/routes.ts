@@ -15,8 +15,10 @@ import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../mo
 import type { ClusterView } from '../../model/view.ts';
 import { proxyProblems } from '../../problems/routes.ts';
 import { serviceProblems } from '../../problems/services.ts';
+import { findClosedCause } from '../../tasks/closed-port.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { isRunningOn } from '../../tasks/task.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag } from '../query.ts';
@@ -74,9 +76,17 @@ function proxyWarnings(node: Node, unreported: string | undefined): readonly str
 }
 
 /** A wrong port, or a program that listens on localhost, shows nowhere else: its tasks run. */
-function portWarning({ URL, Service, Port, RunningTasks, AcceptingTasks, Answers }: ApiRoute): readonly string[] {
+function portWarning({
+  URL,
+  Service,
+  Port,
+  RunningTasks,
+  AcceptingTasks,
+  Answers,
+  ClosedCause,
+}: ApiRoute): readonly string[] {
   if (RunningTasks === 0) return [];
-  const listens = `check that ${Service} listens on 0.0.0.0:${Port}`;
+  const listens = ClosedCause ?? `check that ${Service} listens on 0.0.0.0:${Port}`;
   if (Answers?.['5xx'] && Answers['1xx'] + Answers['2xx'] === 0) {
     const advice = AcceptingTasks ? 'see "tscluster route logs --status 5xx"' : listens;
     return [`${URL} has answered with 5xx and never with 2xx: ${advice}`];
@@ -90,6 +100,9 @@ function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRo
   const routed = [...view.list('service')].filter(({ spec }) => routesOf(spec).length > 0);
   return routed.flatMap((service) => {
     const { running, desired } = countTasks(view, service);
+    const tasks = [...view.tasksOfService(service.id)].filter((task) =>
+      isRunningOn(task, view.get('node', task.nodeId)),
+    );
     return routesOf(service.spec).map((route) => {
       const issued = servedCertificate(view, route);
       return defined({
@@ -101,6 +114,7 @@ function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRo
         TLS: devPort === undefined ? route.tls : 'off',
         RunningTasks: running,
         AcceptingTasks: route.port === undefined ? undefined : counted?.accepting.get(routeAddress(route)),
+        ClosedCause: route.port === undefined ? undefined : findClosedCause(route.port, tasks),
         DesiredTasks: desired,
         Certificate: issued && { Issuer: issued.issuer, ExpiresAt: time(issued.notAfter) },
         Pending: awaitsCertificate(view, route),

@@ -5,6 +5,7 @@ import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHiddenVolumes } from '../../tasks/anonymous-volumes.ts';
+import { describeClosedPort } from '../../tasks/closed-port.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { listOwedPorts } from '../../tasks/proof.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
@@ -84,6 +85,7 @@ function convertStatus(task: Task, unknown: string) {
     Message: status.message,
     ...(err === '' ? {} : { Err: err }),
     ...nonEmpty({ WaitsFor: waitOf(task)?.code, ClosedPorts: listOwedPorts(task) }),
+    ...nonEmpty({ ClosedCauses: listOwedPorts(task).map((port) => describeClosedPort(port, task)) }),
     ...(container === undefined
       ? {}
       : { ContainerStatus: { ContainerID: shownContainerId, PID: container.pid, ExitCode: container.exitCode } }),

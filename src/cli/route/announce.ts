@@ -133,7 +133,8 @@ function closedText(route: ApiRoute): string {
   return `${route.URL} does not work yet, since ${closedCause(route)}`;
 }
 
-function closedCause({ Service, Port }: ApiRoute): string {
+function closedCause({ Service, Port, ClosedCause }: ApiRoute): string {
+  if (ClosedCause !== undefined) return `in ${Service}, ${ClosedCause}`;
   return `no task accepts a proxy's connections: check that ${Service} listens on 0.0.0.0:${Port}, and see "tscluster route ls"`;
 }
 

@@ -67,8 +67,10 @@ export class Outcome {
   #hasCrashed = false;
   /** Since when the update waits for a node. Infinity: that has been said. */
   #unplacedSince: number | undefined;
-  /** By task: since when it runs with a closed port. Infinity: that has been said. */
+  /** By task: since when it runs with a closed port. */
   readonly #closedSince = new Map<string, number>();
+  /** The tasks and causes that have been said. A program may begin to listen in the wrong place later. */
+  readonly #saidClosed = new Set<string>();
 
   constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
     this.target = target;
@@ -159,14 +161,15 @@ export class Outcome {
   }
 
   #noteClosed({ tasks, now }: Look): string[] {
-    const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts } }) => {
+    const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts, ClosedCauses } }) => {
       if (ClosedPorts === undefined || DesiredState !== 'running') return [];
       const since = this.#closedSince.get(ID) ?? now;
-      const isDue = now - since >= listenMs;
-      this.#closedSince.set(ID, isDue ? Number.POSITIVE_INFINITY : since);
-      return isDue
-        ? ClosedPorts.map((port) => `the update waits for a new task whose ${describeClosedPort(port)}`)
-        : [];
+      this.#closedSince.set(ID, since);
+      const causes = ClosedCauses ?? ClosedPorts.map((port) => describeClosedPort(port));
+      const key = [ID, ...causes].join();
+      if (now - since < listenMs || this.#saidClosed.has(key)) return [];
+      this.#saidClosed.add(key);
+      return causes.map((cause) => `the update waits for a new task whose ${cause}`);
     });
     return [...new Set(news)];
   }

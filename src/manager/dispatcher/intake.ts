@@ -145,6 +145,7 @@ function isNews(task: Task, status: TaskStatus): boolean {
   if (!states.has(state) || state < TaskState.accepted || state > TaskState.rejected) return false;
   if (state !== task.status.state) return state > task.status.state;
   if (isTerminal(state)) return false;
+  if (JSON.stringify(status.listeners) !== JSON.stringify(task.status.listeners)) return true;
   const { message, err, container, ports, halted, routed } = task.status;
   return (
     JSON.stringify([message, err, container, ports, halted, routed]) !==
@@ -163,6 +164,7 @@ function cleanStatus(status: TaskStatus): TaskStatus {
     message: message.slice(0, textMax),
     err: err.slice(0, textMax),
     ...defined({ container: container && cleanContainer(container), ports: ports?.map(cleanPort) }),
+    ...defined({ listeners: status.listeners?.map(({ address, port }) => ({ address, port })) }),
     ...defined({ routed: routed && { open: routed.open, closed: routed.closed } }),
     ...defined({ halted, mayHaveRun, output: output && boundedOutput(output) }),
   };

@@ -108,6 +108,8 @@ export interface ApiTask extends ApiObject {
     readonly WaitsFor?: WaitReason['code'];
     /** A tscluster extension: it runs, but its update waits for these routed ports. */
     readonly ClosedPorts?: readonly number[];
+    /** Beside `ClosedPorts`: for each, where the task listens instead, in words. */
+    readonly ClosedCauses?: readonly string[];
     readonly Output?: ApiTaskOutput;
     /** Beside `Output`: its health check ended it, and had never passed. */
     readonly NeverHealthy?: true;

@@ -21,6 +21,8 @@ export interface ApiRoute {
   readonly RunningTasks: number;
   /** With `?answers=1`: those that accept connections, from the proxy that reaches fewest. */
   readonly AcceptingTasks?: number;
+  /** All running tasks refuse its port: where they listen instead, in words. */
+  readonly ClosedCause?: string;
   readonly DesiredTasks: number;
   /** The one that is served. */
   readonly Certificate?: { readonly Issuer: string; readonly ExpiresAt: string };

@@ -1,7 +1,7 @@
 import type { Clock } from '../../lib/clock.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import type { ContainerStatus, TaskStatus } from '../../model/objects.ts';
-import type { ExitReason, RoutedPorts, TaskOutput } from '../../model/task.ts';
+import type { ExitReason, Listener, RoutedPorts, TaskOutput } from '../../model/task.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { Controller } from '../executor/port.ts';
 import { advance } from './task-step.ts';
@@ -88,9 +88,10 @@ export class ObservedStatus {
   }
 
   /** The timestamp stays, because clients show it as the task's start. */
-  setRouted(routed: RoutedPorts | undefined): void {
-    const { routed: before, ...rest } = this.#current;
-    if (JSON.stringify(routed) !== JSON.stringify(before)) this.#set({ ...rest, ...defined({ routed }) });
+  setRouted(routed: RoutedPorts | undefined, listeners: readonly Listener[] = []): void {
+    const { routed: routedBefore, listeners: listenersBefore = [], ...rest } = this.#current;
+    if (JSON.stringify([routed, listeners]) === JSON.stringify([routedBefore, listenersBefore])) return;
+    this.#set({ ...rest, ...defined({ routed }), ...nonEmpty({ listeners }) });
   }
 
   /** Says why the task stays in its state. */

@@ -5,14 +5,15 @@
 import { type Clock, sleep } from '../../lib/clock.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { listRoutedPorts } from '../../model/routing.ts';
-import type { RoutedPorts } from '../../model/task.ts';
-import type { PortState } from '../network/network-driver.ts';
+import { type Listener, listenersMax, type RoutedPorts } from '../../model/task.ts';
+import type { NetworkDriver, PortState } from '../network/network-driver.ts';
 import type { NodeNetworks } from './node-networks.ts';
 import type { ObservedStatus } from './observed-status.ts';
 
 export interface PortChecksOptions {
   readonly clock: Clock;
   readonly check: (address: string, port: number) => Promise<PortState>;
+  readonly readListeners: NetworkDriver['readListeners'];
   readonly networks: () => Pick<NodeNetworks, 'latest' | 'changed'>;
 }
 
@@ -20,6 +21,8 @@ export interface PortChecksOptions {
 const pauseMs = { first: 100, closed: 1_000, settled: 5_000 };
 /** Other results than `open` count after this many in a row, so a busy moment changes nothing. */
 const repeatsMin = 3;
+/** Each change is a write of Raft, and a program may open new ports all the time. */
+const listenerChangesMax = 10;
 
 interface Finding {
   readonly state: PortState;
@@ -44,6 +47,7 @@ export class PortChecks {
   async watch({ serviceId }: AssignedTask, status: ObservedStatus, signal: AbortSignal): Promise<void> {
     const { clock, networks } = this.#options;
     let findings = readFindings(status.current.routed);
+    let listenerChanges = 0;
     for (let closedMs = pauseMs.first; !signal.aborted; closedMs = Math.min(2 * closedMs, pauseMs.closed)) {
       const { latest, changed } = networks();
       const ports = latest?.state.services.get(serviceId)?.routedPorts;
@@ -54,12 +58,26 @@ export class PortChecks {
         await changed.next(signal);
         continue;
       }
+      // Before the check, so that a port which has just opened is not named as the wrong one.
+      const known = status.current.listeners ?? [];
+      const isDue = closedMs === pauseMs.closed && listenerChanges < listenerChangesMax;
+      const listeners = isDue ? await this.#findListeners(status, listPorts(findings, 'closed')) : known;
+      if (JSON.stringify(listeners) !== JSON.stringify(known)) listenerChanges++;
       findings = await this.#checkAll(address, ports, findings);
       if (signal.aborted) return;
       const closed = listPorts(findings, 'closed');
-      status.setRouted({ open: listPorts(findings, 'open'), closed });
+      if (closed.length === 0) listenerChanges = 0;
+      status.setRouted({ open: listPorts(findings, 'open'), closed }, closed.length > 0 ? listeners : []);
       await sleep(clock, closed.length > 0 ? closedMs : pauseMs.settled, signal).catch(() => {});
     }
+  }
+
+  /** Lists those on a closed port first, because a report has room for few. */
+  async #findListeners({ current }: ObservedStatus, closed: readonly number[]): Promise<readonly Listener[]> {
+    if (closed.length === 0 || current.container === undefined) return [];
+    const all = (await this.#options.readListeners?.(current.container.pid)) ?? [];
+    const rank = ({ port }: Listener): number => (closed.includes(port) ? 0 : port);
+    return all.toSorted((one, other) => rank(one) - rank(other)).slice(0, listenersMax);
   }
 
   async #checkAll(address: string, ports: readonly number[], before: Findings): Promise<Findings> {

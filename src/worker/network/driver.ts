@@ -30,6 +30,7 @@ import { gatewayAddress } from './host/names.ts';
 import { withNumbers } from './host/reserve-port.ts';
 import { netnsPath } from './kernel/netns.ts';
 import { KnownState, unwanted } from './known-state.ts';
+import { readListeners } from './listeners.ts';
 import { Namespaces } from './namespaces.ts';
 import type { NetworkDriver, NodeTunnel, RouteProxy, Sandbox, SandboxRequest } from './network-driver.ts';
 import { createOverlayPart } from './overlay/index.ts';
@@ -172,6 +173,7 @@ class Driver implements NetworkDriver {
   }
 
   readonly checkPort = checkPort;
+  readonly readListeners = readListeners;
 
   routeAnswers(): Promise<RouteAnswers> {
     return this.#parts.routeAnswers();

@@ -10,6 +10,7 @@ import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
 import type { RouteLog, RouteLogQuery } from '../../model/route-log.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import type { Listener } from '../../model/task.ts';
 import type { HostPort } from '../../model/values/ports.ts';
 
 export interface SandboxRequest {
@@ -94,6 +95,8 @@ export interface NetworkStateDriver {
   inPlace?(): NetworkState | undefined;
   /** Connects to the gateway address of a task of this node. It never fails. */
   readonly checkPort?: (address: string, port: number) => Promise<PortState>;
+  /** Lists where the task with this process listens. It never fails. */
+  readonly readListeners?: (pid: number) => Promise<readonly Listener[]>;
   /** What this node's proxy has answered. */
   routeAnswers?(): Promise<RouteAnswers>;
   readonly routeProxy?: RouteProxy | undefined;

@@ -8,7 +8,7 @@ import type { SandboxRequest } from './network-driver.ts';
  * The resolver of every container with a gateway. It knows the cluster's names, and passes other
  * questions on to the resolvers of the task or the host. Images rely on this address.
  */
-const clusterResolver = '127.0.0.11';
+export const clusterResolver = '127.0.0.11';
 
 export interface HostFiles {
   readonly hosts: string;

@@ -118,7 +118,7 @@ function progressOf(current: Task, context: AssessContext): Progress {
       stage: 'underway',
       begunAt: updateBegunAt,
       taskId: current.id,
-      err: describeClosedPort(port),
+      err: describeClosedPort(port, current),
       isClosed: true,
     };
   // It ran and ended, and has no successor yet.
