@@ -36,7 +36,7 @@ export function warnOfOpenPorts(entry: ServiceEntry, ports: readonly PortEntry[]
 }
 
 /** Backups and migrations run the same images with another program. */
-function serverFolder({ image = '', entrypoint = [], command = [] }: ServiceEntry): string | undefined {
+export function serverFolder({ image = '', entrypoint = [], command = [] }: ServiceEntry): string | undefined {
   const [program = '-'] = [...entrypoint, ...command];
   if (!/^-|^(postgres|mysqld|mariadbd|mongod)$/.test(program)) return undefined;
   const [name = '', tag = 'latest'] = (image.replace('mssql/', 'mssql-').split('@')[0]?.split('/').at(-1) ?? '').split(

@@ -38,7 +38,7 @@ export class Shell {
   }
 
   /** `line` may begin with `tscluster`. Single quotes keep words together. */
-  async run(line: string, stdin?: string): Promise<CommandResult> {
+  async run(line: string, stdin?: string, more = {}): Promise<CommandResult> {
     const words = (line.replace(/^tscluster /, '').match(/'[^']*'|\S+/g) ?? []).map((one) => one.replaceAll("'", ''));
     const { name, process } = this.host;
     const [fake, path, waits] = [new FakeNode(), join(this.dir, 'api.sock'), new Set<unknown>()];
@@ -55,7 +55,7 @@ export class Shell {
     await app.listen({ path });
     let result: CommandResult | undefined;
     const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock: this.#clock(waits), stdin };
-    void runCommand(words, options).then((ended) => (result = ended));
+    void runCommand(words, { ...options, ...more }).then((ended) => (result = ended));
     try {
       // The cluster's time passes only while the command waits for it, so a slow machine adds none.
       while (result === undefined) await (waits.size > 0 ? this.#world.pass(20) : setImmediate());

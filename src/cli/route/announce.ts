@@ -27,8 +27,8 @@ interface Options {
   readonly timeout?: number | undefined;
   /** From `listWorkingRoutes`, before the change. */
   readonly worked?: readonly string[];
-  /** Called before a route that worked is reported as broken. */
-  readonly onFailure?: () => Promise<void>;
+  /** Called before a route that worked is reported as broken, as in `WaitOptions`. */
+  readonly onFailure?: (failed: readonly string[]) => Promise<void>;
 }
 
 type Routed = Pick<ServiceSpec, 'Name' | 'Labels'>;
@@ -67,7 +67,8 @@ export async function announceRoutes(
       hasWorked(route) ? patienceFor(route, specs) : acceptWaitMs,
     );
     if (closed.some(hasWorked)) {
-      await options.onFailure?.();
+      const isTimedOut = ctx.clock.monotonic() >= endsAt;
+      await options.onFailure?.(isTimedOut ? [] : closed.filter(hasWorked).map(({ Service }) => Service));
       for (const route of closed.filter(hasWorked))
         ctx.stderr.write(`Error: ${route.URL} worked before this change, but now ${closedCause(route)}\n`);
       ctx.fail(exitCodes.failure);

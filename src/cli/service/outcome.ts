@@ -53,6 +53,8 @@ export class Outcome {
   readonly target: Target;
   /** Undefined while it is open. */
   verdict: 'done' | { readonly failure: string } | undefined;
+  /** The cluster has given the change up. A time-out is no such failure, nor is another's change. */
+  hasFailedForGood = false;
   service: ApiService | undefined;
   progress: Progress | undefined;
   asked: ServiceSpec | undefined;
@@ -111,6 +113,7 @@ export class Outcome {
     const isOther = slots === undefined && !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
     const news = this.#noteRollback(service, isOther);
     const failure = this.#failure(look, progress, isOther);
+    if ((failure ?? this.#rollback) !== undefined) this.hasFailedForGood = this.#isGivenUp(service, progress, isOther);
     if (failure !== undefined) this.fail(failure);
     else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
     if (this.verdict === undefined) news.push(...this.#noteUnplaced(look, progress), ...this.#noteClosed(look));
@@ -199,6 +202,12 @@ export class Outcome {
     if (progress.isGivenUp) return 'a task has failed, and its restart policy allows no further attempt';
     const blocker = this.blocker;
     return blocker && `it waits for ${blocker.name}, which has failed`;
+  }
+
+  #isGivenUp({ UpdateStatus, ServiceStatus, PreviousSpec }: ApiService, progress: Progress, isOther: boolean): boolean {
+    if (this.#rollback !== undefined) return PreviousSpec === undefined;
+    if (isOther) return false;
+    return UpdateStatus?.State === 'paused' || ServiceStatus?.Held?.HasFailed === true || progress.isGivenUp;
   }
 
   /** Scaling makes do with the old code, unless a task says that it is held. */

@@ -24,8 +24,11 @@ export interface WaitOptions {
   readonly limit?: TimeLimit;
   /** Each line names its service. Absent: if there are several. */
   readonly named?: boolean;
-  /** Called before the failures are printed. */
-  readonly onFailure?: () => Promise<void>;
+  /**
+   * Called before the failures are printed, with the names of the services that have failed for
+   * good. After Ctrl-C it gets none.
+   */
+  readonly onFailure?: (failed: readonly string[]) => Promise<void>;
 }
 
 export function addTimeoutOption(command: Command): void {
@@ -45,7 +48,10 @@ export async function waitForServices(
   }
   const named = options.named ?? all.length > 1;
   await watch(ctx, all, { ...options, named });
-  if (all.some(({ verdict }) => typeof verdict === 'object')) await options.onFailure?.();
+  // Only Ctrl-C leaves a verdict open.
+  const isInterrupted = all.some(({ verdict }) => verdict === undefined);
+  const failed = isInterrupted ? [] : all.filter(({ hasFailedForGood }) => hasFailedForGood).map(({ name }) => name);
+  if (all.some(({ verdict }) => typeof verdict === 'object')) await options.onFailure?.(failed);
   // The root cause belongs in the last lines. A service that waited for it only says what it runs.
   const blocked = all.filter(({ blocker }) => blocker !== undefined);
   for (const { verdict, name, service, blocker } of new Set([...blocked.toReversed(), ...all.toReversed()])) {

@@ -21,15 +21,15 @@ import { type Deploy, readReferenced } from './plan.ts';
 import { changedRouteSecrets } from './route-secrets.ts';
 import { detailText, type Entry, entryText } from './summary.ts';
 
-/**
- * Returns the services of the file, to wait for. `entries`: what to say of each object, below
- * Docker's line for it.
- */
-export async function applyOperations(
-  ctx: Context,
-  deploy: Deploy,
-  entries: readonly Entry[],
-): Promise<readonly Target[]> {
+export interface Applied {
+  /** The services of the file, to wait for. */
+  readonly targets: readonly Target[];
+  /** The deploy's number. Undefined: it has changed nothing that needs a record. */
+  readonly number: number | undefined;
+}
+
+/** Writes the plan. `entries`: what to say of each object, below Docker's line for it. */
+export async function applyOperations(ctx: Context, deploy: Deploy, entries: readonly Entry[]): Promise<Applied> {
   const { operations, logins, checked, commits } = deploy;
   const entryOf = (one: Operation) => entries.find(({ Kind, Name }) => Kind === one.kind && Name === one.name);
   const foreseen = new Set(checked.services?.flatMap(({ warnings }) => warnings));
@@ -70,7 +70,7 @@ export async function applyOperations(
     } else announce(ctx, one, entryOf(one));
     targets.set(name, { ref: name, spec, isUnchanged: one.action === 'unchanged', ...defined({ before }) });
   }
-  return [...targets.values()];
+  return { targets: [...targets.values()], number: [...steps.values()][0]?.Number };
 }
 
 /** Numbers the writes. A deploy that completes or repeats the last one counts as that one. */

@@ -11,12 +11,14 @@ import type { BuildOptions } from './build.ts';
 import { builderNames } from './builder.ts';
 import { addPlanOptions } from './plan.ts';
 import { prepareDeploy, printLines, printNotices } from './prepare.ts';
+import { rollBackFailedDeploy } from './rollback-on-failure.ts';
 import { countsText, summaryText } from './summary.ts';
 import { printWayBack } from './way-back.ts';
 
 interface Options extends BuildOptions, WaitOptions {
   readonly detach?: boolean;
   readonly wait?: boolean;
+  readonly rollbackOnFailure?: boolean;
 }
 
 export function define(command: Command, ctx: Context): void {
@@ -32,6 +34,7 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--dry-run', 'Show what would change, and change nothing')
     .option('-q, --quiet', 'Suppress progress output')
+    .option('--rollback-on-failure', 'Wait, and take this deploy back if one of its updates or migrations fails')
     .option('--wait', 'Wait for the services, like --detach=false')
     .action((stack: string | undefined, options: Options) => deploy(ctx, stack, options));
   addTimeoutOption(command);
@@ -39,7 +42,8 @@ export function define(command: Command, ctx: Context): void {
 
 async function deploy(ctx: Context, stack: string | undefined, given: Options): Promise<void> {
   // As in `docker compose up -d --wait`, waiting wins.
-  const options = { ...given, detach: given.wait !== true && (given.detach ?? given.build !== true) };
+  const mustWait = given.wait === true || given.rollbackOnFailure === true;
+  const options = { ...given, detach: !mustWait && (given.detach ?? given.build !== true) };
   if (options.builder !== undefined && options.build !== true) throw new CliError('Error: --builder needs --build');
   if (options.timeout !== undefined && options.detach !== false) {
     throw new CliError('Error: --timeout limits the wait, and a deploy waits only with --detach=false');
@@ -56,7 +60,7 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   const specs = source.plan.services.map(({ spec }) => spec);
   const judgesRoutes = options.detach === false && specs.some((spec) => routesOf(spec).length > 0);
   const worked = judgesRoutes ? await listWorkingRoutes(ctx) : [];
-  const targets = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
+  const { targets, number } = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
     printNotices(ctx, notices);
     throw error;
   });
@@ -64,8 +68,16 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   const shown = { ...options, output: ctx.stdout };
   if (options.detach === false) {
     printLines(ctx, [...first, ...last]);
-    const waiting = { ...shown, worked, named: true, onFailure: () => printWayBack(ctx, source.stack, targets) };
-    return announceRoutes(ctx, specs, waiting, () => waitForServices(ctx, targets, waiting));
+    let failed: readonly string[] | undefined;
+    const onFailure = async (names: readonly string[]): Promise<void> => {
+      if (options.rollbackOnFailure === true) failed = names;
+      else await printWayBack(ctx, source.stack, targets);
+    };
+    const waiting = { ...shown, worked, named: true, onFailure };
+    await announceRoutes(ctx, specs, waiting, () => waitForServices(ctx, targets, waiting));
+    // Only now, because the report of the failure reads the tasks that a rollback replaces.
+    if (failed !== undefined) await rollBackFailedDeploy(ctx, { source, planned, targets, number, failed }, options);
+    return;
   }
   await announceRoutes(ctx, specs, shown);
   printLines(ctx, first);

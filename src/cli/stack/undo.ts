@@ -26,12 +26,12 @@ export interface RollbackOptions extends WaitOptions {
   readonly detach?: boolean;
 }
 
-/** Has the leader check the whole rollback, writes it, and waits unless it is detached. */
+/** Has the leader check the whole rollback, and writes it. False: the wait for it has failed. */
 export async function applyRollback(
   ctx: Context,
   { operations, secrets }: Rollback,
   options: RollbackOptions,
-): Promise<void> {
+): Promise<boolean> {
   const client = await ctx.client();
   const checked = await client
     .checkPlan({ ...requestOf(operations), restoredSecrets: secrets })
@@ -55,9 +55,11 @@ export async function applyRollback(
       isUnchanged: action === 'unchanged',
       ...(existing && { before: existing }),
     }));
-  if (options.detach === true) return;
+  if (options.detach === true) return true;
   const specs = operations.map(({ spec }) => spec);
-  if (await waitForServices(ctx, targets, { ...options, named: true })) await warnAfterRollback(ctx, specs);
+  const isDone = await waitForServices(ctx, targets, { ...options, named: true });
+  if (isDone) await warnAfterRollback(ctx, specs);
+  return isDone;
 }
 
 interface Rollback {

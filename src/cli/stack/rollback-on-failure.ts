@@ -1,0 +1,108 @@
+/** `stack deploy --rollback-on-failure`: the part of `stack rollback` that needs no judgement. */
+import { listed } from '../../lib/listed.ts';
+import { printable } from '../../lib/text.ts';
+import { ownLabels, stackLabel } from '../../model/service-labels.ts';
+import {
+  findStaying,
+  listChangedStores,
+  listDependencies,
+  type ServiceChange,
+  type StayReason,
+} from '../../stack/failed-deploy.ts';
+import { lastDeployOf } from '../../stack/last-deploy.ts';
+import type { ServiceOperation } from '../../stack/operations.ts';
+import { inOrder } from '../../stack/order.ts';
+import type { Context } from '../context.ts';
+import type { WaitOptions } from '../service/progress.ts';
+import type { Applied } from './apply.ts';
+import type { Deploy, StackSource } from './plan.ts';
+import { applyRollback, planRollback } from './undo.ts';
+import { printWayBack } from './way-back.ts';
+
+interface FailedDeploy extends Applied {
+  readonly source: StackSource;
+  readonly planned: Deploy;
+  /** The names of the services that have failed for good. */
+  readonly failed: readonly string[];
+}
+
+const stayTexts: Readonly<Record<StayReason, string>> = {
+  'earlier-deploy': 'was changed by another run of "stack deploy"',
+  'changed-since': 'has been changed again since',
+  data: 'has a writable volume or bind, whose files may no longer suit its earlier version',
+  access: 'would take back the auth, allow or certificate of a route',
+  'moved-route': 'has exchanged a route with a service that does not return',
+};
+
+/** Takes back what this run of the command has changed, or says why it does not. */
+export async function rollBackFailedDeploy(ctx: Context, deploy: FailedDeploy, options: WaitOptions): Promise<void> {
+  const {
+    source: { stack },
+    planned,
+    failed,
+  } = deploy;
+  const decline = (why: string): void => void ctx.stderr.write(`Not rolling back: ${printable(why)}\n`);
+  const command = `"tscluster stack rollback ${stack}"`;
+  if (!listWrites(planned).some(({ name }) => failed.includes(name))) {
+    decline('the wait was cut short, or what has failed is no update or migration of this deploy');
+    return printWayBack(ctx, stack, deploy.targets);
+  }
+  const services = await (await ctx.client()).services.list({ label: [`${stackLabel}=${stack}`] });
+  const [last, changes] = [lastDeployOf(services), listChanges(deploy)];
+  if (changes.length === 0)
+    return decline(`this run has changed no service. To undo the last deploy that did, run ${command}`);
+  if (last === undefined) return decline('the stack has no record of this deploy: use "tscluster service rollback"');
+  if (last.Number !== deploy.number) return decline('another deploy has followed this one');
+  const stores = listChangedStores(changes, listAllDependencies(deploy));
+  if (stores.length > 0)
+    return decline(
+      `this deploy has changed ${listed(stores)}, whose data may no longer suit the earlier release. If it does, run ${command}`,
+    );
+  const whole = await planRollback(ctx, stack, services, last);
+  const returns = whole.operations.filter(({ action, isInterim }) => action === 'changed' && !isInterim);
+  const staying = findStaying(
+    changes.filter(({ name }) => !wouldUndoEarlierRun(deploy, name)),
+    returns.map(({ spec }) => spec),
+    services.map(({ Spec }) => Spec),
+  );
+  const left = [
+    ...[...staying].map(([name, reason]) => `${name} ${stayTexts[reason]}`),
+    ...whole.secrets.map(({ name }) => `a route's secret ${name} keeps its new content`),
+  ];
+  for (const text of left) ctx.stderr.write(`Not undone: ${printable(text)}\n`);
+  if (left.length > 0) ctx.stderr.write(`To undo that too, run ${command}\n`);
+  const operations = inOrder(returns.filter(({ name }) => !staying.has(name)));
+  if (operations.length > 0 && (await applyRollback(ctx, { operations, secrets: [] }, options))) {
+    const names = [...new Set(operations.map(({ name }) => name))];
+    ctx.stderr.write(`Error: the deploy has failed, and has rolled back ${listed(names)}\n`);
+  }
+}
+
+function listWrites({ operations }: Deploy): readonly ServiceOperation[] {
+  return operations
+    .filter((one) => one.kind === 'service')
+    .filter(({ action, isRerun, isInterim }) => !isInterim && (action !== 'unchanged' || isRerun));
+}
+
+/** Leaves out the writes that only try the same spec again. */
+function listChanges({ planned, targets }: FailedDeploy): readonly ServiceChange[] {
+  return listWrites(planned)
+    .filter(({ action, changes }) => action === 'new' || action === 'removed' || changes.length > 0)
+    .map(({ name, existing }) => ({
+      name,
+      before: existing?.Spec,
+      after: targets.find(({ ref }) => ref === name)?.spec,
+    }));
+}
+
+/** Those of the earlier release count too, since that is the one to return. */
+function listAllDependencies({ source, targets }: FailedDeploy): readonly string[] {
+  const earlier = targets.flatMap(({ before }) => ownLabels.dependsOn.read(before?.Spec.Labels));
+  return [...listDependencies(source.stack, source.loaded.file), ...earlier.map(({ name }) => name)];
+}
+
+/** A run that completes an earlier one shares its number, and so its way back. */
+function wouldUndoEarlierRun({ planned, targets, number }: FailedDeploy, name: string): boolean {
+  const before = targets.find(({ ref }) => ref === name)?.before;
+  return before?.TsCluster?.Deployed?.Number === number && planned.repeated?.has(name) !== true;
+}
