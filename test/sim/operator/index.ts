@@ -17,6 +17,7 @@ import { Outside } from './outside.ts';
 import { Overlaps } from './overlaps.ts';
 import { Remedies } from './remedies.ts';
 import { isConstrained, ServiceCommands, scheduleLabel } from './services.ts';
+import { StackCommands } from './stacks.ts';
 import { Terminal } from './terminal.ts';
 import { UpkeepCommands } from './upkeep.ts';
 import { importVolume, moveTask, moveVolume, prune, removeVolume } from './volumes.ts';
@@ -38,6 +39,8 @@ export class Operator {
   readonly #hosts: HostCommands;
   /** Only a quarter of the runs have these, because they thin out the commands on data. */
   readonly #upkeep: UpkeepCommands | undefined;
+  /** For the same reason, only an eighth of the runs deploy stacks. */
+  readonly #stacks: StackCommands | undefined;
   readonly #bystanders: Bystanders;
   readonly #remedies: Remedies;
   readonly #underWay: Promise<unknown>[] = [];
@@ -61,6 +64,7 @@ export class Operator {
     this.#backups = new BackupCommands(terminal, this.#outside.repository, this.overlaps);
     this.#hosts = new HostCommands(terminal, this.#backups);
     this.#upkeep = seed % 10 === 1 ? new UpkeepCommands(terminal, this.#hosts) : undefined;
+    this.#stacks = seed % 20 === 16 ? new StackCommands(terminal) : undefined;
     this.#bystanders = new Bystanders(terminal);
     this.#remedies = new Remedies(terminal, { services: this.#services, hosts: this.#hosts, backups: this.#backups });
   }
@@ -84,6 +88,7 @@ export class Operator {
       ...this.#onCluster(),
       ...this.#inUpkeep(),
       ...this.#inRecovery(),
+      ...this.#onStacks(),
     ]
       .filter(([, , ...of], at) => (this.#theme ? of.includes(this.#theme) : at === 0 || !terminal.oneIn(3)))
       .flatMap(([weight, command]) => Array.from({ length: weight }, () => command));
@@ -134,6 +139,12 @@ export class Operator {
       [4, on((service) => services.constrain(service))],
       [1, () => terminal.call('rebalance', 'task.rebalance', { services: [], dryRun: false })],
     ];
+  }
+
+  #onStacks(): Weighted {
+    const stacks = this.#stacks;
+    if (stacks === undefined) return [];
+    return [[20, () => this.#onNearService((service) => this.#beside(() => stacks.deployWithRollback(service)))]];
   }
 
   #onVolumes(): Weighted {

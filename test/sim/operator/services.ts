@@ -12,7 +12,7 @@ const usersMax = 3;
 /** The set-up runs it on three of the five nodes. */
 const neighbour = 'service-0';
 /** No registry has it. */
-const brokenImage = 'registry.example/broken:1';
+export const brokenImage = 'registry.example/broken:1';
 
 /** The services of one application share its first volume. */
 interface Application {
