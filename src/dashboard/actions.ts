@@ -11,8 +11,10 @@ import { whatDecides } from '../model/autoscale.ts';
 import { replicasOf } from '../model/defaults.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
 import { moveText } from '../model/rebalancing.ts';
+import { findPrevious, followSkip } from '../model/rollback.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { describeSkip } from '../model/update.ts';
 import { describeUpdate } from './plan-text.ts';
 import type { Plan } from './protocol.ts';
 
@@ -116,12 +118,27 @@ async function earlierSpec(client: Client, { ID, Spec }: ApiService, number: num
   return { ...found.Spec, Mode: Spec.Mode };
 }
 
+/** Returns the spec that a rollback to the previous one installs, and notes if that is another. */
+async function skipUnserved(
+  client: Client,
+  service: ApiService,
+  asked: ServiceSpec,
+  notices: string[],
+): Promise<ServiceSpec> {
+  const history = await client.services.history(service.ID);
+  const previous = findPrevious(history, service);
+  if (previous?.SkipsTo === undefined) return asked;
+  notices.push(`${asked.Name} ${describeSkip({ over: [previous.Revision], to: previous.SkipsTo })}.`);
+  return { ...followSkip(history, previous).Spec, Mode: asked.Mode };
+}
+
 async function serviceAction(client: Client, request: Request): Promise<Action> {
   const service = await client.services.inspect(request.id);
   const rollback = request.kind === 'rollback';
   const notices: string[] = [];
   const to = request.kind === 'revision' ? Number(request.value) : undefined;
-  const changed = to === undefined ? changedSpec(service, request) : await earlierSpec(client, service, to);
+  const asked = to === undefined ? changedSpec(service, request) : await earlierSpec(client, service, to);
+  const changed = rollback ? await skipUnserved(client, service, asked, notices) : asked;
   const spec = request.kind === 'image' ? await pinImage(client, changed, (text) => notices.push(text)) : changed;
   const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID);
   const update = { from: service.Spec, to: spec, rollback: rollback || to !== undefined };
@@ -132,7 +149,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
     async apply() {
       // The version also grows with the progress of an update, so the specs are compared.
       const now = await client.services.inspect(service.ID);
-      const hasSameTarget = !rollback || sameService(changedSpec(now, request), spec);
+      const hasSameTarget = !rollback || sameService(changedSpec(now, request), asked);
       if (!sameService(now.Spec, service.Spec) || !hasSameTarget) throw changedSince('service');
       if (to !== undefined) await client.services.rollback(service.ID, { version: now.Version.Index, to });
       else await client.services.update(service.ID, spec, { version: now.Version.Index, rollback });

@@ -3,8 +3,10 @@ import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
 import { safeUpdateConfig } from '../model/data-folders.ts';
 import type { EffectiveUpdateConfig } from '../model/defaults.ts';
-import { replicasOf } from '../model/defaults.ts';
+import { defaultUpdateConfig, replicasOf } from '../model/defaults.ts';
+import { stopsAll } from '../model/interruption.ts';
 import type { Forecast } from '../model/messages/explain.ts';
+import { inheritsStartFirst } from '../model/rollback.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { changeText, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
 import { formatDuration } from '../model/values/duration.ts';
@@ -21,10 +23,11 @@ interface Update {
 export function describeUpdate(forecast: Forecast, { from, to, rollback, networks }: Update): Plan {
   const { Created, More, Kept, Replaced, Removed } = forecast;
   const added = Created.length + More - Replaced;
-  const config = safeUpdateConfig(to.TaskTemplate, rollback ? to.RollbackConfig : to.UpdateConfig);
-  const { parallelism, order } = config;
-  const stopsAll =
-    Kept === 0 && Replaced > 0 && order === 'stop-first' && (parallelism === 0 || parallelism >= Replaced);
+  const inherited =
+    inheritsStartFirst(from, to) && !unplaced(forecast)
+      ? ({ ...defaultUpdateConfig, Order: 'start-first' } as const)
+      : undefined;
+  const config = safeUpdateConfig(to.TaskTemplate, rollback ? (to.RollbackConfig ?? inherited) : to.UpdateConfig);
   const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
   const hosts = hostsOf(forecast);
   return {
@@ -39,7 +42,7 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback, network
     ),
     warnings: sentences(
       unplaced(forecast),
-      stopsAll && !onlyScales && `${to.Name} will be unavailable until a new task has started.`,
+      stopsAll(config, forecast) && !onlyScales && `${to.Name} will be unavailable until a new task has started.`,
       Removed > 0 && Kept + Created.length === 0 && `${to.Name} will have no tasks.`,
     ),
   };

@@ -89,8 +89,22 @@ export interface TaskRecord {
   readonly active: boolean;
   /** It is on its way to being active. Its own names resolve, so that it can join its peers. */
   readonly starting?: boolean;
-  /** An update waits for it to open these, so proxies prefer the other tasks. */
+  /** Its slot had these open, and it refuses them. So clients prefer the other tasks. */
   readonly owedPorts?: readonly number[];
+}
+
+/**
+ * Lists the tasks to which the names and published ports of their services lead: those that serve,
+ * or all active ones of a service in which none does.
+ */
+export function listBackends<T extends Pick<TaskRecord, 'serviceId' | 'active' | 'owedPorts'>>(
+  tasks: Iterable<T>,
+): readonly T[] {
+  const active = [...tasks].filter((task) => task.active);
+  const serves = ({ owedPorts = [] }: T) => owedPorts.length === 0;
+  if (active.every(serves)) return active;
+  const served = new Set(active.filter(serves).map(({ serviceId }) => serviceId));
+  return active.filter((task) => serves(task) || !served.has(task.serviceId));
 }
 
 export interface ServiceRecord {

@@ -23,6 +23,8 @@ export interface Service extends StoreObject {
   readonly builds?: readonly BuildRecord[];
   /** The last images that rollbacks took from it. They outlast the revisions that had them. */
   readonly rolledBackFrom?: readonly UndoneImage[];
+  /** Of the current spec. Read it with `getTrial`. */
+  readonly trial?: Trial;
   /** The progress of the running update. */
   readonly updateProgress?: UpdateProgress;
   /**
@@ -68,6 +70,22 @@ export interface KeptCode {
   readonly HadOtherImage?: true;
   /** Otherwise, the earlier values of what the release had changed. Empty text: there was none. */
   readonly Settings: Readonly<Record<string, string>>;
+}
+
+/**
+ * An update has tried a spec, and no task of it is known to have served through the monitor period.
+ * The tasks that are still stored may show more (`tasks/trial.ts`).
+ */
+export interface Trial {
+  readonly specVersion: number;
+  /** A task may have started with a writable volume or bind. */
+  readonly mayHaveWritten?: true;
+}
+
+/** The revisions that a rollback leaves out, newest first, and the one that it returns to. */
+export interface Skip {
+  readonly over: readonly number[];
+  readonly to: number;
 }
 
 export interface BuildRecord {
@@ -179,6 +197,9 @@ export interface Revision extends StoreObject {
   readonly isRollback?: true;
   /** How far its update had come when it was replaced. */
   readonly outcome?: 'applied' | 'updating' | 'overtaken' | 'paused' | 'rolled back';
+  readonly trial?: Trial;
+  /** With `trial`: the revision that its own rollback would have gone to. Absent: the one before. */
+  readonly follows?: number;
   /** The names of its networks by id, because they may be removed. */
   readonly networks?: Readonly<Record<string, string>>;
 }
@@ -190,6 +211,9 @@ export interface UpdateStatus {
   /** Absent: it is not paused, or a leader of an earlier release paused it. */
   readonly pausedAt?: number;
   readonly message: string;
+  /** Of a rollback without a `RollbackConfig`, as chosen when it began. */
+  readonly order?: UpdateOrder;
+  readonly skip?: Skip;
 }
 
 /** `failed`: a slot has not succeeded, and its restart policy allows no further attempt. */

@@ -50,7 +50,13 @@ export interface Task extends StoreObject {
    * version.
    */
   readonly updateBegunAt?: number;
-  /** The routed ports that it has to open before the update counts its slot (`tasks/proof.ts`). */
+  /** It carries the old release on beside `replaces`, the new task of a start-first update. */
+  readonly isStandIn?: true;
+  /** The routed ports that its slot had open before it (`tasks/serving.ts`). */
+  readonly expectedPorts?: readonly number[];
+  /** When it first served, by the leader's clock, ms since the epoch. Only with `expectedPorts`. */
+  readonly servingSince?: number;
+  /** The routed ports that its update or move waits for (`tasks/proof.ts`). */
   readonly awaitedPorts?: readonly number[];
   /** When it first ran with none of those closed, by the leader's clock, ms since the epoch. */
   readonly acceptingSince?: number;

@@ -3,15 +3,17 @@
  * them. Pure.
  */
 import { defined } from '../lib/defined.ts';
+import { listed } from '../lib/listed.ts';
 import { keepingReplicas } from './autoscale.ts';
 import { safeUpdateConfig } from './data-folders.ts';
-import { type EffectiveUpdateConfig } from './defaults.ts';
+import { defaultUpdateConfig, type EffectiveUpdateConfig } from './defaults.ts';
 import { sameEndpoint, sameService, sameTaskSpec } from './equal.ts';
 import { digestIn } from './image-pin.ts';
 import { isJobSpec, jobStatusAfter } from './job.ts';
 import type { Service, UpdateStatus } from './objects.ts';
 import { registryAuthFor } from './registry-auth.ts';
 import { sameHostAccess } from './rules/host.ts';
+import type { Skip } from './service.ts';
 import type { ServiceSpec } from './spec.ts';
 
 /** True while an update replaces tasks. */
@@ -38,10 +40,10 @@ export function isRollback(service: Service): boolean {
 
 /** The settings of the running update. A rollback has its own. */
 export function updateConfigOf(service: Service): EffectiveUpdateConfig {
-  return safeUpdateConfig(
-    service.spec.TaskTemplate,
-    isRollback(service) ? service.spec.RollbackConfig : service.spec.UpdateConfig,
-  );
+  const { TaskTemplate, UpdateConfig, RollbackConfig } = service.spec;
+  if (!isRollback(service)) return safeUpdateConfig(TaskTemplate, UpdateConfig);
+  const inherited = { ...defaultUpdateConfig, ...defined({ Order: service.updateStatus?.order }) };
+  return safeUpdateConfig(TaskTemplate, RollbackConfig ?? inherited);
 }
 
 type Draft = Omit<Service, 'meta'>;
@@ -52,8 +54,17 @@ export function startedUpdate(now: number): UpdateStatus {
 
 export function completedUpdate(status: UpdateStatus, now: number): UpdateStatus {
   return status.state === 'rollback_started'
-    ? { ...status, state: 'rollback_completed', completedAt: now, message: 'rollback completed' }
+    ? { ...status, state: 'rollback_completed', completedAt: now, message: withSkip('rollback completed', status) }
     : { ...status, state: 'completed', completedAt: now, message: 'update completed' };
+}
+
+export function describeSkip({ over, to }: Skip): string {
+  const skipped = `revision${over.length > 1 ? 's' : ''} ${listed(over.toReversed().map(String))}`;
+  return `returns to revision ${to}, because no task of ${skipped} has served`;
+}
+
+function withSkip(message: string, { skip }: Pick<UpdateStatus, 'skip'>): string {
+  return skip === undefined ? message : `${message}; the service ${describeSkip(skip)}`;
 }
 
 export function pausedUpdate(status: UpdateStatus, message: string): UpdateStatus {
@@ -128,7 +139,7 @@ function nextRevision(service: Service, now: number): Pick<Service, 'revision' |
   return { revision: (service.revision ?? 1) + 1, revisedAt: now };
 }
 
-export interface Rollback {
+export interface Rollback extends Pick<UpdateStatus, 'order' | 'skip'> {
   readonly spec: ServiceSpec;
   readonly message: string;
   readonly startedAt: number;
@@ -139,7 +150,9 @@ export interface Rollback {
 }
 
 /** As SwarmKit does it (manager/controlapi/service.go, manager/orchestrator/update/updater.go). */
-export function rolledBack(service: Service, { spec, message, startedAt, by }: Rollback, now: number): Draft {
+export function rolledBack(service: Service, rollback: Rollback, now: number): Draft {
+  const { spec, startedAt, by, order, skip } = rollback;
+  const status = { startedAt, message: withSkip(rollback.message, rollback), ...defined({ order, skip }) };
   const {
     meta: _,
     previousSpec: __,
@@ -158,7 +171,7 @@ export function rolledBack(service: Service, { spec, message, startedAt, by }: R
     rollbackRevision: (service.revision ?? 1) + 1,
     ...noteUndoneImage(service, spec, now),
     // The update loop does not handle jobs, so nothing would complete the rollback of one.
-    ...(isJobSpec(spec) ? {} : { updateStatus: { state: 'rollback_started', startedAt, message } }),
+    ...(isJobSpec(spec) ? {} : { updateStatus: { state: 'rollback_started', ...status } }),
     ...nextRevision(service, now),
     ...jobStatusAfter(service, spec, now),
     ...(by === 'user' ? previousOf(service) : {}),

@@ -19,6 +19,7 @@ import { groupKey } from '../scheduler/node-info.ts';
 import { adviseOnError } from '../scheduler/volumes/advice.ts';
 import { decidePlacement } from '../scheduler/volumes/affinity.ts';
 import { whyThere } from '../scheduler/why-there.ts';
+import { describeClosedPort } from '../tasks/closed-port.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
 import { imaginedTask } from '../tasks/imagined.ts';
@@ -27,8 +28,9 @@ import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';
 import { findReleaseWait } from '../tasks/release-order.ts';
 import { mayMove } from '../tasks/restarts.ts';
+import { isServingOn, listRefusedPorts } from '../tasks/serving.ts';
 import { currentTask, isGlobal, slotOf, tasksInSlot } from '../tasks/slot.ts';
-import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
+import { isOnNode, isPending, isWanted } from '../tasks/task.ts';
 import { getConsumer } from '../volumes/consumers.ts';
 import { findPreferredCopy } from '../volumes/home.ts';
 import { deadPath, untoldReports } from './dead-path.ts';
@@ -186,7 +188,8 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (task.desired === TaskState.ready) return explainPrepared(task, view, now);
   if (state === TaskState.ready) return { text: `the agent on ${host} to start it` };
   if (state === TaskState.starting) return { text: err || 'its container to start, or to be found healthy' };
-  return { text: '' };
+  const [port] = listRefusedPorts(task);
+  return { text: port === undefined ? '' : `its program, whose ${describeClosedPort(port)}` };
 }
 
 /** Explains a task whose node is down. */
@@ -227,7 +230,7 @@ function ended(task: Task): string {
 
 function isFine(view: ClusterView, task: Task): boolean {
   if (task.status.state === TaskState.complete) return slotOutcome([task]) === 'succeeded';
-  return isRunningOn(task, view.get('node', task.nodeId));
+  return isServingOn(task, view.get('node', task.nodeId));
 }
 
 function modeOf({ spec: { Mode } }: Service): string {

@@ -15,6 +15,7 @@ export { forecastNodeRemoval, forecastNodeUpdate } from './node-forecast.ts';
 export { failureWindowMs, groupKey, isReady, NodeInfo } from './node-info.ts';
 export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
+export { chooseRollbackOrder } from './rollback-order.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { dependencyWaitOf } from './start-order.ts';

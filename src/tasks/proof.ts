@@ -1,38 +1,45 @@
 /**
- * Whether a task has shown that its release works: it runs, and has accepted connections on the
- * routed ports on which its slot did before the update. Pure.
+ * What an update or a move waits for: that its new task serves on the ports of the task before it.
+ * These may be fewer than its slot once had open, since a port that refuses has nothing to lose.
+ * Pure.
  */
 import type { Service, Task } from '../model/objects.ts';
 import { listRoutedPorts } from '../model/routing.ts';
 import { TaskState } from '../model/task-state.ts';
 import { isRollback } from '../model/update.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isServing, listOpenPorts, listRefusedPorts } from './serving.ts';
+import { isLiveOn } from './task.ts';
+import { isOutdated } from './up-to-date.ts';
 
 /** Lists the ports that an update will wait for. `kept`: the slot's tasks, oldest first. */
-export function listPortsToAwait(kept: readonly Task[], service: Service): readonly number[] {
-  if (isRollback(service)) return [];
+export function listPortsToAwait(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
   const ran = kept.findLast(({ runningSince }) => runningSince !== undefined);
   // A release that has failed passes on what it owed, or the next bad one would meet no check.
   const known = kept
     .filter(({ specVersion, status }) => specVersion === ran?.specVersion || status.state === TaskState.running)
     .flatMap(({ acceptedPorts = [], awaitedPorts = [] }) => [...acceptedPorts, ...awaitedPorts]);
-  return listRoutedPorts(service.spec).filter((port) => known.includes(port));
+  const ports = listRoutedPorts(service.spec).filter((port) => known.includes(port));
+  // Nothing holds up the way back from a dead release.
+  return isRollback(service) ? ports.filter((port) => isOpenOnOutdatedTask(port, service, view)) : ports;
 }
 
-/**
- * Lists the ports that a running task has yet to open. Its node lists no port as closed that has
- * lost its route, or that it cannot check.
- */
-export function listOwedPorts({ awaitedPorts = [], acceptingSince, status }: Task): readonly number[] {
-  return acceptingSince === undefined ? awaitedPorts.filter((port) => status.routed?.closed.includes(port)) : [];
+function isOpenOnOutdatedTask(port: number, service: Service, view: ClusterView): boolean {
+  for (const task of view.tasksOfService(service.id)) {
+    const node = view.get('node', task.nodeId);
+    if (isLiveOn(task, node) && listOpenPorts(task).includes(port) && isOutdated(task, service, node)) return true;
+  }
+  return false;
 }
 
-/** It was last seen running, and owes no port. */
-export function isWorking(task: Task): boolean {
-  return task.status.state === TaskState.running && listOwedPorts(task).length === 0;
+/** Lists the awaited ports that a running task has yet to open. */
+export function listOwedPorts(task: Task): readonly number[] {
+  return task.acceptingSince === undefined ? listRefusedPorts(task, task.awaitedPorts ?? []) : [];
 }
 
-/** When it began to work, by the leader's clock. Undefined: it never has. */
+/** When it began to serve on the awaited ports, by the leader's clock. Undefined: it never has. */
 export function workedSince(task: Task): number | undefined {
+  const { acceptingSince, awaitedPorts, runningSince } = task;
   // A leader of an earlier release does not record `acceptingSince`.
-  return task.acceptingSince ?? (task.awaitedPorts === undefined || isWorking(task) ? task.runningSince : undefined);
+  return acceptingSince ?? (awaitedPorts === undefined || isServing(task, awaitedPorts) ? runningSince : undefined);
 }

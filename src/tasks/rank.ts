@@ -2,13 +2,16 @@
 import { replicasOf } from '../model/defaults.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
+import { listOwedPorts } from './proof.ts';
+import { isServingOn } from './serving.ts';
 import type { SlotTasks } from './slot.ts';
+import { isWanted } from './task.ts';
 import { ownsVolume } from './volumes.ts';
 
 /**
- * Swarm's order. Slots that run come first, then the lower numbers. Each slot counts the slots
- * before it on its node, and the lowest counts stay: so the fullest node loses tasks first, and a
- * slot without a node goes before all others.
+ * Slots that serve stay before all others. Among equals the order is Swarm's: slots that run come
+ * first, then the lower numbers. Each slot counts the slots before it on its node, and the lowest
+ * counts stay: so the fullest node loses tasks first, and a slot without a node goes before others.
  *
  * Slots with data of their own are not interchangeable. The lowest numbers stay, whether they run
  * or not, because a new deployment of the service has these numbers, too.
@@ -23,7 +26,9 @@ export function rank(
   const byNumber = slots.toSorted((one, other) => Number(one.slot) - Number(other.slot));
   if (ownsVolume(view, spec)) return { kept: byNumber.slice(0, replicas), surplus: byNumber.slice(replicas) };
   const runs = ({ running }: SlotTasks) => Number(running !== undefined);
-  const ordered = byNumber.sort((one, other) => runs(other) - runs(one));
+  const worth = new Map(slots.map((slot) => [slot, weigh(slot, view)]));
+  const servingFirst = (one: SlotTasks, other: SlotTasks) => (worth.get(other) ?? 0) - (worth.get(one) ?? 0);
+  const ordered = byNumber.sort((one, other) => servingFirst(one, other) || runs(other) - runs(one));
   const perNode = new Map<string, number>();
   const ranked = ordered.map((slot) => {
     if (slot.nodeId === '') return { slot, index: Number.POSITIVE_INFINITY };
@@ -34,6 +39,14 @@ export function rank(
   // Infinity − Infinity is not a number: compare, don't subtract.
   const sorted = ranked
     .sort((one, other) => (one.index === other.index ? 0 : one.index < other.index ? -1 : 1))
-    .map(({ slot }) => slot);
+    .map(({ slot }) => slot)
+    .sort(servingFirst);
   return { kept: sorted.slice(0, replicas), surplus: sorted.slice(replicas) };
+}
+
+/** A slot that only restarts is likelier to serve again than one whose new release has yet to. */
+function weigh({ tasks }: SlotTasks, view: ClusterView): number {
+  const wanted = tasks.filter(isWanted);
+  if (wanted.some((task) => isServingOn(task, view.get('node', task.nodeId)))) return 2;
+  return wanted.some((task) => listOwedPorts(task).length === 0) ? 1 : 0;
 }

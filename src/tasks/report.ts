@@ -2,7 +2,7 @@ import type { Task, TaskStatus } from '../model/objects.ts';
 import { routesMax } from '../model/routes.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import { boundedOutput } from './output.ts';
-import { isWorking } from './proof.ts';
+import { isServing } from './serving.ts';
 
 /** Applies a status report to the task. `now` is the leader's time. */
 export function reported(task: Task, { output, ...status }: TaskStatus, now: number): Task {
@@ -15,13 +15,14 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
 }
 
 function notePorts(task: Task, now: number): Task {
-  const { status, awaitedPorts, acceptingSince = now, acceptedPorts = [] } = task;
+  const { status, awaitedPorts, expectedPorts, acceptingSince = now, servingSince = now, acceptedPorts = [] } = task;
   const open = status.routed?.open ?? [];
-  if (open.length === 0 && awaitedPorts === undefined) return task;
+  if (open.length === 0 && awaitedPorts === undefined && expectedPorts === undefined) return task;
   return {
     ...task,
     ...(open.length > 0 && { acceptedPorts: [...new Set([...open, ...acceptedPorts])].slice(0, routesMax) }),
-    ...(awaitedPorts !== undefined && isWorking(task) && { acceptingSince }),
+    ...(awaitedPorts !== undefined && isServing(task, awaitedPorts) && { acceptingSince }),
+    ...(expectedPorts !== undefined && isServing(task) && { servingSince }),
   };
 }
 

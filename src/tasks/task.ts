@@ -117,3 +117,15 @@ export function isDeparting(view: Pick<ClusterView, 'get'>, task: Task): boolean
   if (!isWanted(task) || leaveRuleOf(task)?.order === 'at-once') return true;
   return service === undefined || isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
 }
+
+/** False only if the leader never let it start, or its node has said that it did not. */
+export function mayHaveStarted({ nodeId, status, runningSince, notBefore, handover, leave }: Task): boolean {
+  const { state, container } = status;
+  if (runningSince !== undefined || status.mayHaveRun === true) return true;
+  if (nodeId === '' || state < TaskState.assigned) return false;
+  if (state === TaskState.rejected && leave?.reason !== 'eviction') return false;
+  if (state === TaskState.shutdown && container === undefined) return false;
+  if (state === TaskState.starting || state === TaskState.complete || state === TaskState.failed) return true;
+  // A start removes `notBefore`, except beside the old task.
+  return notBefore === undefined || handover === 'start-first';
+}

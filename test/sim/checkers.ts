@@ -12,6 +12,7 @@ import { Addresses } from './addresses.ts';
 import { slowMs } from './agent-host.ts';
 import { Doubles } from './doubles.ts';
 import { Failovers } from './failovers.ts';
+import { checkLastServer } from './last-server.ts';
 import { OneWriter } from './leases.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { ProcessClock } from './process-clock.ts';
@@ -92,6 +93,7 @@ export class Checkers {
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
     this.#releases.committed(commit.events, view);
+    checkLastServer(this.#world, commit.events, view);
     this.#oneWriter.committed(commit.events);
     this.#world.files.committed(commit.events);
     this.failovers.committed(commit.events);
@@ -256,6 +258,8 @@ function clearsAway(event: ChangeEvent): boolean {
   // The reaper marks the older tasks when it deletes one that has run.
   if (event.table === 'task')
     return event.after === undefined || event.after.isSuperseded !== event.before?.isSuperseded;
+  // It also keeps what that task has shown about its release.
+  if (event.table === 'revision') return event.before !== undefined && event.after !== undefined;
   if (event.table === 'secret' || event.table === 'config')
     return event.after === undefined && event.before?.replacedAt !== undefined;
   return event.table === 'network' && event.before !== undefined && event.after !== undefined;

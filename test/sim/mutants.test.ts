@@ -10,10 +10,12 @@ import * as fallback from '../../src/manager/orchestrator/reconcile/fallback.ts'
 import * as replacement from '../../src/manager/orchestrator/reconcile/replacement.ts';
 import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
 import * as dataPath from '../../src/model/data-path-order.ts';
+import * as rollback from '../../src/model/rollback.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import * as update from '../../src/model/update.ts';
 import * as affinity from '../../src/scheduler/volumes/affinity.ts';
 import * as proof from '../../src/tasks/proof.ts';
+import * as serving from '../../src/tasks/serving.ts';
 import * as home from '../../src/volumes/home.ts';
 import { ClaimGate } from '../../src/worker/agent/claim-gate.ts';
 import { Run, specOf } from './run.ts';
@@ -59,6 +61,13 @@ async function restore(run: Run): Promise<void> {
   await run.world.pass(5_000);
 }
 
+function overlookClosedPorts(): void {
+  vi.spyOn(proof, 'listPortsToAwait').mockReturnValue([]);
+  vi.spyOn(serving, 'listOpenPorts').mockReturnValue([]);
+}
+
+const single = (image: string) => ({ ...site(image, 'start-first'), Mode: { Replicated: { Replicas: 1 } } });
+
 const site = (image: string, Order: 'stop-first' | 'start-first') => ({
   ...web(1, Order),
   Labels: { 'tscluster.routes': 'a.test:80,tls=off', 'tscluster.update.progress-deadline': '20s' },
@@ -94,11 +103,34 @@ const mutants: readonly Mutant[] = [
   ...(['stop-first', 'start-first'] as const).map((order) => ({
     name: `a ${order} update that waits for no port`,
     prepare: (run: Run) => run.put(site('web:1', order)),
-    mutate: () => vi.spyOn(proof, 'listPortsToAwait').mockReturnValue([]),
+    mutate: overlookClosedPorts,
     scenario: (run: Run) => run.put(site('deaf', order), 15_000),
     complaint:
       order === 'stop-first' ? /completes, but has never accepted/ : /stopped for a release that has never accepted/,
   })),
+  {
+    name: 'a drain that waits for no port',
+    prepare: (run) => run.put(single('late'), 15_000),
+    mutate: overlookClosedPorts,
+    async scenario(run) {
+      const tasks = [...run.view.tasksOfService(run.view.serviceByName('web').id)];
+      const { nodeId } = tasks.find(({ desired }) => desired === TaskState.running);
+      await run.set(nodeId, 'drain');
+      await run.world.pass(8_000);
+    },
+    complaint: /no other task of web serves/,
+  },
+  {
+    name: 'a rollback that stops first unasked',
+    prepare: (run) => run.put(single('web:2'), 10_000).then(() => run.put(single('web:3'), 10_000)),
+    mutate: () => vi.spyOn(rollback, 'inheritsStartFirst').mockReturnValue(false),
+    async scenario(run) {
+      const { id, meta, spec } = run.view.serviceByName('web');
+      await run.call('service.update', { id, version: meta.version, spec, rollback: true });
+      await run.world.pass(4_000);
+    },
+    complaint: /no other task of web serves/,
+  },
   {
     name: 'a paused update that keeps a task with a closed port beside the old one',
     prepare: (run) => run.put(site('web:1', 'start-first')),

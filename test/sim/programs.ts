@@ -6,7 +6,9 @@ import type { PortState } from '../../src/worker/network/network-driver.ts';
 
 /** The only port on which any program listens. */
 export const listenPort = 80;
-const slowMs = 20_000;
+const listensAfterMs = { deaf: Number.POSITIVE_INFINITY, slow: 20_000, late: 5_000 };
+/** A `crashing` program listens, and exits after this time. */
+const crashMs = 1_500;
 
 export class Programs {
   readonly #clock: Clock;
@@ -25,7 +27,9 @@ export class Programs {
 
   started(task: AssignedTask): void {
     const { Image } = task.spec.ContainerSpec;
-    const afterMs = Image.includes('deaf') ? Number.POSITIVE_INFINITY : Image.includes('slow') ? slowMs : 0;
+    const [, kind = ''] = /\b(deaf|slow|late|crashing)\b/.exec(Image) ?? [];
+    const afterMs = listensAfterMs[kind] ?? 0;
+    if (kind === 'crashing') this.#clock.timer(crashMs, () => this.#executor.exit(task.id, 1));
     this.starts.set(task.id, { task, listensAt: this.#clock.monotonic() + afterMs });
   }
 

@@ -90,7 +90,7 @@ describe('a routed port', () => {
     expect(outages(run)).toEqual([]);
   });
 
-  test('that never answered is an outage, and holds up neither an update nor a rollback', async () => {
+  test('that never answered is an outage, holds up no update, and replaces no site in a rollback', async () => {
     const run = await withWeb(web('deaf:1'));
     expect(outages(run)).toEqual([]);
     await run.put(web('deaf:2'), 35_000);
@@ -98,8 +98,9 @@ describe('a routed port', () => {
     expect(outages(run)).toEqual([expect.stringMatching(/a\.test, because port 80 is closed.*127\.0\.0\.1/)]);
     await run.put(web('good'), 12_000);
     expect(outages(run)).toEqual([]);
-    await new Shell(run.world).ok('service rollback web');
-    expect(shown(run, 'web')).toEqual(['rollback_completed', 'deaf:2']);
+    const { code, stderr } = await new Shell(run.world).run('service rollback web');
+    expect([code, stderr]).toEqual([1, expect.stringContaining('port 80 is closed')]);
+    await run.until('only the site runs', () => shown(run, 'web').join() === 'rollback_paused,good');
   });
 
   test('that loses its route ends the wait', async () => {

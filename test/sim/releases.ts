@@ -53,17 +53,17 @@ export class Releases {
     }
   }
 
-  /** As `SERVICE.SLOT`: those where a start-first update rightly waits for a program to listen. */
+  /** As `SERVICE.SLOT`: those where a handover rightly waits for a program to listen. */
   listWaitingSlots(): readonly string[] {
     const view = this.#world.leader()?.process?.store.view;
     return this.#world.agents
       .flatMap(({ programs }) => programs.listSilent())
       .flatMap(({ id, serviceId }) => {
         const task = view?.get('task', id);
-        const waits =
-          task?.handover === 'start-first' &&
-          isWanted(task) &&
-          view.get('service', serviceId)?.updateStatus?.state === 'updating';
+        if (task?.handover !== 'start-first' || !isWanted(task)) return [];
+        const state = view.get('service', serviceId)?.updateStatus?.state;
+        const isMove = task.moveBegunAt !== undefined || task.rebalancesTo !== undefined;
+        const waits = isMove || state === 'updating' || state === 'rollback_started';
         return waits ? `${task.serviceName}.${slotOf(task)}` : [];
       });
   }

@@ -14,6 +14,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { listCommits } from '../../tasks/cluster-images.ts';
 import { findReleaseWait } from '../../tasks/release-order.ts';
 import { isRunningOn } from '../../tasks/task.ts';
+import { findSkip } from '../../tasks/trial.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -63,6 +64,7 @@ function history(view: ClusterView, service: Service, now: number): readonly Api
       DeployedFrom: revision.deployedFrom,
     }),
     ...(revision === runs && revision !== revisions[0] && { StillRuns: true }),
+    ...defined({ SkipsTo: findSkip(view, service, revision.number, now)?.to }),
   }));
 }
 

@@ -68,8 +68,8 @@ export function progressOf(
     (task) => job || isWanted(task) || (isOneShot(Spec) && task.status.state === TaskState.complete),
   );
   const completed = job || isOneShot(Spec) ? count(current, TaskState.complete) : 0;
-  // Only an update waits for ports.
-  const awaited = UpdateStatus?.State?.startsWith('rollback') ? [] : current.filter(({ isClosed }) => isClosed);
+  // A rollback may have returned to tasks that never listened.
+  const awaited = UpdateStatus?.State === 'rollback_completed' ? [] : current.filter(({ isClosed }) => isClosed);
   const running = count(current, TaskState.running) - awaited.length;
   const { done, total: size } = serviceProgress(Spec, { running, completed, desired: current.length - completed });
   const total = slotCount ?? size;

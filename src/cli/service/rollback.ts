@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
+import { findPrevious } from '../../model/rollback.ts';
 import { isScaled } from '../../model/update.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
@@ -37,12 +38,15 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   if (await waitForServices(ctx, [{ ref: name, before }], options)) await warnAfterRollback(ctx, [before.Spec]);
 }
 
-async function sayWhereTo(ctx: Context, { ID, Spec }: ApiService, to: number | undefined): Promise<void> {
+async function sayWhereTo(ctx: Context, before: ApiService, to: number | undefined): Promise<void> {
+  const { ID, Spec } = before;
   const [now, ...earlier] = await (await ctx.client()).services.history(ID);
   if (now === undefined || earlier[0] === undefined) return;
   const number = to ?? earlier.find((one) => isScaled(one.Spec, now.Spec))?.Revision;
   const where = number === earlier[0].Revision ? 'its size before it was scaled' : `revision ${number}`;
-  ctx.stderr.write(`${Spec.Name} returns to ${number === undefined ? 'its previous spec' : where}\n`);
+  // The leader's warning says where a rollback goes that skips a revision.
+  if (to !== undefined || findPrevious(earlier, before)?.SkipsTo === undefined)
+    ctx.stderr.write(`${Spec.Name} returns to ${number === undefined ? 'its previous spec' : where}\n`);
   await printChanges(ctx, ctx.stderr, earlier[0].Spec, now.Spec);
 }
 

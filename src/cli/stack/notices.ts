@@ -4,7 +4,7 @@ import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
 import { effectiveUpdateConfig, replicasOf } from '../../model/defaults.ts';
-import { isExclusive } from '../../model/lease.ts';
+import { mustRunAlone, stopsAll } from '../../model/interruption.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
 import { listRoutedPorts } from '../../model/routing.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -47,15 +47,8 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
 }
 
 /** Speaks if all tasks of a site stop at once, although old and new ones could run side by side. */
-function warnOfInterruption(spec: ServiceSpec, { Replaced, Kept }: Forecast): readonly Notice[] {
-  const { order, parallelism } = effectiveUpdateConfig(spec.UpdateConfig);
-  const stopsAll =
-    order === 'stop-first' && Replaced > 0 && Kept === 0 && (parallelism === 0 || parallelism >= Replaced);
-  const mustRunAlone =
-    isExclusive(spec.Labels) ||
-    spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Type, ReadOnly }) => Type !== 'tmpfs' && ReadOnly !== true) ||
-    spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host');
-  if (!stopsAll || mustRunAlone) return [];
+function warnOfInterruption(spec: ServiceSpec, forecast: Forecast): readonly Notice[] {
+  if (!stopsAll(effectiveUpdateConfig(spec.UpdateConfig), forecast) || mustRunAlone(spec)) return [];
   const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. To keep it up, write deploy: { update_config: { order: start-first, failure_action: rollback } }`;
   return [{ kind: 'interruption', text }];
 }

@@ -6,6 +6,7 @@ import { appendCommit } from '../../live/update-text.ts';
 import { keepingReplicas } from '../../model/autoscale.ts';
 import type { ApiNetwork } from '../../model/messages/api-types.ts';
 import { modeBefore } from '../../model/revisions.ts';
+import { followSkip } from '../../model/rollback.ts';
 import { routesOf } from '../../model/routing.ts';
 import type { Deployed } from '../../model/service.ts';
 import { isMigration } from '../../stack/last-deploy.ts';
@@ -16,6 +17,7 @@ import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { getWidth } from '../output/screen.ts';
 import { ago } from '../output/time.ts';
+import { printServiceWarning } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { type WaitOptions, waitForServices } from '../service/progress.ts';
 import { during } from './apply.ts';
@@ -46,7 +48,9 @@ export async function applyRollback(
     await client.secrets.restore(Before, After);
   }
   for (const one of operations.filter(({ action }) => action === 'changed')) {
-    await during(ctx, one, () => undo(client, one));
+    await during(ctx, one, async () => {
+      for (const warning of (await undo(client, one)).Warnings ?? []) printServiceWarning(ctx, warning);
+    });
   }
   const targets = operations
     .filter(({ isInterim }) => !isInterim)
@@ -104,12 +108,13 @@ async function wayBack(
 ): Promise<ServiceOperation> {
   const { ID, Spec, TsCluster: { Deployed: record } = {} } = existing;
   const history = await client.services.history(ID);
-  const earlier = history.find(({ Revision }) => Revision === record?.Before?.Revision);
-  if (earlier === undefined) {
+  const before = history.find(({ Revision }) => Revision === record?.Before?.Revision);
+  if (before === undefined) {
     throw new CliError(
       `Error: nothing was rolled back: ${Spec.Name} has changed too often since: deploy the earlier file`,
     );
   }
+  const earlier = followSkip(history, before);
   // The history hides passwords, so both sides come from it.
   const current = { ...existing, Spec: history[0]?.Spec ?? Spec };
   const operation = changeOf(
@@ -120,7 +125,10 @@ async function wayBack(
   return { ...operation, existing, note: appendCommit(`as in revision ${earlier.Revision}`, earlier.Commit) };
 }
 
-async function undo(client: Client, { name, spec, isInterim, existing }: ServiceOperation): Promise<unknown> {
+async function undo(
+  client: Client,
+  { name, spec, isInterim, existing }: ServiceOperation,
+): ReturnType<Client['services']['rollback']> {
   const {
     ID,
     Version: { Index: version },

@@ -17,6 +17,8 @@ export async function printWayBack(ctx: Context, stack: string, targets: readonl
   const isInForce = services.some((service) => {
     const { before } = targets.find(({ ref }) => ref === service.Spec.Name) ?? {};
     if (before === undefined || isMigration(service, services)) return false;
+    // It has gone back by itself, perhaps further than to `before`.
+    if (service.PreviousSpec === undefined) return false;
     return (
       service.TsCluster?.Deployed?.Number === last &&
       !sameService(keepingReplicas(before.Spec, service.Spec), service.Spec)

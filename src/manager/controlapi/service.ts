@@ -14,12 +14,14 @@ import { serviceRules } from '../../model/rules/service.ts';
 import { checkSchedule } from '../../model/schedule.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import { isStopped } from '../../model/stopped.ts';
-import { isScaled, manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
+import { describeSkip, isScaled, manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
 import { spreadLevels } from '../../model/values/constraint.ts';
 import { logWarnings } from '../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../model/values/ports.ts';
+import { chooseRollbackOrder } from '../../scheduler/index.ts';
 import { olderNodeWarnings } from '../../tasks/cluster-images.ts';
 import { orderNotice } from '../../tasks/migration.ts';
+import { findWayBack, type WayBack } from '../../tasks/trial.ts';
 import { isDriverKnown, listOwnDrivers } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
@@ -109,7 +111,9 @@ function keptAuth(
 
 export const rollbackService: Handler<'service.rollback'> = async ({ store }, request) =>
   rollBack(store, request, (tx, service) =>
-    request.deploy === undefined ? revisionOf(tx, service, request.to) : beforeDeploy(tx, service, request.deploy),
+    request.deploy === undefined
+      ? { spec: revisionOf(tx, service, request.to) }
+      : beforeDeploy(tx, service, request.deploy),
   );
 
 /**
@@ -124,19 +128,28 @@ function rollBack(
     readonly by?: string;
     readonly deploy?: number;
   },
-  choose: (tx: Transaction, service: Service) => ServiceSpec,
+  choose: (tx: Transaction, service: Service) => WayBack,
 ): Promise<{ warnings: string[] }> {
   const auth = givenAuth(request.registryAuth);
   return store.transact((tx) => {
     const service = lookup(tx, 'service', request.id);
     checkVersion(service, request.version);
-    const spec = restored(tx, service, choose(tx, service), request.deploy !== undefined);
+    const { spec: earlier, skip } = choose(tx, service);
+    const spec = restored(tx, service, earlier, request.deploy !== undefined);
+    const { order, warning } = chooseRollbackOrder(tx, service, spec, tx.now);
     keepRevision(tx, service, !isScaled(service.spec, spec));
     takeBackMigrations(tx, service, spec, request.deploy !== undefined);
-    const rollback = { spec, message: manualRollbackMessage, startedAt: tx.now, by: 'user' } as const;
+    const rollback = {
+      spec,
+      message: manualRollbackMessage,
+      startedAt: tx.now,
+      by: 'user',
+      ...defined({ order, skip }),
+    } as const;
     const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
     tx.update('service', auth === undefined ? draft : { ...draft, registryAuth: auth });
-    return { warnings: [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec, service.spec)] };
+    const own = [skip && `${spec.Name} ${describeSkip(skip)}`, warning].filter((text) => text !== undefined);
+    return { warnings: [...own, ...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec, service.spec)] };
   });
 }
 
@@ -152,21 +165,23 @@ function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec, 
   }
 }
 
-function beforeDeploy(tx: Transaction, service: Service, number: number): ServiceSpec {
+function beforeDeploy(tx: Transaction, service: Service, number: number): WayBack {
   const { deployed, spec, revision = 1 } = service;
   if (deployed?.Number !== number || deployed.Before === undefined) {
     throw new ClusterError('failed_precondition', `deploy ${number} is not the last that changed service ${spec.Name}`);
   }
   const { Revision } = deployed.Before;
-  return {
+  const before = {
     ...(Revision === revision ? spec : revisionOf(tx, service, Revision)),
     Mode: modeBefore(deployed, spec.Mode),
   };
+  return findWayBack(tx, service, { spec: before, number: Revision }, tx.now);
 }
 
-function previousOf(_tx: Transaction, { spec, previousSpec }: Service): ServiceSpec {
+function previousOf(tx: Transaction, service: Service): WayBack {
+  const { spec, previousSpec } = service;
   if (previousSpec === undefined) throw invalid(`service ${spec.Name} does not have a previous spec`);
-  return previousSpec;
+  return findWayBack(tx, service, { spec: previousSpec }, tx.now);
 }
 
 /** The earlier spec with the current number of replicas: a rollback concerns code, not load. */

@@ -19,6 +19,7 @@ import { endedByItself, isHistory, isKept, isOnNode, isWanted } from '../../task
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { type Transaction } from '../store/port.ts';
+import { keepEvidence } from '../store/revisions.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { findLastRelease, supersedes } from './reconcile/fallback.ts';
 import { crashesMax } from './update/assess.ts';
@@ -149,11 +150,12 @@ function isOver(before: Service, after: Service | undefined): boolean {
   return after === undefined || (isUpdating(before) && !isUpdating(after));
 }
 
-/** Deletes the task, but not the fact that its code may have run. */
+/** Deletes the task, but not the fact that its code may have run, or has served. */
 function reap(tx: Transaction, task: Task): void {
   tx.remove('task', task.id);
   const service = tx.get('service', task.serviceId);
   if (service === undefined || isJob(service)) return;
+  keepEvidence(tx, service, task);
   const hasMounts = (task.spec.ContainerSpec.Mounts ?? []).length > 0;
   for (const old of hasMounts ? [...tx.tasksOfService(service.id)] : tasksInSlot(tx, service.id, slotOf(task))) {
     if (old.runningSince !== undefined && old.isSuperseded !== true && isKept(old) && supersedes(task, old))

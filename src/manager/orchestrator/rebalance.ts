@@ -11,6 +11,7 @@ import type { Node, Service, Task } from '../../model/objects.ts';
 import { isUnderWay, movesMax, moveText, type Rebalancing, runAfter } from '../../model/rebalancing.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { planRebalance, whyStays } from '../../scheduler/index.ts';
+import { describeClosedPort } from '../../tasks/closed-port.ts';
 import { isRunningOn, isWanted, mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { askToLeave } from '../store/leave.ts';
@@ -51,9 +52,15 @@ function decideNext(view: ClusterView): Next | undefined {
   // The trial goes on, or the old task is stopping.
   if (fresh !== undefined && isWanted(fresh) && isOldThere) return undefined;
   if (fresh !== undefined && fresh.nodeId !== move.NodeID) return fail('that node takes it no longer');
-  if (fresh === undefined || !isRunningOn(fresh, view.get('node', fresh.nodeId)))
-    return fail(fresh?.status.err || 'the new task did not come to run');
+  if (fresh === undefined || !isRunningOn(fresh, view.get('node', fresh.nodeId))) return fail(describeFailure(fresh));
   return { kind: 'record', run: { ...run, Done: run.Done + 1 } };
+}
+
+function describeFailure(fresh: Task | undefined): string {
+  const port = fresh?.runningSince && fresh.awaitedPorts?.find((one) => !fresh.acceptedPorts?.includes(one));
+  return (
+    fresh?.status.err || (port ? `the new task's ${describeClosedPort(port)}` : 'the new task did not come to run')
+  );
 }
 
 /** A single replica gains no safety from a move, and may keep something in its memory. */

@@ -40,6 +40,8 @@ export interface NewTask {
   readonly replaces?: string;
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
+  readonly isStandIn?: true;
+  readonly expectedPorts?: readonly number[];
   readonly awaitedPorts?: readonly number[];
   readonly moveBegunAt?: number;
   readonly rebalancesTo?: string;

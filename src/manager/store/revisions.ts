@@ -1,22 +1,40 @@
 /** Keeps the specs that a service had before. */
+
+import { defined } from '../../lib/defined.ts';
 import { networksOf } from '../../model/network.ts';
-import type { Service } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import { currentRevision, revisionsMax, revisionsOf } from '../../model/revisions.ts';
+import { findSourceRevision } from '../../model/rollback.ts';
 import { isUpdating } from '../../model/update.ts';
 import { findReleaseWait } from '../../tasks/release-order.ts';
+import { getTrial, judgeTrial } from '../../tasks/trial.ts';
 import type { Transaction } from './port.ts';
 
 /** Saves the current spec as a revision and prunes the oldest. Call before replacing the spec. */
 export function keepRevision(tx: Transaction, service: Service, isRolledBack = false): void {
   const names = networksOf(service.spec.TaskTemplate).map((id) => [id, tx.get('network', id)?.spec.Name ?? id]);
+  const trial = judgeTrial(getTrial(service), service.spec, tx.tasksOfService(service.id), tx.now);
+  const follows = trial && findSourceRevision(revisionsOf(tx, service.id), service.spec, service.previousSpec);
   tx.create('revision', {
     ...currentRevision(service),
+    ...defined({ trial, follows }),
     ...((isUpdating(service) || findReleaseWait(tx, service, tx.now) !== undefined) && { outcome: 'overtaken' }),
     ...(isRolledBack && { outcome: 'rolled back' }),
     ...(names.length > 0 && { networks: Object.fromEntries(names) }),
   });
   const kept = revisionsOf(tx, service.id);
   for (const { id } of kept.slice(0, Math.max(0, kept.length - revisionsMax))) tx.remove('revision', id);
+}
+
+/** Keeps what a task shows about the trial of its spec. Call before deleting the task. */
+export function keepEvidence(tx: Transaction, service: Service, task: Task): void {
+  const { trial: _, ...rest } = service;
+  const trial = judgeTrial(getTrial(service), service.spec, [task], tx.now);
+  if (trial !== getTrial(service)) tx.update('service', { ...rest, ...defined({ trial }) });
+  for (const { trial: before, ...revision } of revisionsOf(tx, service.id)) {
+    const after = judgeTrial(before, revision.spec, [task], tx.now);
+    if (after !== before) tx.update('revision', { ...revision, ...defined({ trial: after }) });
+  }
 }
 
 export function dropRevisions(tx: Transaction, serviceId: string): void {

@@ -37,6 +37,7 @@ function settledTask(task: Task, now: number): Task {
   const limits: Limits<Task> = {
     runningSince: now,
     acceptingSince: now,
+    servingSince: now,
     stopAskedAt: now,
     endedAt: now,
     updateBegunAt: now,

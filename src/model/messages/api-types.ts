@@ -80,6 +80,8 @@ export interface ApiRevision {
   readonly IsRollback?: true;
   /** Its tasks run, while the newest revision is held. */
   readonly StillRuns?: true;
+  /** None of its tasks has served, so a rollback that does not name it goes to this revision. */
+  readonly SkipsTo?: number;
   /** The git commit that its image was built from, perhaps with `-dirty`. */
   readonly Commit?: string;
   /** The commit of the `stack deploy --build` that made it, whatever its image. */

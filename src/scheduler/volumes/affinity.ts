@@ -380,7 +380,8 @@ function findDepartingWriter({ view, task, consumer, isFinal }: PlacementRequest
     if (other.serviceId === task.serviceId && other.slot === task.slot) {
       // The orchestrator starts a delayed task once its slot is free, and start-first asks for
       // both.
-      const isAsked = task.handover === 'start-first' && task.replaces === other.id && isWanted(other);
+      const isPair = task.replaces === other.id || other.replaces === task.id;
+      const isAsked = task.handover === 'start-first' && isPair && isWanted(other);
       return task.desired !== TaskState.ready && !isAsked;
     }
     return isDeparting(view, other) && consumer.own.some((volume) => writesTo(other, volume));

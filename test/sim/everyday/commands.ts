@@ -34,6 +34,7 @@ export const commands: Readonly<Record<string, Command>> = {
   'rebalance with a new node': rebalance,
   'restore on another node': restoreElsewhere,
   'run the scheduled jobs': runJobs,
+  'a late release, and a bad one during another': releaseBadly,
 };
 
 const read = (archive: string) => unpack(Buffer.from(archive));
@@ -161,4 +162,23 @@ async function rebalance(cluster: SmallCluster): Promise<void> {
 
 async function runJobs(cluster: SmallCluster): Promise<void> {
   for (const { spec } of cluster.services) if (hasSchedule(spec.Labels)) await cluster.sh(`service run ${spec.Name}`);
+}
+
+/** Gives the service of a shape a route. Only one with volumes has to be told where to go back. */
+async function releaseBadly(cluster: SmallCluster): Promise<void> {
+  const name = ['web', 'member'].find((one) => cluster.view.serviceByName(one) !== undefined);
+  if (name === undefined) return;
+  const update = (flags: string) => cluster.sh(`service update --no-resolve-image ${flags} ${name}`);
+  const listImages = () =>
+    cluster.containers.filter((one) => one.serviceName === name).map(({ spec }) => spec.ContainerSpec.Image);
+  await update('-d --label-add tscluster.routes=a.test:80,tls=off --update-failure-action rollback');
+  await cluster.world.pass(1_000);
+  await update('--image late:1');
+  const { revision } = cluster.view.serviceByName(name);
+  await update('-d --image deaf:1 --update-monitor 3s');
+  await cluster.until('it runs', () => listImages().includes('deaf:1'));
+  await expect(update('--image crashing:1')).rejects.toThrow('rolled back');
+  if (name === 'member') await cluster.sh(`service rollback --to ${revision} ${name}`);
+  await cluster.settle();
+  expect(listImages()).toEqual(['late:1', 'late:1']);
 }

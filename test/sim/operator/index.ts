@@ -17,6 +17,7 @@ import { Outside } from './outside.ts';
 import { Overlaps } from './overlaps.ts';
 import { Remedies } from './remedies.ts';
 import { isConstrained, ServiceCommands, scheduleLabel } from './services.ts';
+import { SiteCommands } from './site.ts';
 import { StackCommands } from './stacks.ts';
 import { Terminal } from './terminal.ts';
 import { UpkeepCommands } from './upkeep.ts';
@@ -41,6 +42,8 @@ export class Operator {
   readonly #upkeep: UpkeepCommands | undefined;
   /** For the same reason, only an eighth of the runs deploy stacks. */
   readonly #stacks: StackCommands | undefined;
+  /** Another quarter has this. */
+  readonly #site: SiteCommands | undefined;
   readonly #bystanders: Bystanders;
   readonly #remedies: Remedies;
   readonly #underWay: Promise<unknown>[] = [];
@@ -65,6 +68,7 @@ export class Operator {
     this.#hosts = new HostCommands(terminal, this.#backups);
     this.#upkeep = seed % 10 === 1 ? new UpkeepCommands(terminal, this.#hosts) : undefined;
     this.#stacks = seed % 20 === 16 ? new StackCommands(terminal) : undefined;
+    this.#site = seed % 10 === 5 ? new SiteCommands(terminal) : undefined;
     this.#bystanders = new Bystanders(terminal);
     this.#remedies = new Remedies(terminal, { services: this.#services, hosts: this.#hosts, backups: this.#backups });
   }
@@ -73,6 +77,7 @@ export class Operator {
   async prepare(): Promise<void> {
     await this.#outside.connect();
     this.#world.dataPaths.closeSomeTurns();
+    await this.#site?.create();
     for (let count = 0; count < 2; count++) await this.#services.create('service');
     if (this.#terminal.oneIn(4)) return;
     await sleep(this.#world.clock, 2_500);
@@ -93,6 +98,9 @@ export class Operator {
       .filter(([, , ...of], at) => (this.#theme ? of.includes(this.#theme) : at === 0 || !terminal.oneIn(3)))
       .flatMap(([weight, command]) => Array.from({ length: weight }, () => command));
     this.#isActive = true;
+    this.#beside(async () => {
+      while (this.#isActive && this.#site !== undefined) await this.#site.act();
+    });
     this.#beside(async () => {
       while (this.#isActive) {
         if (this.#focus === undefined || terminal.oneIn(4)) this.#focus = terminal.pick(this.#world.files.volumes);
@@ -234,6 +242,7 @@ export class Operator {
     // A scheduled run would keep the cluster from coming to rest.
     while (!(await this.#outside.configure({ 'tscluster.backup-schedule': '0 0 29 2 *' })))
       await sleep(this.#world.clock, 200);
+    await this.#site?.mend();
     await this.#remedies.follow(() => this.#upkeep?.takeBack() ?? this.#unconstrain());
     if (!this.#hosts.listsDeadHost) return;
     await this.#remedies.follow(() => (this.#hosts.listsDeadHost ? this.#hosts.removeDeadHost() : this.#unconstrain()));

@@ -9,11 +9,12 @@ import type { NetworkRecord, PeerRecord, SelfRecord, ServiceRecord, TaskRecord }
 import type { Node, Task } from '../../../model/objects.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
+import { isServing } from '../../../tasks/serving.ts';
 import { isOnNode } from '../../../tasks/task.ts';
 import {
-  isActive,
   isExposed,
   isLastResort,
+  isListed,
   networkRecord,
   peerRecord,
   selfRecord,
@@ -150,7 +151,7 @@ export class Catalogue {
   #setUnserved(serviceId: string): void {
     const lastResorts = [...this.#lastResorts.of(serviceId)];
     const tasks = lastResorts.length === 0 ? undefined : [...this.#view.tasksOfService(serviceId)];
-    const isUnserved = tasks?.some((task) => isActive(task, this.#nodeOf(task))) === false;
+    const isUnserved = tasks?.some((task) => isListed(task, this.#nodeOf(task)) && isServing(task)) === false;
     if (isUnserved === this.#unserved.has(serviceId)) return;
     if (isUnserved) this.#unserved.add(serviceId);
     else this.#unserved.delete(serviceId);
@@ -202,7 +203,7 @@ export class Catalogue {
   #tracked(task: Task): TrackedTask | undefined {
     if (!isOnNode(task)) return undefined;
     const node = this.#nodeOf(task);
-    const active = isActive(task, node) || (this.#unserved.has(task.serviceId) && isLastResort(task, node));
+    const active = isListed(task, node) || (this.#unserved.has(task.serviceId) && isLastResort(task, node));
     const everywhere = this.servicesEverywhere.has(task.serviceId) && active;
     return everywhere || hasAttachments(task) ? { record: taskRecord(task, node, active), everywhere } : undefined;
   }

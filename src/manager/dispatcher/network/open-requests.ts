@@ -6,8 +6,7 @@ import type { Task } from '../../../model/objects.ts';
 import { isProxyNode } from '../../../model/routing.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { countTasks } from '../../../tasks/count.ts';
-import { isWanted } from '../../../tasks/task.ts';
-import { isActive } from './records.ts';
+import { isServingOn } from '../../../tasks/serving.ts';
 
 export class OpenRequests {
   readonly #view: ClusterView;
@@ -36,6 +35,6 @@ function isInTheWay(view: ClusterView, { serviceId, spec }: Task): boolean {
   const service = view.get('service', serviceId);
   // A service that is created again would not wait for this task before it uses the same files.
   if (service === undefined) return (spec.ContainerSpec.Mounts ?? []).length > 0;
-  const serves = (other: Task) => isWanted(other) && isActive(other, view.get('node', other.nodeId));
+  const serves = (other: Task) => isServingOn(other, view.get('node', other.nodeId));
   return ![...view.tasksOfService(serviceId)].some(serves) && countTasks(view, service).desired > 0;
 }

@@ -21,8 +21,9 @@ import { isEncrypted } from '../../../model/values/network-options.ts';
 import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
 import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
-import { listOwedPorts } from '../../../tasks/proof.ts';
+
 import { identifyRelease } from '../../../tasks/release.ts';
+import { listRefusedPorts } from '../../../tasks/serving.ts';
 import { isLiveOn, isRunningOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
@@ -112,15 +113,18 @@ function ingressPort(port: PortConfig): readonly IngressPort[] {
   return [{ protocol, published: PublishedPort, target: TargetPort, source, ...hostIp }];
 }
 
-/** Whether the task is a backend of its service. The task of a job is one until it completes. */
-export function isActive(task: Task, node: Node | undefined): boolean {
+/**
+ * Whether `tasks.NAME` lists the task. Of those, all other ways to its service prefer the ones that
+ * serve. The task of a job is listed until it completes.
+ */
+export function isListed(task: Task, node: Node | undefined): boolean {
   if (node?.description?.halting === true) return false;
   return isRunningOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
 }
 
 /**
  * Whether the task ran when its node fell silent, and may still serve. It stays a backend while its
- * service has no active task, because its clients would otherwise fail for certain.
+ * service has no task that serves, because its clients would otherwise fail for certain.
  */
 export function isLastResort(task: Task, node: Node | undefined): boolean {
   if (node?.status.state !== 'down' || node.description?.halting === true) return false;
@@ -131,7 +135,7 @@ export function isLastResort(task: Task, node: Node | undefined): boolean {
 export function taskRecord(task: Task, node: Node | undefined, active: boolean): TaskRecord {
   const { id, nodeId, serviceId, attachments = [] } = task;
   const gateway = gatewayOf(task, node);
-  const owedPorts = listOwedPorts(task);
+  const owedPorts = listRefusedPorts(task);
   return {
     taskId: id,
     nodeId,

@@ -25,6 +25,7 @@ export interface Creation {
   readonly replaces?: string;
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
+  readonly isStandIn?: true;
   readonly awaitedPorts?: readonly number[];
   readonly moveBegunAt?: number;
   readonly rebalancesTo?: string;
@@ -35,6 +36,8 @@ export type Action =
   | { readonly kind: 'desire'; readonly taskId: string; readonly desired: DesiredState }
   /** Starts a delayed task. */
   | { readonly kind: 'start'; readonly taskId: string }
+  /** Makes its handover wait for these ports too, and begins its monitor period again. */
+  | { readonly kind: 'await'; readonly taskId: string; readonly ports: readonly number[] }
   /** Ends its request to leave. */
   | { readonly kind: 'stay'; readonly taskId: string }
   /** Its node was removed, so no agent will report that it stopped. */

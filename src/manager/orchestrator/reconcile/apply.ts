@@ -4,16 +4,17 @@
  */
 
 import { checkStored, unreachable } from '../../../lib/assert.ts';
-import { defined } from '../../../lib/defined.ts';
+import { defined, nonEmpty } from '../../../lib/defined.ts';
 import { newId } from '../../../lib/ids.ts';
 import type { Random } from '../../../lib/random.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { imageOriginOf } from '../../../tasks/cluster-images.ts';
+import { listPortsToExpect } from '../../../tasks/serving.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { slotKey, tasksInSlot } from '../../../tasks/slot.ts';
-import { isWanted, mayRunOn } from '../../../tasks/task.ts';
+import { isKept, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { listInheritedDrivers } from '../../../tasks/volumes.ts';
 import { cancelLeave } from '../../store/leave.ts';
 import type { Transaction } from '../../store/port.ts';
@@ -61,6 +62,8 @@ export function applyAction(tx: Transaction, service: Service, { slot, action, r
       return setDesired(tx, action.taskId, action.desired);
     case 'start':
       return start(tx, action.taskId);
+    case 'await':
+      return awaitPorts(tx, action.taskId, action.ports);
     case 'stay':
       return cancelLeave(tx, action.taskId);
     case 'orphan':
@@ -84,12 +87,14 @@ function create(
   const logDriver = template.spec.LogDriver === undefined ? tx.cluster()?.spec.TaskDefaults.LogDriver : undefined;
   const waits =
     startsAtOnce(action) && isOccupied(tx, service, slot) ? { desired: TaskState.ready, notBefore: tx.now } : {};
+  const expectedPorts = listPortsToExpect(tasksInSlot(tx, service.id, slot).filter(isKept), service, tx);
   const options = {
     id,
     ...rest,
     ...waits,
     ...iteration,
     ...defined({ logDriver }),
+    ...nonEmpty({ expectedPorts }),
     ...imageOriginOf(template.spec, tx),
   };
   const task = newTask({ serviceId: service.id, slot, now: tx.now, template, ...options });
@@ -129,6 +134,13 @@ function start(tx: Transaction, taskId: string): void {
   const desired = task.jobIteration === undefined ? TaskState.running : TaskState.complete;
   const { meta: _, notBefore: __, replaces: ___, handover: ____, ...draft }: Task = task;
   tx.update('task', { ...draft, desired });
+}
+
+function awaitPorts(tx: Transaction, taskId: string, ports: readonly number[]): void {
+  const task = tx.get('task', taskId);
+  if (task === undefined) return;
+  const { meta: _, acceptingSince: __, awaitedPorts = [], ...draft } = task;
+  tx.update('task', { ...draft, awaitedPorts: [...new Set([...awaitedPorts, ...ports])] });
 }
 
 export function orphan(tx: Transaction, taskId: string, message: string): void {

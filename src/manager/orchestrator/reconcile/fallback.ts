@@ -9,7 +9,7 @@ import type { ClusterView } from '../../../model/view.ts';
 import { migrationsOf } from '../../../tasks/migration.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
-import { endedByItself } from '../../../tasks/task.ts';
+import { endedByItself, mayHaveStarted } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import type { SlotContext } from './action.ts';
 import { awaitsUpdateLoop } from './handover.ts';
@@ -70,16 +70,4 @@ function listSharedSources(writer: TaskSpec, user: TaskSpec): readonly string[] 
   return (writer.ContainerSpec.Mounts ?? [])
     .flatMap(({ Source, ReadOnly }) => (ReadOnly !== true && Source) || [])
     .filter((source) => used.some((other) => `${source}/`.startsWith(`${other}/`) || other.startsWith(`${source}/`)));
-}
-
-/** False only if the leader never let it start, or its node has said that it did not. */
-function mayHaveStarted({ nodeId, status, runningSince, notBefore, handover, leave }: Task): boolean {
-  const { state, container } = status;
-  if (runningSince !== undefined || status.mayHaveRun === true) return true;
-  if (nodeId === '' || state < TaskState.assigned) return false;
-  if (state === TaskState.rejected && leave?.reason !== 'eviction') return false;
-  if (state === TaskState.shutdown && container === undefined) return false;
-  if (state === TaskState.starting || state === TaskState.complete || state === TaskState.failed) return true;
-  // A start removes `notBefore`, except beside the old task.
-  return notBefore === undefined || handover === 'start-first';
 }

@@ -1,6 +1,6 @@
 /**
  * A handover: two tasks of one slot, of which the old one runs until the new one is prepared
- * (stop-first), or is running and, in an update, has passed the monitor period (start-first).
+ * (stop-first), or serves and, in an update, has passed the monitor period (start-first).
  * Updates, drains and evictions replace tasks this way. Pure.
  *
  * If the new task fails before that, the old one is still there, and the restart policy tries
@@ -11,10 +11,11 @@ import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
+import { isPaused, isUpdated, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
-import { isWorking, workedSince } from '../../../tasks/proof.ts';
+import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
+import { isServing, listOpenPorts, listRefusedPorts } from '../../../tasks/serving.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
@@ -22,6 +23,7 @@ import { findFailedMove } from '../../../volumes/moves.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
+import { findStandby, keepOldRelease, listOldTasks, pickOldTask } from './old-release.ts';
 
 /** How long a task that has to leave its node stays although its successor is stuck. In ms. */
 export const drainPatienceMs = 30_000;
@@ -53,12 +55,14 @@ interface Pair {
 export function decideHandover(kept: readonly Task[], context: SlotContext): SlotDecision | undefined {
   const pair = findPair(kept, context);
   if (pair === undefined) return undefined;
-  const others = kept.filter((task) => isWanted(task) && task !== pair.old && task !== pair.fresh);
-  const { actions, wakeAt } = decidePair(pair, context);
-  return { actions: [...others.map((task) => stop(task, context)), ...actions], ...defined({ wakeAt }) };
+  const { old, fresh } = pair;
+  const standby = findStandby(listOldTasks(fresh, kept), old, context);
+  const others = kept.filter((task) => isWanted(task) && ![old, fresh, standby].includes(task));
+  const { actions, ...waits } = decideBoth(pair, context);
+  return { actions: [...others.map((task) => stop(task, context)), ...actions], ...waits };
 }
 
-/** Finds a new task and the live task that it is about to replace. A move keeps the old spec. */
+/** Finds a new task and the task that it is about to replace. A move keeps the old spec. */
 function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined {
   const { service, nodeOf } = context;
   const isCurrent = (task: Task) => !isOutdated(task, service, nodeOf(task.nodeId));
@@ -67,30 +71,66 @@ function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined
     (task) =>
       isWanted(task) &&
       task.handover !== undefined &&
+      task.isStandIn !== true &&
       (isCurrent(task) || task.moveBegunAt !== undefined || isTakenBack(task)),
   );
   if (fresh === undefined) return undefined;
-  const old = kept.find((task) => task.id === fresh.replaces);
-  // Nothing is left to take over from.
-  if (old === undefined || !isLiveOn(old, nodeOf(old.nodeId))) return undefined;
+  const ofOldRelease = pickOldTask(listOldTasks(fresh, kept), context);
+  const old = ofOldRelease ?? kept.find((task) => task.id === fresh.replaces);
+  if (old === undefined) return undefined;
+  if (!isLiveOn(old, nodeOf(old.nodeId))) {
+    // Nothing is left to take over from, unless the old release has to come back.
+    const comesBack = old === ofOldRelease && !isCurrent(old) && !isUpdated(service);
+    return comesBack && !mayTakeOver({ old, fresh }, context) ? { old, fresh } : undefined;
+  }
   // Cancel the handover if the old task can stay, e.g. after a cancelled drain. Handovers of the
   // current update are left to the update loop.
-  const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
-  const updates = isCurrent(fresh) && (!isCurrent(old) || (isUpdate && fresh.specVersion === service.specVersion));
-  return canStay(old, context) && !updates && fresh.rebalancesTo === undefined ? undefined : { old, fresh };
+  const belongsToCurrentUpdate =
+    isCurrent(fresh) &&
+    (!isCurrent(old) || (wasCreatedByUpdate({ old, fresh }) && fresh.specVersion === service.specVersion));
+  const isCancelled = canStay(old, context) && !belongsToCurrentUpdate && fresh.rebalancesTo === undefined;
+  return isCancelled ? undefined : { old, fresh };
+}
+
+function wasCreatedByUpdate({ old, fresh }: Pair): boolean {
+  return fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
+}
+
+/** Whether the new task serves wherever the old one does. An update also has to prove its release. */
+function mayTakeOver(pair: Pair, { nodeOf }: SlotContext): boolean {
+  const { old, fresh } = pair;
+  const node = nodeOf(fresh.nodeId);
+  if (isLost(fresh, node) || node?.description?.halting === true) return false;
+  return isServing(fresh, [...listOpenPorts(old), ...(wasCreatedByUpdate(pair) ? listOwedPorts(fresh) : [])]);
+}
+
+/** One side acts at a time, because a slot gets at most one new task in a write. */
+function decideBoth(pair: Pair, context: SlotContext): SlotDecision {
+  const ofNew = decidePair(pair, context);
+  if (ofNew.actions.length > 0) return ofNew;
+  const ofOld = keepOldRelease(pair.old, pair.fresh, context);
+  return wakeBy(ofOld, ofNew.wakeAt);
+}
+
+function wakeBy(decision: SlotDecision, at = Number.POSITIVE_INFINITY): SlotDecision {
+  const wakeAt = Math.min(decision.wakeAt ?? at, at);
+  return Number.isFinite(wakeAt) ? { ...decision, wakeAt } : decision;
 }
 
 /** The first case that applies decides. */
 function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
   const { now, service } = context;
-  const works = isWorking(fresh);
+  // The old task has opened a port since the handover began, or the new one has closed it again.
+  const ports = listRefusedPorts(fresh, listOpenPorts(old)).filter((port) => !listOwedPorts(fresh).includes(port));
+  if (ports.length > 0) return { actions: [{ kind: 'await', taskId: fresh.id, ports }] };
+
   // The old task need not go, so the new one has to prove itself.
   if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideTrial(pair, context);
 
-  // A paused update stops its new tasks that do not work yet.
-  const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
-  if (isUpdate && !works && isPaused(service)) return { actions: [stop(fresh, context)] };
+  // A paused update stops its new tasks that do not serve yet.
+  const serves = mayTakeOver(pair, context);
+  if (wasCreatedByUpdate(pair) && !serves && isPaused(service)) return { actions: [stop(fresh, context)] };
 
   // The update was taken back, or only the placement has changed since a move began. No update
   // replaces the new task, because the old one meets the spec, so the move begins again.
@@ -98,12 +138,10 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
 
   // A task that has to leave does not wait for its successor for ever.
-  const leavesAt = works ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
+  const leavesAt = serves ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
   if (leavesAt <= now) return { actions: [stop(old, context)] };
 
-  const { actions, wakeAt = leavesAt } = proceed(pair, context);
-  const next = Math.min(wakeAt, leavesAt);
-  return next === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt: next };
+  return wakeBy(proceed(pair, context), leavesAt);
 }
 
 /** Nothing forces a rebalancing, so its new task gets one attempt, and has to prove itself. */
@@ -115,23 +153,26 @@ function decideTrial({ old, fresh }: Pair, context: SlotContext): SlotDecision {
   if (!canStay(fresh, context) || isStuck(fresh) || isElsewhere) return giveUp;
   const deadline = moveDeadline(fresh.meta.createdAt, service);
   // It may take as long to start as in an update.
-  if (fresh.runningSince === undefined) {
-    return deadline <= now ? giveUp : { actions: [], ...(Number.isFinite(deadline) ? { wakeAt: deadline } : {}) };
-  }
+  if (!mayTakeOver({ old, fresh }, context)) return deadline <= now ? giveUp : wakeBy({ actions: [] }, deadline);
   // A crash soon after the start must find the old task still running.
-  const at = fresh.runningSince + updateConfigOf(service).monitorMs;
+  const at = (workedSince(fresh) ?? 0) + updateConfigOf(service).monitorMs;
   if (at > now) return { actions: [], wakeAt: at };
   // A node that is not connected cannot report such a crash.
   return { actions: nodeOf(fresh.nodeId)?.status.state === 'ready' ? [stop(old, context)] : [] };
 }
 
 /** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
-function givesUpAt({ old, fresh }: Pair, { service, view }: SlotContext): number {
+function givesUpAt(pair: Pair, context: SlotContext): number {
+  const { old, fresh } = pair;
+  const { service, view } = context;
   const since = leavingSince(old);
   // The move of its volume stops it, when little is left to copy.
   if (since === undefined || awaitsMove(fresh)) return Number.POSITIVE_INFINITY;
   // Its volume could not follow, so stopping it would only cause an outage.
   if (findFailedMove(view, old, old.nodeId) !== undefined) return Number.POSITIVE_INFINITY;
+  // The update has its own deadline. If its release fails, the old one moves instead.
+  const isOnTrial = wasCreatedByUpdate(pair) && fresh.handover === 'start-first' && waitOf(fresh) === undefined;
+  if (isOnTrial && awaitsUpdateLoop(fresh, context)) return Number.POSITIVE_INFINITY;
   return isStuck(fresh) ? since + drainPatienceMs : moveDeadline(fresh.moveBegunAt ?? since, service);
 }
 
@@ -151,7 +192,7 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
   // A further attempt was created without being started.
   if (fresh.desired < TaskState.running) return { actions: [desire(fresh, TaskState.running)] };
   // It is not healthy yet, or a port is still closed.
-  if (!isWorking(fresh)) return { actions: [] };
+  if (!mayTakeOver(pair, context)) return { actions: [] };
   const at = provedAt(pair, context);
   return at > now ? { actions: [], wakeAt: at } : { actions: [stop(old, context)] };
 }
@@ -162,7 +203,7 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
  */
 function provedAt({ old, fresh }: Pair, { service, now }: SlotContext): number {
   const isLeaving = leavingSince(old) !== undefined;
-  if (isLeaving || fresh.updateBegunAt === undefined || fresh.specVersion === old.specVersion) return now;
+  if (isLeaving || !wasCreatedByUpdate({ old, fresh })) return now;
   return (workedSince(fresh) ?? now) + updateConfigOf(service).monitorMs;
 }
 

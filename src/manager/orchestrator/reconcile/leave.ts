@@ -1,10 +1,12 @@
 /** Acts on the requests to leave a node, in the order that `tasks/leave.ts` gives each. Pure. */
 
+import { nonEmpty } from '../../../lib/defined.ts';
 import type { Task } from '../../../model/objects.ts';
 import { isOneOff } from '../../../model/one-off.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { leaveRuleOf } from '../../../tasks/leave.ts';
 import { mayMove } from '../../../tasks/restarts.ts';
+import { listOpenPorts } from '../../../tasks/serving.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
@@ -67,6 +69,7 @@ function beginTrial(task: Task, wanted: readonly Task[], context: SlotContext): 
     handover: 'start-first',
     replaces: task.id,
     rebalancesTo: to.nodeId,
+    ...nonEmpty({ awaitedPorts: listOpenPorts(task) }),
   };
   return [stay, successor];
 }
@@ -83,7 +86,7 @@ export function leaveInTurn(task: Task, next: Creation, context: SlotContext): S
   if (task.status.state !== TaskState.running || isJob(context.service)) return { actions: [end, next] };
   // A service gives up only as many tasks at a time as in an update.
   if (context.turn !== 'drain') return { actions: [], queue: 'drain' };
-  return { actions: [beside(next, context)] };
+  return { actions: [beside({ ...nonEmpty({ awaitedPorts: listOpenPorts(task) }), ...next }, context)] };
 }
 
 /** Turns the creation into a handover. Earlier failures of the slot must not count against it. */

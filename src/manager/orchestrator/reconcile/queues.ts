@@ -6,9 +6,10 @@
 import type { Clock } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
 import { effectiveUpdateConfig } from '../../../model/defaults.ts';
-import type { Service } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
 import { Alarms } from '../../store/alarms.ts';
@@ -77,6 +78,15 @@ export function confirmTurn(tx: Transaction, item: SlotItem): SlotItem {
   return turnsOf(service, tx, tx.now).free[turn] > 0 ? item : withoutTurn;
 }
 
+function hasArrived(task: Task): boolean {
+  return task.status.state === TaskState.running && listOwedPorts(task).length === 0;
+}
+
+/** A start-first task that runs alone with a closed port has followed one that refused, too. */
+function isAwaitedAlone(task: Task): boolean {
+  return (task.handover === 'start-first' ? task.runningSince : workedSince(task)) === undefined;
+}
+
 interface Turns {
   readonly free: Record<Queue, number>;
   /** When to count again, even without an event. */
@@ -93,11 +103,11 @@ function turnsOf(service: Service, view: ClusterView, now: number): Turns {
   let wakeAt: number | undefined;
   for (const task of view.tasksOfService(service.id)) {
     isReachable ||= isLiveOn(task, view.get('node', task.nodeId));
-    if (task.moveBegunAt === undefined || !isWanted(task) || task.status.state === TaskState.running) continue;
+    if (task.moveBegunAt === undefined || !isWanted(task) || hasArrived(task)) continue;
     const old = view.get('task', task.replaces ?? '');
     const deadline = moveDeadline(task.moveBegunAt, service);
     if (old !== undefined && isLiveOn(old, view.get('node', old.nodeId))) moving += 1;
-    else if (task.runningSince === undefined && !isStuck(task) && deadline > now) {
+    else if (isAwaitedAlone(task) && !isStuck(task) && deadline > now) {
       moving += 1;
       if (Number.isFinite(deadline)) wakeAt = Math.min(wakeAt ?? deadline, deadline);
     }

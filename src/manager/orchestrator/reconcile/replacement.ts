@@ -8,7 +8,7 @@ import { ownLabels } from '../../../model/service-labels.ts';
 import { isPaused } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { findOldCodeTemplate } from '../../../tasks/release-order.ts';
-import { isRunningOn } from '../../../tasks/task.ts';
+import { isServingOn } from '../../../tasks/serving.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';
 
@@ -42,6 +42,6 @@ export function templateTaskOf(view: ClusterView, service: Service, now: number)
   if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return findOldCodeTemplate(view, service, now);
   // A step up is to carry load, which the spec that has failed would not.
   return [...view.tasksOfService(service.id)].findLast(
-    (task) => isRunningOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),
+    (task) => isServingOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),
   );
 }

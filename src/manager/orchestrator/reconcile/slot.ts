@@ -8,38 +8,27 @@
 import { defined } from '../../../lib/defined.ts';
 import { stopGraceMs } from '../../../model/defaults.ts';
 import { isBetweenRuns } from '../../../model/job.ts';
-import type { Service, Task } from '../../../model/objects.ts';
+import type { Task } from '../../../model/objects.ts';
 import { openRun } from '../../../model/runs.ts';
 import { drainLimitMs } from '../../../model/service-labels.ts';
 import { isStopped } from '../../../model/stopped.ts';
-import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { isPaused, isUpdated } from '../../../model/update.ts';
-import { leavingSince } from '../../../tasks/leave.ts';
+import { isPaused } from '../../../model/update.ts';
 import { isSetAside } from '../../../tasks/migration.ts';
 import { slotOutcome, startsAfresh } from '../../../tasks/outcome.ts';
-import { isWorking, workedSince } from '../../../tasks/proof.ts';
-import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
+import { isServing, isServingOn } from '../../../tasks/serving.ts';
 import { isJob } from '../../../tasks/slot.ts';
-import {
-  endedByItself,
-  isKept,
-  isLost,
-  isOnNode,
-  isPending,
-  isRunningOn,
-  isWanted,
-  mayRunOn,
-} from '../../../tasks/task.ts';
+import { isKept, isLost, isOnNode, isPending, isRunningOn, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../../tasks/volumes.ts';
-import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
-import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
+import type { Action, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { findFallback } from './fallback.ts';
 import { decideHandover } from './handover.ts';
-import { decideLeave, findInterrupted, leaveInTurn } from './leave.ts';
-import { failoverAt, templateTaskOf } from './replacement.ts';
+import { decideLeave, findInterrupted } from './leave.ts';
+import { listOvertaken, pickOldTask, removeStandIns } from './old-release.ts';
+import { templateTaskOf } from './replacement.ts';
+import { goalOf, mayReturn, replace, successorAfterStop } from './succession.ts';
 
 /** How long a new task waits for an old one beyond its drain delay and stop grace period. */
 export const stopPatienceMs = 60_000;
@@ -108,6 +97,9 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     : [];
   if (stale.length > 0) return { actions: stale.map((task) => desire(task, TaskState.remove)) };
 
+  const overtaken = listOvertaken(kept, context);
+  if (overtaken.length > 0) return { actions: overtaken.map((task) => stop(task, context)) };
+
   // Two tasks are wanted on purpose while one takes over from the other.
   const handover = decideHandover(kept, context);
   if (handover !== undefined) {
@@ -121,17 +113,25 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   if (best !== undefined) {
     const others = stopOthers(wanted, best, context);
     const { actions, wakeAt } = startIfDue(best, tasks, context);
-    return { actions: [...others, ...actions], ...defined({ wakeAt }) };
+    return { actions: [...others, ...removeStandIns(kept, best), ...actions], ...defined({ wakeAt }) };
   }
 
   // The node takes no new task, or the run may have been made before the restore.
   if (intent === 'pause' || openRun(context.service.jobStatus?.schedule)?.isRestored) return { actions: [] };
 
-  // A task that still serves must hand over, even if a newer one is a standby on a dead node.
-  const serving = wanted.findLast((task) => isRunningOn(task, context.nodeOf(task.nodeId)));
+  return decideSuccession(kept, wanted, context);
+}
+
+/** No task of the slot can stay. */
+function decideSuccession(kept: readonly Task[], wanted: readonly Task[], context: SlotContext): SlotDecision {
+  // A task that still runs must hand over, even if a newer one is a standby on a dead node.
+  const running = pickOldTask(
+    wanted.filter((task) => isRunningOn(task, context.nodeOf(task.nodeId))),
+    context,
+  );
 
   // The new release could not start here, and the old task is gone.
-  const ran = serving === undefined ? findFallback(kept, context) : undefined;
+  const ran = running === undefined ? findFallback(kept, context) : undefined;
   if (ran !== undefined) {
     // Another attempt would keep the slot down beyond the pause.
     if (!isPaused(context.service)) return { actions: [] };
@@ -139,27 +139,33 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     return { actions: [...stops, successorAfterStop(ran, context)] };
   }
 
-  const last = serving ?? wanted.at(-1);
+  const last = running ?? wanted.at(-1);
   if (last === undefined) return { actions: fillEmptySlot(kept, context) };
   const { actions, ...waits } = replace(last, context);
   return { actions: [...actions, ...stopOthers(wanted, last, context)], ...waits };
 }
 
 /**
- * Chooses among the tasks that can stay. It prefers an up-to-date task, then a working one, then
- * the newest.
+ * Chooses among the tasks that can stay. It prefers an up-to-date task, then one that serves, then
+ * one that runs, then the newest. Undefined also if only a task that has to leave serves.
  */
 function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefined {
   const { service, view, nodeOf } = context;
   // A failed update must not replace the task that returns with its node and its volume.
   const keepsOld = wanted.length > 1 && isPaused(service) && ownsVolume(view, service.spec);
   const rank = (task: Task) =>
-    (keepsOld || isOutdated(task, service, nodeOf(task.nodeId)) ? 0 : 2) + (isWorking(task) ? 1 : 0);
+    (keepsOld || isOutdated(task, service, nodeOf(task.nodeId)) ? 0 : 3) +
+    Number(isServing(task)) +
+    Number(task.status.state === TaskState.running);
   let best: Task | undefined;
   for (const task of wanted) {
     if (canStay(task, context) && (best === undefined || rank(task) >= rank(best))) best = task;
   }
-  return best;
+  if (best === undefined || wanted.length === 1 || isServing(best) || isJob(service)) return best;
+  // Such a task is back from a silence. Its replacement is no handover, so nothing would wait.
+  const mustHandOver = (task: Task) =>
+    task.specVersion === best.specVersion && isServingOn(task, nodeOf(task.nodeId)) && !canStay(task, context);
+  return wanted.some(mustHandOver) ? undefined : best;
 }
 
 /** Stops all tasks except `chosen` and the newest standby tasks on down nodes. */
@@ -167,15 +173,8 @@ function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext)
   const others = wanted.filter((task) => task !== chosen);
   // A host that has shut down would boot with both, and start them on the same volume.
   const isBeside = ({ nodeId }: Task) => nodeId === chosen.nodeId && !isLost(chosen, context.nodeOf(nodeId));
-  const standby = others.filter((task) => mayReturn(task, context) && !isBeside(task)).slice(-standbyMax);
+  const standby = others.filter((task) => mayReturn(task, context, chosen) && !isBeside(task)).slice(-standbyMax);
   return others.filter((task) => !standby.includes(task)).map((task) => stop(task, context));
-}
-
-/** It ran when its node went down, and could continue if the node returned. */
-function mayReturn(task: Task, { service, view, nodeOf }: SlotContext): boolean {
-  const node = nodeOf(task.nodeId);
-  if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
-  return leavingSince(task) === undefined && (!isOutdated(task, service, node) || ownsVolume(view, service.spec));
 }
 
 /**
@@ -214,88 +213,4 @@ function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Ac
   // A failed update may have left a later task that never ran. A move must not start its spec.
   const ran = kept.findLast((task) => task.runningSince !== undefined);
   return [successorAfterStop(ran?.leave?.reason === 'volume' ? ran : last, context)];
-}
-
-function successorAfterStop(last: Task, context: SlotContext): Creation {
-  return successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {});
-}
-
-/** Decides what happens to the slot's task when it cannot continue, and which task replaces it. */
-function replace(last: Task, context: SlotContext): SlotDecision {
-  const { now, service, nodeOf } = context;
-  const { notBefore = now } = last;
-  const isDelayed = last.desired === TaskState.ready && notBefore > now;
-  const node = nodeOf(last.nodeId);
-  const end = desire(last, TaskState.shutdown);
-
-  if (isTerminal(last.status.state)) {
-    // An evicted or orphaned task is replaced at once, without counting as a restart.
-    if (!endedByItself(last)) return { actions: mayMove(last) ? [end, successor(last, context)] : [end] };
-    // The restart policy gives the slot up.
-    if (!shouldRestart(last)) return { actions: [end] };
-    // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot
-    // loop.
-    if (isDelayed) return { actions: [], wakeAt: notBefore };
-    return { actions: [end, successor(last, context, { dueAt: restartDueAt(last, now), counts: true })] };
-  }
-
-  if (isLost(last, node)) {
-    const dueAt = node === undefined ? now : failoverAt(last, node, service);
-    // Its host shuts down, and may be back soon with its data.
-    if (dueAt === undefined) return { actions: [] };
-    // The failover delay gives the node time to return.
-    if (dueAt > now) return { actions: [], wakeAt: dueAt };
-    // It gets no successor, so it stays wanted for as long as its node may return.
-    if (!mayMove(last)) return { actions: node === undefined ? [end] : [] };
-    // Draining a braked node says that it will not return.
-    const isBraked = node?.status.braked === true && leavingSince(last) === undefined;
-    if (isBraked && context.turn !== 'brake') return { actions: [], queue: 'brake' };
-    const next = successor(last, context, isDelayed ? { dueAt: notBefore } : {});
-    return { actions: mayReturn(last, context) ? [next] : [end, next] };
-  }
-
-  // It was asked to leave its node.
-  return leaveInTurn(last, successor(last, context, { after: last }), context);
-}
-
-interface Succession {
-  readonly dueAt?: number;
-  /** A task that has to stop first. */
-  readonly after?: Task;
-  /** Whether the replacement counts as a restart. */
-  readonly counts?: boolean;
-}
-
-function successor(last: Task, context: SlotContext, { dueAt, after, counts }: Succession = {}): Creation {
-  const { service, now } = context;
-  // The slot keeps its spec until the update reaches it. One that has completed does not come back.
-  const awaitsUpdate = !isJob(service) && !isUpdated(service) && !isSettled(last, service);
-  const alike = awaitsUpdate && isOutdated(last, service, context.nodeOf(last.nodeId));
-  const specVersion = alike ? last.specVersion : service.specVersion;
-  const isSame = last.specVersion === specVersion;
-  const restarts = counts === true ? restartsAfter(last, specVersion, now) : isSame ? last.restarts : [];
-  const failures = counts === true ? failuresAfter(last, specVersion) : isSame ? (last.failures ?? 0) : 0;
-  const waits = (dueAt ?? now) > now || after !== undefined;
-  return {
-    kind: 'create',
-    desired: waits ? TaskState.ready : goalOf(service),
-    restarts,
-    ...(failures === 0 ? {} : { failures }),
-    ...(alike ? { like: last.id } : {}),
-    ...(isSame ? begunAfter(last, now) : {}),
-    ...(waits ? { notBefore: dueAt ?? now } : {}),
-    ...defined({ replaces: after?.id, moveBegunAt: last.runningSince === undefined ? last.moveBegunAt : undefined }),
-  };
-}
-
-/** If the update's task has worked, its successor owes nothing, and gets a fresh deadline. */
-function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | 'awaitedPorts'> {
-  const { updateBegunAt, awaitedPorts } = last;
-  if (updateBegunAt === undefined) return {};
-  return workedSince(last) === undefined ? { updateBegunAt, ...defined({ awaitedPorts }) } : { updateBegunAt: now };
-}
-
-/** Returns the desired state of a started task: `complete` for jobs, otherwise `running`. */
-export function goalOf(service: Service): DesiredState {
-  return isJob(service) ? TaskState.complete : TaskState.running;
 }

@@ -5,8 +5,9 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isRollback } from '../../../model/update.ts';
 import { describeClosedPort } from '../../../tasks/closed-port.ts';
 import { describeTaskError } from '../../../tasks/name.ts';
-import { isWorking, listOwedPorts, workedSince } from '../../../tasks/proof.ts';
+import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import { endOf } from '../../../tasks/restarts.ts';
+import { isServing } from '../../../tasks/serving.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 
@@ -25,7 +26,7 @@ export interface Assessment {
    * yet. `updated`: a task of the service's spec works. `settled`: the slot needs no update.
    */
   readonly stage: 'outdated' | 'underway' | 'updated' | 'settled';
-  /** A task works here. Slots where none does are updated first. */
+  /** A task serves here. Slots where none does are updated first. */
   readonly running: boolean;
   /** An old task is still live alongside the up-to-date one. */
   readonly isOverlapping: boolean;
@@ -96,7 +97,8 @@ type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err
  * spec, and must not keep the other slots on the bad one. Its time counts from its last step.
  */
 function progressOfMissing(current: Task, context: AssessContext): Progress {
-  if (waitOf(current)?.code === 'node' || listOwedPorts(current).length > 0) return { stage: 'settled' };
+  const owesEarlierUpdate = current.specVersion !== context.service.specVersion && listOwedPorts(current).length > 0;
+  if (waitOf(current)?.code === 'node' || owesEarlierUpdate) return { stage: 'settled' };
   const progress = progressOf(current, context);
   const isStarting = progress.begunAt !== undefined && current.runningSince === undefined && current.status.err === '';
   return isStarting ? { ...progress, begunAt: current.meta.updatedAt } : progress;
@@ -105,14 +107,14 @@ function progressOfMissing(current: Task, context: AssessContext): Progress {
 function progressOf(current: Task, context: AssessContext): Progress {
   const { updateBegunAt } = current;
   const since = workedSince(current);
-  if (isWorking(current) && current.desired === TaskState.running) {
+  const [port] = listOwedPorts(current);
+  if (current.status.state === TaskState.running && port === undefined && current.desired === TaskState.running) {
     if (updateBegunAt === undefined || since === undefined) return { stage: 'updated' };
     return { stage: 'updated', begunAt: updateBegunAt, since };
   }
   if (updateBegunAt === undefined) return { stage: 'settled' };
   // Copying a volume may take longer than any progress deadline.
   if (awaitsMove(current)) return { stage: 'underway', taskId: current.id, err: current.status.err };
-  const [port] = listOwedPorts(current);
   if (port !== undefined)
     return {
       stage: 'underway',
@@ -155,7 +157,7 @@ function ranMs(task: Task): number {
 }
 
 function isRunning(task: Task, context: AssessContext): boolean {
-  return isWorking(task) && !isLost(task, context.nodeOf(task.nodeId));
+  return isServing(task) && !isLost(task, context.nodeOf(task.nodeId));
 }
 
 function isOutdated(task: Task, context: AssessContext): boolean {

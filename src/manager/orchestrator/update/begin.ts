@@ -6,16 +6,20 @@
 import { nonEmpty } from '../../../lib/defined.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
-import { isWorking, listPortsToAwait } from '../../../tasks/proof.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { listPortsToAwait } from '../../../tasks/proof.ts';
+import { isServing } from '../../../tasks/serving.ts';
 import { isLost, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';
 import type { Action, Creation } from '../reconcile/action.ts';
 import { stop } from '../reconcile/action.ts';
+import { findStandby, listOvertaken, pickOldTask } from '../reconcile/old-release.ts';
 
 export interface BeginContext {
   readonly now: number;
   readonly service: Service;
   readonly order: UpdateOrder;
+  readonly view: ClusterView;
   nodeOf(id: string): Node | undefined;
 }
 
@@ -25,18 +29,27 @@ export interface BeginContext {
  */
 export function decideBegin(kept: readonly Task[], context: BeginContext): readonly Action[] {
   const { now, order } = context;
+  // The same change has scaled the slot away.
+  if (kept.length === 0) return [];
   // A task on a down node may meet a new placement, while the successor that waits has the old one.
   const isStandby = (task: Task) =>
     task !== kept.findLast(isWanted) && isLost(task, context.nodeOf(task.nodeId)) && isCurrent(task, context);
   const wanted = kept.filter((task) => isWanted(task) && !isStandby(task));
   if (wanted.some((task) => isCurrent(task, context))) return [];
   const mayRun = (task: Task) => mayRunOn(task, context.nodeOf(task.nodeId));
-  const started = wanted.filter((task) => task.status.state === TaskState.running && mayRun(task));
-  const running = started.findLast(isWorking) ?? started.at(-1);
-  const stops = wanted.filter((task) => task !== running).map((task) => stop(task, context));
-  const awaitedPorts = listPortsToAwait(kept, context.service);
+  const overtaken = listOvertaken(kept, context);
+  const staying = wanted.filter((task) => !overtaken.includes(task));
+  const isThere = (task: Task) => task.status.state === TaskState.running && mayRun(task);
+  // Only start-first lets the old release come back beside the new one.
+  const candidates = staying.filter(
+    (task) => isThere(task) || (order === 'start-first' && (isServing(task) || task.isStandIn === true)),
+  );
+  const old = pickOldTask(candidates, context);
+  const standby = old && findStandby(candidates, old, context);
+  const stops = wanted.filter((task) => task !== old && task !== standby).map((task) => stop(task, context));
+  const awaitedPorts = listPortsToAwait(kept, context.service, context.view);
   const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
-  if (running !== undefined) return [...stops, beside(running, order, creation)];
+  if (old !== undefined) return [...stops, beside(old, order, creation)];
   // No wanted task is running, so the new one waits only for tasks that are still stopping.
   const last = kept.findLast(mayRun);
   if (last === undefined) return [...stops, { ...creation, desired: TaskState.running }];

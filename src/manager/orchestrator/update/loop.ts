@@ -5,9 +5,8 @@
  */
 
 import type { Node, Service, Task } from '../../../model/objects.ts';
-import { portConflict } from '../../../model/port-conflict.ts';
 import { isStopped } from '../../../model/stopped.ts';
-import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
+import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
 import { collectUpstream } from '../../../tasks/dependencies.ts';
 import { findMigrationWait, isSetAside } from '../../../tasks/migration.ts';
@@ -20,11 +19,11 @@ import { type Alarms } from '../../store/alarms.ts';
 import type { Step } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
 import type { Transaction } from '../../store/port.ts';
-import { keepRevision } from '../../store/revisions.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { applyAction, applySlot } from '../reconcile/apply.ts';
 import { intentAt } from '../reconcile/mode.ts';
 import { decideBegin } from './begin.ts';
+import { applyChange } from './change.ts';
 import type { ServiceChange } from './rollout.ts';
 import { Rollout } from './rollout.ts';
 
@@ -240,7 +239,7 @@ export class UpdateLoop extends CommitLoop {
   #beginSlot(tx: Transaction, service: Service, slot: Slot): void {
     if (isPaused(service)) return;
     const { order } = updateConfigOf(service);
-    const context = { now: tx.now, service, order, nodeOf: (id: string) => tx.get('node', id) };
+    const context = { now: tx.now, service, order, view: tx, nodeOf: (id: string) => tx.get('node', id) };
     const actions = decideBegin(tasksInSlot(tx, service.id, slot).filter(isKept), context);
     for (const action of actions) applyAction(tx, service, { slot, action, random: this.#options.random });
   }
@@ -255,25 +254,6 @@ function slotsIn(marked: Map<string, Set<Slot>>, serviceId: string): Set<Slot> {
   const slots = marked.get(serviceId) ?? new Set();
   marked.set(serviceId, slots);
   return slots;
-}
-
-function applyChange(tx: Transaction, service: Service, change: ServiceChange): void {
-  if (change.kind === 'rollback') {
-    const { previousSpec, updateStatus } = service;
-    if (previousSpec === undefined) return;
-    // The old tasks would wait for ever for a port that another service has taken since.
-    const conflict = portConflict(tx, previousSpec, service.id);
-    const spec = conflict ? { ...previousSpec, EndpointSpec: service.spec.EndpointSpec ?? {} } : previousSpec;
-    const message = conflict ? `${change.message}; it keeps its new ports, because ${conflict}` : change.message;
-    keepRevision(tx, service, true);
-    const startedAt = updateStatus?.startedAt ?? tx.now;
-    tx.update('service', rolledBack(service, { spec, message, startedAt, by: 'failure' }, tx.now));
-    return;
-  }
-  const { meta: _, updateProgress: __, ...draft } = service;
-  const { updateStatus: status } = change.fields;
-  const pause = status?.state.endsWith('paused') === true && { updateStatus: { ...status, pausedAt: tx.now } };
-  tx.update('service', { ...draft, ...change.fields, ...pause });
 }
 
 /**

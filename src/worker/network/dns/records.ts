@@ -48,6 +48,7 @@ export interface NamedEndpoint {
   readonly networks: readonly NetworkAddresses[];
   readonly active: boolean;
   readonly starting: boolean;
+  readonly owedPorts?: readonly number[];
 }
 
 export interface NameRecords {
@@ -210,11 +211,20 @@ function endpointOf({
   attachments,
   active,
   starting,
+  owedPorts,
 }: TaskRecord): NamedEndpoint | undefined {
   if (attachments.length === 0) return undefined;
   const networks = attachments.map(({ networkId, addresses }) => ({
     networkId,
     addresses: addresses.map(withoutPrefix),
   }));
-  return { id: taskId, serviceId, names, networks, active, starting: starting === true };
+  return {
+    id: taskId,
+    serviceId,
+    names,
+    networks,
+    active,
+    starting: starting === true,
+    ...(owedPorts && { owedPorts }),
+  };
 }

@@ -5,6 +5,8 @@
  * A container resolves the names on its own networks. If several define a name, the first network
  * wins, as in Docker. Services and their aliases come before tasks of the same name.
  */
+
+import { listBackends } from '../../../model/network.ts';
 import { type Block, contains, formatAddress, parseAddress, parseBlock } from '../../../model/values/ip.ts';
 import type { AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
 
@@ -42,6 +44,7 @@ interface EndpointEntry {
   readonly names: readonly string[];
   readonly active: boolean;
   readonly starting: boolean;
+  readonly owedPorts: readonly number[];
   readonly addresses: Family;
 }
 
@@ -203,9 +206,10 @@ class NetworkNames {
     for (const address of all(entry.addresses)) this.#byAddress.remove(address, entry);
   }
 
-  addEndpoint({ id, serviceId, names, active, starting }: NamedEndpoint, addresses: readonly string[]): void {
+  addEndpoint(endpoint: NamedEndpoint, addresses: readonly string[]): void {
+    const { id, serviceId, names, active, starting, owedPorts = [] } = endpoint;
     this.removeEndpoint(id);
-    const entry: EndpointEntry = { id, serviceId, names, active, starting, addresses: byFamily(addresses) };
+    const entry: EndpointEntry = { id, serviceId, names, active, starting, owedPorts, addresses: byFamily(addresses) };
     this.#endpoints.set(id, entry);
     for (const each of new Set(names.map(canonicalName))) this.#endpointsByName.add(each, entry);
     this.#endpointsByService.add(serviceId, entry);
@@ -259,7 +263,11 @@ class NetworkNames {
     const isVirtual = ({ mode, addresses }: ServiceEntry) => mode === 'vip' && all(addresses).length > 0;
     const virtual = services.filter(isVirtual).map(({ addresses }) => addresses);
     const direct = services.filter((service) => !isVirtual(service));
-    return answer([...virtual, ...this.#tasksOf(direct)], direct.length > 0 ? ttl.task : ttl.virtual);
+    const backends = listBackends(direct.flatMap(({ id }) => this.#endpointsByService.get(id)));
+    return answer(
+      [...virtual, ...backends.map(({ addresses }) => addresses)],
+      direct.length > 0 ? ttl.task : ttl.virtual,
+    );
   }
 
   #tasksOf(services: readonly ServiceEntry[]): readonly Family[] {

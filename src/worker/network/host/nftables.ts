@@ -3,6 +3,7 @@
 import { knockPort } from '../../../model/data-path.ts';
 import {
   encryptedPort,
+  listBackends,
   type NetworkState,
   type PeerRecord,
   publishedAddress,
@@ -306,7 +307,7 @@ interface Backend {
 function backendsByService({ self, desired, links: local }: TableInput): ReadonlyMap<string, readonly Backend[]> {
   const here = new Map(local.map((link) => [link.taskId, link.address]));
   const found = new Map<string, Backend[]>();
-  const tasks = [...desired.state.tasks.values()].filter(({ active, gateway }) => active && gateway !== undefined);
+  const tasks = listBackends(desired.state.tasks.values()).filter(({ gateway }) => gateway !== undefined);
   for (const task of tasks.toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1))) {
     const backend = backendOf(task, here, { self, desired });
     if (backend === undefined) continue;

@@ -5,6 +5,7 @@
  */
 
 import type { NetworkRecord, NetworkState, SelfRecord } from '../../../model/network.ts';
+import { listBackends } from '../../../model/network.ts';
 import { canonicalAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { hash8 } from '../kernel/names.ts';
 import { branchName, type TablePlan } from '../kernel/table.ts';
@@ -65,9 +66,12 @@ function virtualIps({ network, self, state, ports }: VipInput): readonly Virtual
 function activeAddresses(networkId: string, self: SelfRecord, state: NetworkState, ports: readonly PortPlan[]) {
   const here = new Set(ports.flatMap((port) => port.addresses.map(plain)));
   const found = new Map<string, string[]>();
-  for (const { serviceId, nodeId, active, attachments } of state.tasks.values()) {
+  const members = [...state.tasks.values()].filter((task) =>
+    task.attachments.some((one) => one.networkId === networkId),
+  );
+  for (const { serviceId, nodeId, attachments } of listBackends(members)) {
     const attachment = attachments.find((one) => one.networkId === networkId);
-    if (!active || attachment === undefined) continue;
+    if (attachment === undefined) continue;
     const addresses = attachment.addresses.map(plain);
     const reachable = nodeId === self.nodeId ? addresses.every((one) => here.has(one)) : state.peers.has(nodeId);
     if (!reachable) continue;

@@ -1,0 +1,116 @@
+/** Which task follows one that has ended, is lost or has to leave, and when. Pure. */
+
+import { defined } from '../../../lib/defined.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import type { DesiredState } from '../../../model/task-state.ts';
+import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import { isUpdated, updateConfigOf } from '../../../model/update.ts';
+import { leavingSince } from '../../../tasks/leave.ts';
+import { workedSince } from '../../../tasks/proof.ts';
+import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
+import { isJob } from '../../../tasks/slot.ts';
+import { endedByItself, isLost, mayRunOn } from '../../../tasks/task.ts';
+import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
+import { ownsVolume } from '../../../tasks/volumes.ts';
+import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
+import { type Creation, desire, type SlotContext, type SlotDecision } from './action.ts';
+import { leaveInTurn } from './leave.ts';
+import { failoverAt } from './replacement.ts';
+
+/**
+ * It ran when its node went down, and could continue if the node returned. `next`: the task that
+ * its slot goes on with meanwhile.
+ */
+export function mayReturn(task: Task, { service, view, nodeOf }: SlotContext, next = task): boolean {
+  const node = nodeOf(task.nodeId);
+  if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
+  if (leavingSince(task) !== undefined) return false;
+  if (!isOutdated(task, service, node) || ownsVolume(view, service.spec)) return true;
+  // The update has not got past this slot, and lets both releases run together.
+  const awaitsUpdate = isOutdated(next, service, nodeOf(next.nodeId)) && !isUpdated(service);
+  return awaitsUpdate && updateConfigOf(service).order === 'start-first';
+}
+
+export function successorAfterStop(last: Task, context: SlotContext): Creation {
+  return successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {});
+}
+
+/** Decides what happens to the slot's task when it cannot continue, and which task replaces it. */
+export function replace(last: Task, context: SlotContext): SlotDecision {
+  const { now, service, nodeOf } = context;
+  const { notBefore = now } = last;
+  const isDelayed = last.desired === TaskState.ready && notBefore > now;
+  const node = nodeOf(last.nodeId);
+  const end = desire(last, TaskState.shutdown);
+
+  if (isTerminal(last.status.state)) {
+    // An evicted or orphaned task is replaced at once, without counting as a restart.
+    if (!endedByItself(last)) return { actions: mayMove(last) ? [end, successor(last, context)] : [end] };
+    // The restart policy gives the slot up.
+    if (!shouldRestart(last)) return { actions: [end] };
+    // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot
+    // loop.
+    if (isDelayed) return { actions: [], wakeAt: notBefore };
+    return { actions: [end, successor(last, context, { dueAt: restartDueAt(last, now), counts: true })] };
+  }
+
+  if (isLost(last, node)) {
+    const dueAt = node === undefined ? now : failoverAt(last, node, service);
+    // Its host shuts down, and may be back soon with its data.
+    if (dueAt === undefined) return { actions: [] };
+    // The failover delay gives the node time to return.
+    if (dueAt > now) return { actions: [], wakeAt: dueAt };
+    // It gets no successor, so it stays wanted for as long as its node may return.
+    if (!mayMove(last)) return { actions: node === undefined ? [end] : [] };
+    // Draining a braked node says that it will not return.
+    const isBraked = node?.status.braked === true && leavingSince(last) === undefined;
+    if (isBraked && context.turn !== 'brake') return { actions: [], queue: 'brake' };
+    const next = successor(last, context, isDelayed ? { dueAt: notBefore } : {});
+    return { actions: mayReturn(last, context) ? [next] : [end, next] };
+  }
+
+  // It was asked to leave its node.
+  return leaveInTurn(last, successor(last, context, { after: last }), context);
+}
+
+interface Succession {
+  readonly dueAt?: number;
+  /** A task that has to stop first. */
+  readonly after?: Task;
+  /** Whether the replacement counts as a restart. */
+  readonly counts?: boolean;
+}
+
+function successor(last: Task, context: SlotContext, { dueAt, after, counts }: Succession = {}): Creation {
+  const { service, now } = context;
+  // The slot keeps its spec until the update reaches it. One that has completed does not come back.
+  const awaitsUpdate = !isJob(service) && !isUpdated(service) && !isSettled(last, service);
+  const alike = awaitsUpdate && isOutdated(last, service, context.nodeOf(last.nodeId));
+  const specVersion = alike ? last.specVersion : service.specVersion;
+  const isSame = last.specVersion === specVersion;
+  const restarts = counts === true ? restartsAfter(last, specVersion, now) : isSame ? last.restarts : [];
+  const failures = counts === true ? failuresAfter(last, specVersion) : isSame ? (last.failures ?? 0) : 0;
+  const waits = (dueAt ?? now) > now || after !== undefined;
+  return {
+    kind: 'create',
+    desired: waits ? TaskState.ready : goalOf(service),
+    restarts,
+    ...(failures === 0 ? {} : { failures }),
+    ...(alike ? { like: last.id } : {}),
+    ...(isSame ? begunAfter(last, now) : {}),
+    ...(waits ? { notBefore: dueAt ?? now } : {}),
+    ...defined({ replaces: after?.id, moveBegunAt: last.runningSince === undefined ? last.moveBegunAt : undefined }),
+  };
+}
+
+/** If the update's task has worked, its successor owes nothing, and gets a fresh deadline. */
+function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | 'awaitedPorts'> {
+  const { updateBegunAt, awaitedPorts } = last;
+  if (updateBegunAt === undefined) return {};
+  return workedSince(last) === undefined ? { updateBegunAt, ...defined({ awaitedPorts }) } : { updateBegunAt: now };
+}
+
+/** Returns the desired state of a started task: `complete` for jobs, otherwise `running`. */
+export function goalOf(service: Service): DesiredState {
+  return isJob(service) ? TaskState.complete : TaskState.running;
+}

@@ -1,0 +1,35 @@
+/** Writes what an update has decided about its service: a new status, or the rollback. */
+import { defined } from '../../../lib/defined.ts';
+import type { Service } from '../../../model/objects.ts';
+import { portConflict } from '../../../model/port-conflict.ts';
+import { rolledBack } from '../../../model/update.ts';
+import { chooseRollbackOrder } from '../../../scheduler/index.ts';
+import { findWayBack, getTrial, judgeTrial, openTrial } from '../../../tasks/trial.ts';
+import type { Transaction } from '../../store/port.ts';
+import { keepRevision } from '../../store/revisions.ts';
+import type { ServiceChange } from './rollout.ts';
+
+export function applyChange(tx: Transaction, service: Service, change: ServiceChange): void {
+  if (change.kind === 'rollback') return rollBack(tx, service, change.message);
+  const { meta: _, updateProgress, trial: __, ...draft } = service;
+  const begins = updateProgress === undefined && (change.fields.updateProgress?.total ?? 0) > 0;
+  const open = begins ? openTrial(service) : getTrial(service);
+  const trial = judgeTrial(open, service.spec, tx.tasksOfService(service.id), tx.now);
+  const { updateStatus: status } = change.fields;
+  const pause = status?.state.endsWith('paused') === true && { updateStatus: { ...status, pausedAt: tx.now } };
+  tx.update('service', { ...draft, ...change.fields, ...pause, ...defined({ trial }) });
+}
+
+function rollBack(tx: Transaction, service: Service, why: string): void {
+  const { previousSpec, updateStatus } = service;
+  if (previousSpec === undefined) return;
+  const { spec: earlier, skip } = findWayBack(tx, service, { spec: previousSpec }, tx.now);
+  // The old tasks would wait for ever for a port that another service has taken since.
+  const conflict = portConflict(tx, earlier, service.id);
+  const spec = conflict ? { ...earlier, EndpointSpec: service.spec.EndpointSpec ?? {} } : earlier;
+  const { order, warning } = chooseRollbackOrder(tx, service, spec, tx.now);
+  const message = [why, conflict && `it keeps its new ports, because ${conflict}`, warning].filter(Boolean).join('; ');
+  keepRevision(tx, service, true);
+  const rollback = { spec, message, startedAt: updateStatus?.startedAt ?? tx.now, ...defined({ order, skip }) };
+  tx.update('service', rolledBack(service, { ...rollback, by: 'failure' }, tx.now));
+}

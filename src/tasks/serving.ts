@@ -1,0 +1,47 @@
+/**
+ * Whether a task serves: it runs, is healthy, and no routed port that its slot had open refuses.
+ * Whoever chooses between tasks asks here. Pure.
+ */
+import type { Node, Service, Task } from '../model/objects.ts';
+import { listRoutedPorts } from '../model/routing.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isLiveOn } from './task.ts';
+
+/** By its node's last report. A node reports a task as running only once it is healthy. */
+export function isServing(task: Task, ports: readonly number[] = listSlotPorts(task)): boolean {
+  const { state, halted } = task.status;
+  return state === TaskState.running && halted !== true && listRefusedPorts(task, ports).length === 0;
+}
+
+/** It serves, is wanted, and its node is neither lost nor shutting down. */
+export function isServingOn(task: Task, node: Node | undefined): boolean {
+  return isLiveOn(task, node) && node?.description?.halting !== true && isServing(task);
+}
+
+/** A node lists no port as closed that has lost its route, or that it cannot check. */
+export function listRefusedPorts(task: Task, ports: readonly number[] = listSlotPorts(task)): readonly number[] {
+  return (task.status.routed?.closed ?? []).filter((port) => ports.includes(port));
+}
+
+/** Lists the routed ports that the task has opened, and does not refuse now. */
+export function listOpenPorts({ acceptedPorts = [], status }: Task): readonly number[] {
+  const { routed, halted } = status;
+  return routed === undefined || halted ? [] : acceptedPorts.filter((port) => !routed.closed.includes(port));
+}
+
+function listSlotPorts({ expectedPorts = [], awaitedPorts = [], acceptedPorts = [] }: Task): readonly number[] {
+  return [...expectedPorts, ...awaitedPorts, ...acceptedPorts];
+}
+
+/**
+ * Lists the ports that a new task has to open before it serves. `kept`: the tasks of its slot. A
+ * new slot goes by the others, or a bad release that also scales up would seem to serve there.
+ */
+export function listPortsToExpect(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
+  return listRoutedPorts(service.spec).filter((port) => {
+    for (const task of kept.length > 0 ? kept : view.tasksOfService(service.id))
+      if (listSlotPorts(task).includes(port)) return true;
+    return false;
+  });
+}

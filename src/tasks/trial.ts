@@ -1,0 +1,134 @@
+/**
+ * The record that a revision's tasks were tried, and that none served through the monitor period.
+ * A rollback skips such revisions. An update opens the record, and a task that serves ends it. Pure.
+ */
+import { defined } from '../lib/defined.ts';
+import { effectiveUpdateConfig } from '../model/defaults.ts';
+import { sameTaskSpec } from '../model/equal.ts';
+import { networksOf } from '../model/network.ts';
+import type { Revision, Service, Task } from '../model/objects.ts';
+import { revisionsOf, withPresentNetworks } from '../model/revisions.ts';
+import { findSourceRevision, keepAccessRules } from '../model/rollback.ts';
+import type { Skip, Trial } from '../model/service.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isOneShot } from './progress.ts';
+import { workedSince } from './proof.ts';
+import { isServing } from './serving.ts';
+import { slotsOf } from './slot.ts';
+import { isWanted, mayHaveStarted } from './task.ts';
+
+/** A leader of an earlier release leaves the record of a replaced spec behind. */
+export function getTrial({ trial, specVersion }: Service): Trial | undefined {
+  return trial?.specVersion === specVersion ? trial : undefined;
+}
+
+/** Returns the record for an update that begins. A `service start` tries no new release. */
+export function openTrial(service: Service): Trial | undefined {
+  const { specVersion, startVersion } = service;
+  return specVersion === startVersion ? undefined : (getTrial(service) ?? { specVersion });
+}
+
+/** Adds what these tasks show about `spec`. Undefined: one has served, or there was no record. */
+export function judgeTrial(
+  trial: Trial | undefined,
+  spec: ServiceSpec,
+  tasks: Iterable<Task>,
+  now: number,
+): Trial | undefined {
+  if (trial === undefined) return undefined;
+  const own = [...tasks].filter(matchSpec(spec));
+  if (own.some((task) => hasServed(task, spec, now))) return undefined;
+  const isNews = trial.mayHaveWritten !== true && canWrite(spec) && own.some(mayHaveStarted);
+  return isNews ? { ...trial, mayHaveWritten: true } : trial;
+}
+
+/** Compares once for each spec version, because a service may have thousands of tasks. */
+function matchSpec({ TaskTemplate }: ServiceSpec): (task: Task) => boolean {
+  const known = new Map<number, boolean>();
+  return ({ specVersion, spec }) => {
+    const isSame = known.get(specVersion) ?? sameTaskSpec(spec, TaskTemplate);
+    known.set(specVersion, isSame);
+    return isSame;
+  };
+}
+
+function hasServed(task: Task, spec: ServiceSpec, now: number): boolean {
+  if (task.status.state === TaskState.complete && isOneShot(spec)) return true;
+  const { expectedPorts, servingSince, endedAt = now, stopAskedAt = now } = task;
+  const since = workedSince(task);
+  // A leader of an earlier release does not record `servingSince`.
+  if (since === undefined || (expectedPorts !== undefined && servingSince === undefined && !isServing(task)))
+    return false;
+  const servedMs = Math.min(endedAt, stopAskedAt) - Math.max(since, servingSince ?? since);
+  return servedMs >= effectiveUpdateConfig(spec.UpdateConfig).monitorMs;
+}
+
+function canWrite({ TaskTemplate }: ServiceSpec): boolean {
+  return TaskTemplate.ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Boolean(Source) && !ReadOnly) === true;
+}
+
+export interface WayBack {
+  readonly spec: ServiceSpec;
+  /** Absent: it leads where it was asked to. */
+  readonly skip?: Skip;
+}
+
+/** Returns where a rollback to `asked` goes. `number`: its revision, if that is known. */
+export function findWayBack(
+  view: ClusterView,
+  service: Service,
+  asked: { readonly spec: ServiceSpec; readonly number?: number },
+  now: number,
+): WayBack {
+  const revisions = revisionsOf(view, service.id);
+  const skip = findSkip(view, service, asked.number ?? findSourceRevision(revisions, service.spec, asked.spec), now);
+  const target = revisions.find(({ number }) => number === skip?.to);
+  if (target === undefined) return { spec: asked.spec };
+  const earlier = { ...withPresentNetworks(view, service.id, target.spec), Mode: asked.spec.Mode };
+  return { spec: keepAccessRules(earlier, [service.spec, asked.spec]), ...defined({ skip }) };
+}
+
+/** Finds the revisions that a rollback to revision `number` skips, and the one that it reaches. */
+export function findSkip(
+  view: ClusterView,
+  service: Service,
+  number: number | undefined,
+  now: number,
+): Skip | undefined {
+  const revisions = new Map(revisionsOf(view, service.id).map((one) => [one.number, one]));
+  const failed: Revision[] = [];
+  let writer: Revision | undefined;
+  let target = revisions.get(number ?? 0);
+  for (; target !== undefined; target = revisions.get(target.follows ?? target.number - 1)) {
+    const trial = judgeTrial(target.trial, target.spec, view.tasksOfService(service.id), now);
+    if (trial === undefined) break;
+    // A recovered store may have forgotten that its tasks started.
+    const isInDoubt = canWrite(target.spec) && target.since < (view.cluster()?.recoveredAt ?? 0);
+    if (trial.mayHaveWritten === true || isInDoubt) writer ??= target;
+    failed.push(target);
+  }
+  if (target === undefined) return undefined;
+  // Old code must not meet data that newer code has changed, unless it does so already.
+  const reached = writer === undefined || runsInEachSlot(view, service, target.spec) ? target : writer;
+  const over = failed.map((one) => one.number).filter((one) => one > reached.number);
+  return over.length > 0 && hasItsObjects(view, reached) ? { over, to: reached.number } : undefined;
+}
+
+function runsInEachSlot(view: ClusterView, { id }: Service, spec: ServiceSpec): boolean {
+  const isOfSpec = matchSpec(spec);
+  const runs = (task: Task) => isOfSpec(task) && (task.status.state === TaskState.running || task.isStandIn === true);
+  const slots = slotsOf([...view.tasksOfService(id)].filter(isWanted), (nodeId) => view.get('node', nodeId));
+  return slots.length > 0 && slots.every(({ tasks }) => tasks.some(runs));
+}
+
+function hasItsObjects(view: ClusterView, { serviceId, spec }: Revision): boolean {
+  const { TaskTemplate } = withPresentNetworks(view, serviceId, spec);
+  const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec;
+  return [
+    ...networksOf(TaskTemplate).map((id) => view.get('network', id)),
+    ...Secrets.map(({ SecretID }) => view.get('secret', SecretID)),
+    ...Configs.map(({ ConfigID }) => view.get('config', ConfigID)),
+  ].every(Boolean);
+}

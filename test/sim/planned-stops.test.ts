@@ -1,0 +1,266 @@
+/** No planned stop takes a site down. These cases count the time in which no backend listens. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { listBackends } from '../../src/model/network.ts';
+import { createAuthority } from '../../src/pki/root.ts';
+import { Run } from './run.ts';
+import { Shell } from './shell.ts';
+
+const root = createAuthority(new VirtualClock().now());
+const startFirst = { order: 'start-first', failure_action: 'rollback', monitor: '3s' };
+const pausing = { ...startFirst, failure_action: 'pause' };
+
+async function openSite(first: string, settings = {}, firstKeys = {}) {
+  const run = new Run(2, 5, { hasAgentOnManager: true, root, size: { managers: 1, agents: 5 } });
+  const { world } = run;
+  await world.setUp();
+  const shell = new Shell(world);
+  const site = {
+    run,
+    world,
+    shell,
+    downMs: 0,
+    /** For how long a backend has refused while another listened. */
+    patchyMs: 0,
+    deploy(image: string, flags = '', { deploy = {}, ...keys } = {}) {
+      const placement = { constraints: ['node.role==worker', 'node.labels.off!=true'] };
+      const common = { 'x-routes': ['a.test:80,tls=off'], 'x-progress-deadline': '25s', ...firstKeys };
+      const web = {
+        image,
+        ...common,
+        ...keys,
+        deploy: { update_config: startFirst, placement, ...settings, ...deploy },
+      };
+      const file = { services: { web }, ...(web.volumes && { volumes: { data: {} } }) };
+      writeFileSync(join(shell.dir, 'compose.yaml'), JSON.stringify(file));
+      return shell.run(`stack deploy --resolve-image never ${flags} shop`);
+    },
+    async begin(image: string, ms = 4_000, keys = {}) {
+      expect(await site.deploy(image, '', keys)).toMatchObject({ code: 0 });
+      await world.pass(ms);
+    },
+    get containers() {
+      return world.agents.flatMap((host) =>
+        host.executor.running().flatMap((id) => {
+          const { task } = host.programs.starts.get(id);
+          const listens = !host.programs.listSilent().includes(task);
+          const image = task.spec.ContainerSpec.Image.replace(':latest', '');
+          return task.serviceName === 'shop_web' ? { host, id, listens, image } : [];
+        }),
+      );
+    },
+    get service() {
+      return run.view.serviceByName('shop_web');
+    },
+    reach: (state: string | undefined, ...images: string[]) =>
+      run.until(`${state} with ${images}`, () => {
+        const running = site.containers.map(({ image }) => image).sort();
+        return site.service.updateStatus?.state === state && running.join() === images.join();
+      }),
+  };
+  await site.begin(first, first.startsWith('slow') ? 25_000 : 8_000);
+  const watch = () => {
+    const backends = listBackends(world.agents.at(-1).executor.networks.state.tasks.values());
+    const reached = site.containers.filter(({ id }) => backends.some(({ taskId }) => taskId === id));
+    if (!reached.some(({ listens }) => listens)) site.downMs += 200;
+    else if (reached.some(({ listens }) => !listens)) site.patchyMs += 200;
+    world.clock.timer(200, watch);
+  };
+  watch();
+  return site;
+}
+
+const unharmed = { downMs: 0, patchyMs: 0 };
+const harm = ({ downMs, patchyMs }) => ({ downMs, patchyMs });
+
+describe('a rollback skips the releases that have never served', () => {
+  test.each([
+    [1, 'deaf:2'],
+    [3, 'crashing'],
+  ])('by itself, with %i replicas and %s as the second try', async (replicas, second) => {
+    const site = await openSite('good', { replicas });
+    await site.begin('deaf:1');
+    const { code, stdout, stderr } = await site.deploy(second, '--wait');
+    expect(code).toBe(1);
+    expect(stdout + stderr).toContain('returns to revision 1, because no task of revision 2 has served');
+    expect(stderr).not.toContain('stack rollback');
+    await site.shell.ok('stack rollback shop');
+    await site.reach('rollback_completed', ...Array(replicas).fill('good'));
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test.each(['service rollback shop_web', 'stack rollback shop'])('in "%s", and keeps who may enter', async (line) => {
+    const site = await openSite('good', { update_config: { monitor: '3s' } });
+    await site.shell.ok('update --task-history-limit 1');
+    const keys = { 'x-routes': ['a.test:80,tls=off,allow=10.0.0.0/8'] };
+    for (const image of ['crashing', 'deaf:1', 'deaf:2']) await site.begin(image, 9_000, keys);
+    expect(await site.shell.run(line)).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('returns to revision 1, because no task of revisions 2 and 3 has served'),
+    });
+    await site.reach('rollback_completed', 'good');
+    expect(site.service.spec.Labels['tscluster.routes']).toBe(keys['x-routes'][0]);
+    await site.shell.ok('service rollback -d --to 3 shop_web');
+    await site.reach('rollback_started', 'deaf:1');
+  });
+
+  test('but not one that began to serve after it was overtaken', async () => {
+    const site = await openSite('good', { update_config: { monitor: '3s' } });
+    await site.begin('slow', 8_000);
+    await site.begin('slow', 25_000, { deploy: { labels: ['a=b'] } });
+    await site.shell.ok('stack rollback shop');
+    await site.reach('rollback_completed', 'slow');
+  });
+
+  test.each([
+    ['stop-first', 'deaf:1'],
+    ['start-first', 'good'],
+  ])('with a volume only if the target still runs: %s ends on %s', async (order, image) => {
+    const site = await openSite('good', { update_config: { ...startFirst, order } }, { volumes: ['data:/uploads'] });
+    await site.begin('deaf:1', 9_000);
+    await site.begin('crashing');
+    await site.reach('rollback_completed', image);
+  });
+});
+
+describe('a task that serves stays until its successor listens', () => {
+  test.each([1, 3])('in a rollback of %i replicas', async (replicas) => {
+    const site = await openSite('late:1', { replicas });
+    await site.deploy('late:2', '--wait');
+    expect(await site.shell.run('stack rollback shop')).toMatchObject({
+      code: 0,
+      stderr: expect.not.stringContaining('down'),
+    });
+    await site.reach('rollback_completed', ...Array(replicas).fill('late:1'));
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test('in a drain, which names the port', async () => {
+    const site = await openSite('slow');
+    const { stdout, stderr } = await site.shell.run(
+      `node update --availability drain --detach=false ${site.containers[0].host.name}`,
+    );
+    expect(stdout + stderr).toMatch(/may be switched off/);
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test('in an eviction and in a rebalancing', async () => {
+    const site = await openSite('late', { replicas: 2 });
+    const [{ host: left }, { host: kept }] = site.containers;
+    for (const { name } of site.world.agents)
+      if (name !== kept.name) await site.run.set(name, name === left.name ? 'active' : 'pause');
+    const listening = () => site.containers.filter(({ listens }) => listens);
+    const reachHosts = (count: number) =>
+      site.run.until('it has moved', () => {
+        expect(listening().length).toBeGreaterThanOrEqual(2);
+        return site.containers.length === 2 && new Set(listening().map(({ host }) => host)).size === count;
+      });
+    await site.shell.ok(`node update --label-add off=true ${left.name}`);
+    await site.world.pass(2_500);
+    expect(await site.shell.ok('service explain shop_web')).toContain('port 80 is closed');
+    await reachHosts(1);
+    await site.shell.ok(`node update --label-rm off ${left.name}`);
+    await site.run.call('task.rebalance', { services: ['shop_web'], dryRun: false });
+    await reachHosts(2);
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test('when bad releases meet a drain', async () => {
+    const site = await openSite('slow');
+    const [{ host }] = site.containers;
+    await site.run.set(host.name, 'drain');
+    for (const image of ['deaf:1', 'deaf:2']) await site.begin(image);
+    await site.run.until('it has left', () => site.containers.every((one) => one.host !== host));
+    await site.reach('rollback_completed', 'slow');
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test('also if it opens its port only after the update has begun', async () => {
+    const site = await openSite('deaf:1', { update_config: { ...startFirst, monitor: '8s' } });
+    await site.begin('slow', 18_000);
+    await site.begin('deaf:2');
+    await site.reach('rollback_completed', 'slow');
+  });
+
+  test('but only until the deadline of a drain', async () => {
+    const site = await openSite('slow', {}, { 'x-progress-deadline': '5s' });
+    await site.shell.ok(`node update --availability drain --detach=false ${site.containers[0].host.name}`);
+    expect(site.containers).toMatchObject([{ listens: false }]);
+  });
+});
+
+test('a task that refuses holds up no drain', async () => {
+  const site = await openSite('good', { update_config: {} }, { 'x-progress-deadline': '1h' });
+  await site.begin('deaf', 9_000);
+  await site.shell.ok(`node update --availability drain --detach=false --timeout 1m ${site.containers[0].host.name}`);
+  await site.reach('updating', 'deaf');
+});
+
+test.each([
+  [{ update_config: {} }, 'write deploy: { update_config: { order: start-first } }'],
+  [{ rollback_config: { parallelism: 1 } }, 'write deploy: { rollback_config: { order: start-first } }'],
+  [{ resources: { reservations: { memory: '5G' } } }, 'no node has room for both'],
+])('a rollback with %j stops first, and warns', async (settings, why) => {
+  const site = await openSite('good:1', settings);
+  await site.deploy('good:2', '--wait');
+  await site.reach('completed', 'good:2');
+  for (const host of site.world.agents) if (host !== site.containers[0].host) await site.run.set(host.name, 'pause');
+  const { code, stderr } = await site.shell.run('stack rollback shop');
+  expect([code, stderr.match(/its site is down.*/)?.[0]]).toEqual([0, expect.stringContaining(why)]);
+  await site.reach('rollback_completed', 'good:1');
+});
+
+describe.each([[{}], [{ volumes: ['data:/uploads'] }]])('while a release with %j does not listen', (keys) => {
+  test.each([
+    ['deaf', 'paused', 'good'],
+    ['slow', 'completed', 'slow'],
+  ])('the old task comes back from a crash, and the update to %s goes on', async (image, state, last) => {
+    const site = await openSite('good', { update_config: pausing }, keys);
+    const [old] = site.containers;
+    await site.begin(image);
+    old.host.executor.exit(old.id, 1);
+    await site.reach('updating', ...['good', image].sort());
+    await site.world.pass(2_000);
+    site.downMs = 0;
+    await site.reach(state, last);
+    expect(site.downMs).toBe(0);
+  });
+
+  test('the old task outlasts a lost link', async () => {
+    const site = await openSite('slow', {}, keys);
+    const [old] = site.containers;
+    await site.begin('deaf');
+    site.world.network.cut(old.host.name);
+    await site.world.pass(5_000);
+    site.world.network.heal(old.host.name);
+    await site.reach('rollback_completed', 'slow');
+    expect([site.containers[0].id, site.downMs]).toEqual([old.id, 0]);
+  });
+});
+
+test('a further attempt of an update owes the port too, also while the old task is away', async () => {
+  const site = await openSite('good', { restart_policy: { delay: '15s' } });
+  const [old] = site.containers;
+  await site.run.set(old.host.name, 'pause');
+  await site.begin('deaf');
+  old.host.executor.exit(old.id, 1);
+  site.containers[0].host.powerOff();
+  await site.reach('rollback_completed', 'good');
+});
+
+test('scaling down keeps the replica that serves', async () => {
+  const site = await openSite('good', { replicas: 2, update_config: {} });
+  await site.begin('deaf', 9_000, { deploy: { replicas: 4 } });
+  await site.reach('paused', 'deaf', 'deaf', 'deaf', 'good');
+  await site.shell.ok('service scale -d shop_web=1');
+  await site.reach('paused', 'good');
+  expect(harm(site)).toEqual(unharmed);
+});
+
+test('a release that also scales down brings no removed replica back', async () => {
+  const site = await openSite('good:1', { replicas: 4, update_config: { ...startFirst, parallelism: 0 } });
+  await site.begin('good:2', 0, { deploy: { replicas: 1 } });
+  await site.reach('completed', 'good:2');
+});
