@@ -189,7 +189,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (state === TaskState.ready) return { text: `the agent on ${host} to start it` };
   if (state === TaskState.starting) return { text: err || 'its container to start, or to be found healthy' };
   const [port] = listRefusedPorts(task);
-  return { text: port === undefined ? '' : `its program, whose ${describeClosedPort(port)}` };
+  return { text: port === undefined ? '' : `its program, whose ${describeClosedPort(port, task)}` };
 }
 
 /** Explains a task whose node is down. */

@@ -142,7 +142,9 @@ describe('a task that serves stays until its successor listens', () => {
     const { stdout, stderr } = await site.shell.run(
       `node update --availability drain --detach=false ${site.containers[0].host.name}`,
     );
-    expect(stdout + stderr).toMatch(/may be switched off/);
+    expect(stdout + stderr).toMatch(
+      /shop_web\.1 waits for a new task whose port 80 is closed.*\n.*may be switched off/,
+    );
     expect(harm(site)).toEqual(unharmed);
   });
 
@@ -189,6 +191,20 @@ describe('a task that serves stays until its successor listens', () => {
     await site.shell.ok(`node update --availability drain --detach=false ${site.containers[0].host.name}`);
     expect(site.containers).toMatchObject([{ listens: false }]);
   });
+});
+
+test('a rebalancing whose new task does not listen in time names the port, and keeps the old one', async () => {
+  const site = await openSite('slow', {}, { 'x-progress-deadline': '19s' });
+  const others = site.world.agents.filter((host) => host !== site.containers[0].host);
+  for (const { name } of others) await site.run.set(name, 'pause');
+  await site.begin('slow', 23_000, { deploy: { replicas: 2 } });
+  await site.run.set(others[0].name, 'active');
+  expect(await site.shell.run('rebalance shop_web')).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('waits for a new task whose port 80 is closed'),
+    stderr: expect.stringContaining('port 80 is closed'),
+  });
+  expect(site.containers.filter(({ host }) => !others.includes(host))).toHaveLength(2);
 });
 
 test('a task that refuses holds up no drain', async () => {

@@ -4,6 +4,7 @@ import { plural, printable } from '../../lib/text.ts';
 import { isUnderWay, movesMax, moveText, type Rebalancing } from '../../model/rebalancing.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { ClosedPorts, noteMovingSlots } from '../service/closed-ports.ts';
 import { type TimeLimit, timeLimit, timeoutOption, waitUntil } from '../waiting.ts';
 
 /** Each move is an event. This is for one that was missed, as when the manager restarts. */
@@ -53,7 +54,14 @@ async function follow(ctx: Context, client: Client, first: Rebalancing, limit: T
   };
   show(first);
   const wait = { see: 'tscluster rebalance', limit, wakesOn: 'cluster', pollMs: lookEveryMs } as const;
-  await waitUntil(ctx, wait, async () => show(await client.tasks.rebalancing()));
+  const closed = new ClosedPorts();
+  await waitUntil(ctx, wait, async () => {
+    const run = await client.tasks.rebalancing();
+    if (show(run)) return true;
+    const moving = run.Moves.slice(run.Done, run.Done + 1).map(({ Name }) => Name);
+    for (const line of await noteMovingSlots(ctx, closed, moving)) say(ctx, line);
+    return false;
+  });
 }
 
 function say(ctx: Context, line: string): void {

@@ -10,6 +10,7 @@ import { Display } from '../output/display.ts';
 import { nodeName } from '../output/tasks.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readTask } from '../read-task.ts';
+import { ClosedPorts, noteMovingSlots } from '../service/closed-ports.ts';
 import { hasEndedBy, timeLimit, timeoutText, waitUntil } from '../waiting.ts';
 
 /** What is still on the node. */
@@ -40,6 +41,7 @@ export async function awaitDrain(ctx: Context, id: string, { timeout, earlier }:
   const stale = new Set(earlier.filter(({ Phase }) => hasEnded(Phase)).map(({ ID }) => ID));
   let stays: readonly string[] = [];
   let changedAt = ctx.clock.monotonic();
+  const closed = new ClosedPorts();
   const look = async () => {
     const remains = await readRemains(client, id, stale);
     const { node, tasks, volumes } = remains;
@@ -52,6 +54,7 @@ export async function awaitDrain(ctx: Context, id: string, { timeout, earlier }:
     const patienceMs = isUnderWay(remains) ? (timeout === undefined ? stallLimitMs : Infinity) : idleLimitMs;
     if (ctx.clock.monotonic() - changedAt >= patienceMs)
       throw makeStaysError(`the drain of ${id} gets no further`, stays);
+    for (const line of await noteMovingSlots(ctx, closed, tasks)) display.say(line);
     const moves = remains.moves.map(({ ID, Message }) => [ID, printable(Message)] as const);
     const needed = volumes.filter(({ slots }) => slots.length > 0).length;
     display.show([['left', `${plural(tasks.length, 'task')} and ${plural(needed, 'volume')} left`], ...moves], false);

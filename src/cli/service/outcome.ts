@@ -11,7 +11,7 @@ import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { isAwaited } from '../../stack/last-deploy.ts';
-import { describeClosedPort } from '../../tasks/closed-port.ts';
+import { ClosedPorts } from './closed-ports.ts';
 import { isOfThisRun, type Progress, progressOf } from './converge.ts';
 
 export interface Target {
@@ -45,8 +45,6 @@ export interface Look {
 
 /** A task that stops may make room within this time. */
 const roomMs = 1_000;
-/** Most programs listen within this time. */
-const listenMs = 10_000;
 const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
 
 export class Outcome {
@@ -69,10 +67,7 @@ export class Outcome {
   #hasCrashed = false;
   /** Since when the update waits for a node. Infinity: that has been said. */
   #unplacedSince: number | undefined;
-  /** By task: since when it runs with a closed port. */
-  readonly #closedSince = new Map<string, number>();
-  /** The tasks and causes that have been said. A program may begin to listen in the wrong place later. */
-  readonly #saidClosed = new Set<string>();
+  readonly #closedPorts = new ClosedPorts();
 
   constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
     this.target = target;
@@ -163,18 +158,9 @@ export class Outcome {
     return [printable(`the update waits for a task that fits no node: ${first.Status.Err}. ${wayOn(service)}`)];
   }
 
-  #noteClosed({ tasks, now }: Look): string[] {
-    const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts, ClosedCauses } }) => {
-      if (ClosedPorts === undefined || DesiredState !== 'running') return [];
-      const since = this.#closedSince.get(ID) ?? now;
-      this.#closedSince.set(ID, since);
-      const causes = ClosedCauses ?? ClosedPorts.map((port) => describeClosedPort(port));
-      const key = [ID, ...causes].join();
-      if (now - since < listenMs || this.#saidClosed.has(key)) return [];
-      this.#saidClosed.add(key);
-      return causes.map((cause) => `the update waits for a new task whose ${cause}`);
-    });
-    return [...new Set(news)];
+  #noteClosed({ service, tasks, now }: Look): readonly string[] {
+    const subject = service.UpdateStatus?.State === 'rollback_started' ? 'the rollback' : 'the update';
+    return this.#closedPorts.note(subject, tasks, now);
   }
 
   #noteRollback({ UpdateStatus: status, PreviousSpec }: ApiService, isOther: boolean): string[] {

@@ -55,6 +55,19 @@ describe('names', () => {
   const zone = zoneOf(shop);
   const [onBoth, onBack, onFront] = ['172.28.1.2', '172.28.1.3', '172.28.1.4'];
 
+  test.each([
+    [[], ['10.0.2.32']],
+    [[80], ['10.0.2.31', '10.0.2.32']],
+  ])('a name without a virtual address prefers tasks that serve, if one owes %j', (owedPorts, addresses) => {
+    const endpoints = [
+      endpoint('r1', 'cache', { back: ['10.0.2.31/24'] }, { owedPorts: [80] }),
+      endpoint('r2', 'cache', { back: ['10.0.2.32/24'] }, { owedPorts }),
+    ];
+    const starting = zoneOf({ ...shop, endpoints });
+    expect(lookUp(starting, onBack, 'cache').toSorted()).toEqual(addresses);
+    expect(lookUp(starting, onBack, 'tasks.cache').toSorted()).toEqual(['10.0.2.31', '10.0.2.32']);
+  });
+
   test('a service and its aliases lead to its virtual addresses, in any letters and with a dot at the end', () => {
     for (const name of ['web', 'WWW', 'Web.', 'web.front-name', 'www.FRONT-name.']) {
       expect(lookUp(zone, onFront, name)).toEqual(['10.0.1.2', 'fd00:1::2']);
