@@ -62,6 +62,20 @@ describe('the system call filter', () => {
     expect(profile.syscalls.some((rule) => rule.names.includes('clone') && rule.args !== undefined)).toBe(false);
   });
 
+  test.each([[[]], [defaultCapabilities], [['CAP_SYS_ADMIN']]])(
+    'for runc it allows the same calls and ABIs, and refuses the rest (%#)',
+    (capabilities) => {
+      const [long, short] = [false, true].map((isRunc) => defaultSeccomp({ ...context, capabilities, isRunc }));
+      const listAllowed = ({ syscalls }) => syscalls.filter(({ action }) => action !== 'SCMP_ACT_ERRNO');
+      expect(listAllowed(short)).toEqual(listAllowed(long));
+      expect(short).toMatchObject({
+        defaultAction: 'SCMP_ACT_ERRNO',
+        defaultErrnoRet: 1,
+        architectures: long.architectures,
+      });
+    },
+  );
+
   test('old kernels keep ptrace closed', () => {
     expect(allowed(defaultSeccomp({ ...context, kernel: '4.7.9' }), 'ptrace')).toBe(false);
     expect(allowed(defaultSeccomp({ ...context, kernel: '4.8' }), 'ptrace')).toBe(true);

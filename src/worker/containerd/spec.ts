@@ -38,6 +38,8 @@ export interface HostFacts {
 }
 
 export interface SpecInput {
+  /** The runtime is known to be runc. */
+  readonly isRunc?: boolean;
   readonly task: AssignedTask;
   readonly image: ImageConfig;
   readonly user: ProcessUser;
@@ -100,7 +102,9 @@ export function containerSpec(input: SpecInput): Record<string, unknown> {
     : resolveCapabilities(container.CapabilityAdd ?? [], container.CapabilityDrop ?? [], host.capabilities);
   const isUnfiltered = container.Privileges?.Seccomp?.Mode === 'unconfined' || access?.unconfined.has('seccomp');
   const seccomp =
-    isPrivileged || isUnfiltered ? undefined : defaultSeccomp({ arch: host.arch, kernel: host.kernel, capabilities });
+    isPrivileged || isUnfiltered
+      ? undefined
+      : defaultSeccomp({ arch: host.arch, kernel: host.kernel, capabilities, isRunc: input.isRunc });
   return withoutNull({
     ociVersion: '1.0.2',
     process: processOf(input, capabilities),
