@@ -18,7 +18,7 @@ export function clientDuplex<Out extends object, In>(
   call: ClientDuplexStream<object, object>,
   wiring: Wiring<In>,
 ): Duplex<Out, In> {
-  return new GrpcDuplex<Out, In>(call, wiring, (error) => {
+  return wrapCall<Out, In>(call, wiring, (error) => {
     if (error === undefined) call.end();
     else call.cancel();
   });
@@ -28,7 +28,7 @@ export function serverDuplex<Out extends object, In>(
   call: ServerDuplexStream<object, object>,
   wiring: Wiring<In>,
 ): Duplex<Out, In> {
-  return new GrpcDuplex<Out, In>(call, wiring, (error) => {
+  return wrapCall<Out, In>(call, wiring, (error) => {
     if (error === undefined) call.end();
     else call.emit('error', toStatus(error));
   });
@@ -36,9 +36,29 @@ export function serverDuplex<Out extends object, In>(
 
 type Call = ClientDuplexStream<object, object> | ServerDuplexStream<object, object>;
 
-class GrpcDuplex<Out extends object, In> implements Duplex<Out, In> {
-  readonly #call: Call;
-  readonly #end: (error: Error | undefined) => void;
+function wrapCall<Out extends object, In>(
+  call: Call,
+  { decode, peer }: Wiring<In>,
+  end: Carrier['end'],
+): Duplex<Out, In> {
+  const duplex = new CheckedDuplex<Out, In>(decode, { write: (message, done) => void call.write(message, done), end });
+  call.on('data', (document: object) => duplex.receive(document));
+  call.on('error', (error: Error) => duplex.finish(fromServiceError(error, peer)));
+  // The other end is done; a half-open stream is of no use to anyone here.
+  call.on('end', () => duplex.close());
+  call.on('cancelled', () => duplex.finish(new ClusterError('unavailable', `${peer} closed the stream`)));
+  return duplex;
+}
+
+/** Takes messages to the other end. It calls `receive` and `finish` with what comes from there. */
+interface Carrier {
+  write(message: object, done: () => void): void;
+  end(error: Error | undefined): void;
+}
+
+export class CheckedDuplex<Out extends object, In> implements Duplex<Out, In> {
+  readonly #decode: Wiring<In>['decode'];
+  readonly #carrier: Carrier;
   #closed = false;
   #queued = 0;
   #onClose: ((error: Error | undefined) => void) | undefined;
@@ -46,17 +66,9 @@ class GrpcDuplex<Out extends object, In> implements Duplex<Out, In> {
   #early: In[] = [];
   #endedWith: { error: Error | undefined } | undefined;
 
-  constructor(call: Call, wiring: Wiring<In>, end: (error: Error | undefined) => void) {
-    this.#call = call;
-    this.#end = end;
-    call.on('data', (document: object) => this.#receive(document, wiring.decode));
-    call.on('error', (error: Error) => this.#finish(fromServiceError(error, wiring.peer)));
-    call.on('end', () => {
-      // The other end is done; a half-open stream is of no use to anyone here.
-      if (!this.#closed) this.#end(undefined);
-      this.#finish(undefined);
-    });
-    call.on('cancelled', () => this.#finish(new ClusterError('unavailable', `${wiring.peer} closed the stream`)));
+  constructor(decode: Wiring<In>['decode'], carrier: Carrier) {
+    this.#decode = decode;
+    this.#carrier = carrier;
   }
 
   send(message: Out): boolean {
@@ -66,7 +78,7 @@ class GrpcDuplex<Out extends object, In> implements Duplex<Out, In> {
       return false;
     }
     this.#queued++;
-    this.#call.write(message, () => void this.#queued--);
+    this.#carrier.write(message, () => void this.#queued--);
     return true;
   }
 
@@ -82,15 +94,15 @@ class GrpcDuplex<Out extends object, In> implements Duplex<Out, In> {
 
   close(error?: Error): void {
     if (this.#closed) return;
-    this.#end(error);
-    this.#finish(error);
+    this.#carrier.end(error);
+    this.finish(error);
   }
 
-  #receive(document: object, decode: (document: object) => In): void {
+  receive(document: object): void {
     if (this.#closed) return;
     let message: In;
     try {
-      message = decode(document);
+      message = this.#decode(document);
     } catch (error) {
       this.close(error as Error);
       return;
@@ -99,7 +111,7 @@ class GrpcDuplex<Out extends object, In> implements Duplex<Out, In> {
     else this.#onMessage(message);
   }
 
-  #finish(error: Error | undefined): void {
+  finish(error: Error | undefined): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#endedWith = { error };

@@ -22,6 +22,7 @@ import { type CallerRole, rights } from './callers.ts';
 import { dialWithToken, GrpcDialer } from './client.ts';
 import { decodeAgentMessage, decodeManagerMessage, decodeNodeFrame } from './codec.ts';
 import { managerServerName, type TlsIdentity } from './credentials.ts';
+import { openLocalStream } from './local-stream.ts';
 import type { ManagerService } from './port.ts';
 import { RpcServer } from './server.ts';
 import { managerMethods } from './services.ts';
@@ -266,22 +267,71 @@ describe('calls between nodes', () => {
   });
 });
 
-test('a stream carries more bytes than its window, both ways, and both ends know when it is over', async () => {
-  const peer = dial(identity('w3', 'worker'));
-  const stream: ManagerStream = new ByteStream(peer.openStream());
-  const sent = Buffer.alloc(5_000_000, 'some bytes');
-  const received: Uint8Array[] = [];
-  const reading = (async () => {
-    for await (const { bytes } of stream.chunks()) {
-      received.push(bytes);
-      if (Buffer.concat(received).length === sent.length) return;
-    }
-  })();
-  await stream.write(channels.output, sent);
-  await reading;
-  expect(Buffer.concat(received).equals(sent)).toBe(true);
-  stream.close();
-  peer.close();
+describe.each(['over gRPC', 'to the own node'])('a stream %s', (way) => {
+  function open(): ManagerStream {
+    if (way !== 'over gRPC')
+      return new ByteStream(openLocalStream(service, { nodeId: 'm1', clusterId, role: 'manager' }, realClock));
+    const peer = dial(identity('w4', 'worker'));
+    onTestFinished(() => peer.close());
+    return new ByteStream(peer.openStream());
+  }
+
+  async function openBoth(): Promise<{ node: ManagerStream; manager: NodeStream }> {
+    const accepted = deferred<NodeStream>();
+    vi.spyOn(service, 'stream').mockImplementationOnce((duplex) => accepted.resolve(new ByteStream(duplex)));
+    return { node: open(), manager: await accepted.promise };
+  }
+
+  test('carries more bytes than its window, both ways', async () => {
+    const stream = open();
+    const sent = Buffer.alloc(5_000_000, 'some bytes');
+    const received: Uint8Array[] = [];
+    const reading = (async () => {
+      for await (const { bytes } of stream.chunks()) {
+        received.push(bytes);
+        if (Buffer.concat(received).length === sent.length) return;
+      }
+    })();
+    await stream.write(channels.output, sent);
+    await reading;
+    expect(Buffer.concat(received).equals(sent)).toBe(true);
+    stream.close();
+  });
+
+  test.each([
+    ['node', 'manager'],
+    ['manager', 'node'],
+  ])('delivers what the %s sent before its error, and then that error', async (from, to) => {
+    const ends = await openBoth();
+    await ends[from].write(channels.errors, Uint8Array.of(1, 2));
+    ends[from].close(new ClusterError('not_found', 'gone'));
+    const chunks = ends[to].chunks();
+    expect((await chunks.next()).value).toMatchObject({ channel: channels.errors, bytes: Buffer.of(1, 2) });
+    await expect(chunks.next()).rejects.toMatchObject({ kind: 'not_found', message: 'gone' });
+  });
+
+  test('delivers messages as JSON does, and then a clean end', async () => {
+    const { node, manager } = await openBoth();
+    node.send({ kind: 'exit', exitCode: 3, oldCopy: undefined });
+    node.close();
+    const messages = [];
+    for await (const message of manager.messages()) messages.push(message);
+    expect(messages).toStrictEqual([{ kind: 'exit', exitCode: 3 }]);
+  });
+
+  test('ends at both ends after a malformed message', async () => {
+    const { node, manager } = await openBoth();
+    node.send({ kind: 'exit', exitCode: Number.NaN });
+    for (const end of [manager, node]) await expect(end.messages().next()).rejects.toMatchObject({ kind: 'invalid' });
+  });
+
+  test('holds back a writer whose reader does not read, and releases it at the end', async () => {
+    const { node, manager } = await openBoth();
+    const writing = node.write(channels.output, Buffer.alloc(5_000_000));
+    await manager.chunks().next();
+    manager.close();
+    await expect(writing).rejects.toMatchObject({ kind: 'cancelled' });
+  });
 });
 
 test('the last bytes of a stream arrive when a keepalive ping is due while its connection closes', async () => {
