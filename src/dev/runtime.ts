@@ -84,7 +84,7 @@ export class EmbeddedRuntime implements Executor {
     this.#releasePorts(taskId);
   }
 
-  logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine> {
+  logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]> {
     return this.#containers.logs(taskId, query, signal);
   }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { flatten } from '../lib/testing/flatten.ts';
 import { memoryDuplex } from '../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
 import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
@@ -16,12 +17,10 @@ function world(source: (pulled: () => void) => AsyncIterable<LogLine>) {
     signal.addEventListener('abort', () => {
       state.left = true;
     });
-    yield* source(() => {
-      state.pulled += 1;
-    });
+    for await (const line of source(() => void state.pulled++)) yield [line];
   });
   const stop = new AbortController();
-  const lines = readLogs(left, request, stop.signal)[Symbol.asyncIterator]();
+  const lines = flatten(readLogs(left, request, stop.signal))[Symbol.asyncIterator]();
   return { clock, state, stop, next: () => clock.settle(lines.next()) };
 }
 
@@ -76,8 +75,9 @@ describe('log lines between managers', () => {
     const { clock, state, stop, next } = world((pulled) => numbered(100_000, pulled));
     await next();
     stop.abort();
-    await next();
+    while ((await next()).done !== true); // the rest of its batch
     await clock.advance(100);
     expect(state.left).toBe(true);
+    expect(state.pulled).toBeLessThanOrEqual(10_000);
   });
 });

@@ -196,7 +196,7 @@ export async function* readLogs(
   stream: Duplex<LogsAsk, LogsMessage>,
   request: Omit<LogsRequest, 'window'>,
   signal: AbortSignal,
-): AsyncIterable<LogLine> {
+): AsyncIterable<readonly LogLine[]> {
   const inbox = new Inbox<readonly LogLine[]>(() => managersWindow);
   stream.onMessage((message) => {
     if (message.kind === 'lines') inbox.add(message.lines);
@@ -206,7 +206,7 @@ export async function* readLogs(
   stream.send({ ...request, window: managersWindow });
   try {
     for await (const lines of inbox.all(signal)) {
-      for (const line of lines) if (!signal.aborted) yield line;
+      if (!signal.aborted) yield lines;
       stream.send({ kind: 'taken', messages: 1 });
     }
   } finally {
@@ -218,7 +218,7 @@ export async function* readLogs(
 export function serveLogs(
   stream: Duplex<LogsMessage, LogsAsk>,
   clock: Clock,
-  open: (request: LogsRequest, signal: AbortSignal) => AsyncIterable<LogLine>,
+  open: (request: LogsRequest, signal: AbortSignal) => AsyncIterable<readonly LogLine[]>,
 ): void {
   const credit = new Credit();
   const { signal } = credit.stop;

@@ -10,7 +10,7 @@ test('long lines of many tasks arrive whole, each in a part of its own', async (
   const clock = new VirtualClock();
   const executor = {
     async *logs(taskId: string) {
-      yield { taskId, stream: 'stdout', time: '', text } as const;
+      yield [{ taskId, stream: 'stdout', time: '', text }] as const;
     },
   };
   const to = { clock, signal: new AbortController().signal, send: async (part) => void sent.push(part) };

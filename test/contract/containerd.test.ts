@@ -6,6 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { flatten } from '../../src/lib/testing/flatten.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../src/model/messages/assignment.ts';
 import type { ContainerSpec, TaskSpec } from '../../src/model/spec.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
@@ -351,7 +352,7 @@ describe('stopping', () => {
     const script = 'trap "exit 9" USR1; echo ready; while true; do sleep 0.05; done';
     const task = shell(script, { StopSignal: 'SIGUSR1' });
     const controller = await running(task);
-    const follow = executor.logs(task.id, { ...everything, follow: true }, never());
+    const follow = flatten(executor.logs(task.id, { ...everything, follow: true }, never()));
     for await (const line of follow) if (line.text === 'ready\n') break;
     await controller.shutdown();
     expect(await controller.wait(never())).toMatchObject({ exitCode: 9 });
@@ -596,7 +597,7 @@ describe('restarts', () => {
     const before = old.controller(task, nothing);
     await before.prepare(never());
     await before.start(never());
-    const follow = old.logs(task.id, { ...everything, follow: true }, never());
+    const follow = flatten(old.logs(task.id, { ...everything, follow: true }, never()));
     for await (const line of follow) if (line.text === 'line-20\n') break;
     await old.close();
     const next = host.executor();
@@ -655,8 +656,8 @@ describe('restarts', () => {
   });
 });
 
-async function collect(lines: AsyncIterable<LogLine>): Promise<LogLine[]> {
+async function collect(batches: AsyncIterable<readonly LogLine[]>): Promise<LogLine[]> {
   const all: LogLine[] = [];
-  for await (const line of lines) all.push(line);
+  for await (const lines of batches) all.push(...lines);
   return all;
 }

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { flatten } from '../../src/lib/testing/flatten.ts';
 import { ownLabels } from '../../src/model/service-labels.ts';
 import type { ContainerSpec } from '../../src/model/spec.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
@@ -60,7 +61,7 @@ async function started(
   await controller.prepare(never);
   await controller.start(never);
   const lines = (follow: boolean) =>
-    executor.logs(task.id, { stdout: true, stderr: true, follow, tail: -1, since: 0, until: 0 }, never);
+    flatten(executor.logs(task.id, { stdout: true, stderr: true, follow, tail: -1, since: 0, until: 0 }, never));
   return {
     id: task.id,
     task,

@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
+import { flatten } from '../../src/lib/testing/flatten.ts';
 import { ApiRelay } from '../../src/worker/containerd/api-relay.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
@@ -173,7 +174,7 @@ function readFirstLine(id: string): Promise<string> {
   const query = { stdout: true, stderr: true, follow: false, tail: -1, since: 0, until: 0 };
   return until('a line', async () => {
     const lines: string[] = [];
-    for await (const line of executor.logs(id, query, never)) lines.push(line.text.trim());
+    for await (const line of flatten(executor.logs(id, query, never))) lines.push(line.text.trim());
     return lines[0];
   });
 }

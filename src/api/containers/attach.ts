@@ -12,7 +12,7 @@ import { isTerminal } from '../../model/task-state.ts';
 import { isRemnant } from '../../tasks/task.ts';
 import { callerOf } from '../access/rights.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
-import { frame, streamType } from '../logs/frame.ts';
+import { frame, joinLines, streamType } from '../logs/frame.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
 import { hijack } from '../upgrade.ts';
@@ -51,9 +51,12 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
       input?.resume(); // nobody can write to the input of a task
       output.once('close', () => leave.abort());
       try {
-        for await (const line of manager(context).logs({ taskId: task.id }, queryOf(request), leave.signal)) {
-          const text = Buffer.from(line.text);
-          await writeTo(output, terminal ? text : frame(line.stream, text));
+        for await (const lines of manager(context).logs({ taskId: task.id }, queryOf(request), leave.signal)) {
+          if (lines.length > 0)
+            await writeTo(
+              output,
+              joinLines(lines, ({ text }) => text, terminal),
+            );
         }
       } catch (error) {
         const text = Buffer.from(`${messageOf(error)}\r\n`);

@@ -266,7 +266,7 @@ function backendOf(node: FakeNode): ManagerBackend {
     },
     async *logs(_selector, query, signal) {
       node.logQueries.push(query);
-      yield* node.logLines;
+      yield node.logLines;
       if (!node.followsForEver) return;
       await new Promise((resolve) => signal.addEventListener('abort', resolve));
       node.onLogsLeft();

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { type LogFrame, readFrameBatches } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import type { Context } from '../context.ts';
@@ -41,8 +42,8 @@ export async function showContainerLogs(
     if (Config.Tty) {
       for await (const chunk of client.rawLogs('containers', Id, query, leave.signal)) await writeTo(ctx.stdout, chunk);
     } else {
-      for await (const { stream, payload } of client.logs('containers', Id, query, leave.signal))
-        await writeTo(stream === 'stdout' ? ctx.stdout : ctx.stderr, payload);
+      for await (const frames of readFrameBatches(client.rawLogs('containers', Id, query, leave.signal)))
+        await printFrames(ctx, frames);
     }
   } catch (error) {
     if (!leave.signal.aborted) throw error;
@@ -50,4 +51,13 @@ export async function showContainerLogs(
     cancelInterrupt();
   }
   return !leave.signal.aborted;
+}
+
+/** Prints neighbours of the same stream in one write. */
+async function printFrames(ctx: Context, frames: readonly LogFrame[]): Promise<void> {
+  const payloads: Buffer[] = [];
+  for (const [at, { stream, payload }] of frames.entries()) {
+    payloads.push(payload);
+    if (frames[at + 1]?.stream !== stream) await writeTo(ctx[stream], Buffer.concat(payloads.splice(0)));
+  }
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
+import { flatten } from '../../lib/testing/flatten.ts';
 import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import { nodeLogStreamsMax, nodeStreamsMax } from '../../model/messages/node-stream.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -46,7 +47,7 @@ describe.each(['current', 'released'])('logs of %s agents', (version) => {
     const stop = new AbortController();
     const lines: LogLine[] = [];
     const done = (async () => {
-      for await (const line of cluster.broker.logs(selector, asked, stop.signal)) lines.push(line);
+      for await (const line of flatten(cluster.broker.logs(selector, asked, stop.signal))) lines.push(line);
     })();
     done.catch(() => {});
     return { lines, done, stop, texts: () => lines.map((line) => line.text) };
@@ -149,9 +150,9 @@ describe.each(['current', 'released'])('logs of %s agents', (version) => {
     const [host] = hosts;
     const text = `${'x'.repeat(9_999)}\n`;
     for (let line = 0; line < 500; line++) host?.executor.write('t0', text);
-    const iterator = cluster.broker
-      .logs({ serviceId: 'web' }, query, new AbortController().signal)
-      [Symbol.asyncIterator]();
+    const iterator = flatten(cluster.broker.logs({ serviceId: 'web' }, query, new AbortController().signal))[
+      Symbol.asyncIterator
+    ]();
     const first = await cluster.clock.settle(iterator.next());
     expect(first.done).toBe(false);
     await cluster.clock.advance(10_000);
@@ -194,10 +195,8 @@ describe.each(['current', 'released'])('logs of %s agents', (version) => {
     await cluster.clock.advance(1_000);
     const got = { t0: [], ended: [] };
     const read = async () => {
-      for await (const line of cluster.broker.logs(
-        { serviceId: 'web' },
-        { ...query, follow: true },
-        new AbortController().signal,
+      for await (const line of flatten(
+        cluster.broker.logs({ serviceId: 'web' }, { ...query, follow: true }, new AbortController().signal),
       )) {
         if (got[line.taskId].push(texts.indexOf(line.text)) === 3 && line.taskId === 'ended') hosts[0].reset();
         if (got.t0.length + got.ended.length === 48) return;
@@ -228,7 +227,7 @@ describe.each(['current', 'released'])('logs of %s agents', (version) => {
       executor.logs = async function* (taskId) {
         asked += 1;
         await new Promise((resolve) => cluster.clock.timer(1_000, resolve));
-        yield { taskId, stream: 'stdout', time: '2026-01-01T00:00:00Z', text: taskId };
+        yield [{ taskId, stream: 'stdout', time: '2026-01-01T00:00:00Z', text: taskId }];
       };
     }
     const { texts, done } = reader(cluster, query);

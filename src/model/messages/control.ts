@@ -360,7 +360,7 @@ export interface ManagerBackend extends Control {
     selector: { serviceId: string } | { taskId: string },
     query: LogQuery,
     signal: AbortSignal,
-  ): AsyncIterable<LogLine>;
+  ): AsyncIterable<readonly LogLine[]>;
   /**
    * A stream to a node, for one request. The caller closes it. Errors: `deadline` when the node
    * does not answer; `exhausted`.

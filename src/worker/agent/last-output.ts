@@ -19,7 +19,8 @@ export async function lastOutput(
   const done = new AbortController();
   let log = '';
   const read = async () => {
-    for await (const { text } of executor.logs(taskId, query, done.signal)) log = (log + text).slice(-logBytesMax);
+    for await (const lines of executor.logs(taskId, query, done.signal))
+      for (const { text } of lines) log = (log + text).slice(-logBytesMax);
   };
   // A container that never started has no log.
   await deadline(clock, readLimitMs, read(), () => new ClusterError('deadline', 'reading the log')).catch(() => {});

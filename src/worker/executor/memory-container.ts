@@ -61,18 +61,18 @@ export class MemoryContainer {
     this.changed.notify();
   }
 
-  async *logs(query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine> {
+  async *logs(query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]> {
     const wanted = ({ stream, time }: LogLine) => {
       const at = Date.parse(time);
       return query[stream] && at >= query.since && (query.until === 0 || at < query.until);
     };
     const first = this.#lines.filter(wanted);
     let at = this.#forgotten + this.#lines.length;
-    yield* query.tail >= 0 ? first.slice(first.length - Math.min(query.tail, first.length)) : first;
+    yield query.tail >= 0 ? first.slice(first.length - Math.min(query.tail, first.length)) : first;
     while (query.follow && !signal.aborted) {
       const more = this.#lines.slice(Math.max(0, at - this.#forgotten));
       at = this.#forgotten + this.#lines.length;
-      yield* more.filter(wanted);
+      yield more.filter(wanted);
       if (more.length > 0) continue;
       if (this.state !== 'running' && this.state !== 'created') return;
       await this.changed.next(signal);

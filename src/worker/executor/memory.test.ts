@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import { seededRandom } from '../../lib/random.ts';
+import { flatten } from '../../lib/testing/flatten.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { defaultClusterNetwork, emptyNetworkState, type NetworkState } from '../../model/network.ts';
 import { assignedTask } from '../testing/tasks.ts';
@@ -91,7 +92,8 @@ test('of a long log the newest lines are kept, and who follows it misses none', 
   const query = { stdout: true, stderr: true, follow: true, tail: -1, since: 0, until: 0 };
   const read = async (follow: boolean) => {
     const numbers: number[] = [];
-    for await (const { text } of executor.logs(task.id, { ...query, follow }, signal)) numbers.push(Number(text));
+    for await (const { text } of flatten(executor.logs(task.id, { ...query, follow }, signal)))
+      numbers.push(Number(text));
     return numbers;
   };
   const following = read(true);

@@ -103,7 +103,7 @@ export class MemoryExecutor implements Executor {
     container.changed.notify();
   }
 
-  async *logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine> {
+  async *logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]> {
     const container = this.#containers.get(taskId);
     if (container !== undefined) yield* container.logs(query, signal);
   }

@@ -315,9 +315,9 @@ export interface Executor {
   discard(taskId: string): Promise<void>;
   /**
    * Lines of one task's log, oldest first; with `follow` until the log has ended or `signal`
-   * aborts.
+   * aborts. They come in batches, because a step of an async generator costs more than a line.
    */
-  logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine>;
+  logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]>;
   /**
    * Starts a command in a running container. Errors: `failed_precondition` with the runtime's
    * message when it cannot start; `not_found` when the container does not run.

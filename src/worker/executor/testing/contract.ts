@@ -377,8 +377,8 @@ function networkTests(subject: Subject): void {
   });
 }
 
-async function collect(lines: AsyncIterable<LogLine>): Promise<LogLine[]> {
+async function collect(batches: AsyncIterable<readonly LogLine[]>): Promise<LogLine[]> {
   const all: LogLine[] = [];
-  for await (const line of lines) all.push(line);
+  for await (const lines of batches) all.push(...lines);
   return all;
 }

@@ -402,7 +402,7 @@ describe('a log on its way', () => {
   test('says how much was rotated away before the server took it', async () => {
     for (let at = 0; at < 100; at++) {
       appendFileSync(join(directory, 'log/stdout'), `line ${at}\n`);
-      if (at % 10 === 9) await expect.poll(() => readFileSync(log.storedPath(0), 'utf8')).toContain(`line ${at}\\n`);
+      if (at % 10 === 9) await expect.poll(() => readFileSync(log.files.getPath(0), 'utf8')).toContain(`line ${at}\\n`);
     }
     await log.finish();
     const { got, complete, sender } = server('line 99\n');

@@ -1,5 +1,5 @@
+import { Cursor } from '../cursor.ts';
 import { isHeader, parseLine, type StoredLine, type StreamName } from '../line.ts';
-import { Cursor } from '../reader.ts';
 import type { TaskLog } from '../task-log.ts';
 
 /** The offset sent so far in each raw file. */
@@ -19,7 +19,7 @@ const charsMax = 256 * 1024;
  * its current file open, but may lose later files to rotation.
  */
 export async function* unsentLines(log: TaskLog, from: Offsets, signal: AbortSignal): AsyncIterable<Batch> {
-  const cursor = new Cursor(log);
+  const cursor = new Cursor(log.files);
   const read = { ...from };
   let lines: StoredLine[] = [];
   let [chars, lostBytes] = [0, 0];
@@ -32,7 +32,7 @@ export async function* unsentLines(log: TaskLog, from: Offsets, signal: AbortSig
     cursor.start();
     while (!signal.aborted) {
       const { ended, version } = log;
-      for await (const text of cursor.rest()) {
+      for await (const text of readEach(cursor)) {
         const line = parseLine(text);
         if (line === undefined) continue;
         if (isHeader(line)) {
@@ -54,4 +54,8 @@ export async function* unsentLines(log: TaskLog, from: Offsets, signal: AbortSig
   } finally {
     cursor.close();
   }
+}
+
+async function* readEach(cursor: Cursor): AsyncIterable<string> {
+  for await (const texts of cursor.readRest()) yield* texts;
 }
