@@ -1,3 +1,4 @@
+import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { parseDuration } from '../model/values/duration.ts';
 
@@ -16,4 +17,22 @@ export function secondsOf(text: string, { flag, now }: { readonly flag: string; 
   } catch {
     throw invalid(`failed to parse value for "${flag}": ${text}: use ${forms}`);
   }
+}
+
+interface Period {
+  readonly since?: string;
+  readonly until?: string;
+}
+
+/** Converts the `--since` and `--until` of a log to seconds since the epoch. */
+export function readPeriod(options: Period & { readonly follow?: boolean }, now: number): Period {
+  const [since, until] = (['since', 'until'] as const).map((flag) => {
+    const text = options[flag];
+    return text === undefined ? undefined : secondsOf(text, { flag, now });
+  });
+  if (until !== undefined && options.follow === true)
+    throw invalid('--until cannot be used with --follow: leave one out');
+  if (Number(until) <= Number(since ?? 0))
+    throw invalid('--until must be later than --since, as in --since 3h --until 2h');
+  return defined({ since, until });
 }

@@ -26,7 +26,7 @@ import { enc, type Filters, filterText } from './request.ts';
 import { RoutesClient } from './routes.ts';
 import { SecretsClient } from './secrets.ts';
 import { ServicesClient } from './services.ts';
-import { demultiplex, jsonLines, type LogFrame } from './streams.ts';
+import { demultiplex, jsonLines, type LogFrame, readFrameBatches } from './streams.ts';
 import { SwarmClient } from './swarm.ts';
 import { TasksClient } from './tasks.ts';
 import { apiVersion, DaemonTransport, type Observer, type Query, type Transport } from './transport.ts';
@@ -38,6 +38,7 @@ export interface LogOptions {
   readonly details?: boolean;
   readonly tail?: string;
   readonly since?: string;
+  readonly until?: string;
 }
 
 /** Names or ids. Without one, the whole cluster is selected. */
@@ -205,6 +206,23 @@ export class Client {
     return demultiplex(this.rawLogs(kind, id, options, signal));
   }
 
+  /**
+   * Yields log lines in batches, also those of tasks that the history has dropped. `warn` hears
+   * what is missing. Errors: `not_found`, also from a manager up to 0.4.0.
+   */
+  logsWithPast(
+    kind: 'services' | 'tasks',
+    id: string,
+    options: LogOptions & { readonly warn: (text: string) => void },
+    signal?: AbortSignal,
+  ): AsyncGenerator<readonly LogFrame[]> {
+    const call = { query: logQuery(options), signal, isEndless: options.follow === true };
+    return readFrameBatches(
+      this.#http.stream('GET', `/v${apiVersion}/tscluster/${kind}/${enc(id)}/logs`, call),
+      options.warn,
+    );
+  }
+
   /** The unframed log stream, for services with a TTY. */
   rawLogs(
     kind: 'services' | 'tasks' | 'containers',
@@ -228,8 +246,8 @@ export class Client {
   }
 }
 
-function logQuery({ follow, timestamps, details, tail = 'all', since }: LogOptions): Query {
+function logQuery({ follow, timestamps, details, tail = 'all', since, until }: LogOptions): Query {
   const flag = (value: boolean | undefined) => (value === true ? 1 : undefined);
   const flags = { follow: flag(follow), timestamps: flag(timestamps), details: flag(details) };
-  return { stdout: 1, stderr: 1, tail, since, ...flags };
+  return { stdout: 1, stderr: 1, tail, since, until, ...flags };
 }

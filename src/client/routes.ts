@@ -1,6 +1,16 @@
 import type { ApiRouteLog, ApiRoutes } from '../model/messages/routes.ts';
 import type { Transport } from './transport.ts';
 
+interface RequestFilter {
+  readonly host?: string | undefined;
+  readonly status?: string | undefined;
+  readonly after?: string | undefined;
+  /** These two are in seconds since the epoch. */
+  readonly since?: string;
+  readonly until?: string;
+  readonly slowerThanMs?: number | undefined;
+}
+
 export class RoutesClient {
   readonly #http: Transport;
 
@@ -13,9 +23,9 @@ export class RoutesClient {
     return this.#http.json('GET', '/tscluster/routes', { query: { answers: String(answers) } });
   }
 
-  /** The recent requests of all proxies. `after`: the `Cursor` of the last answer. */
-  logs({ host = '', status = '', after = '' } = {}): Promise<ApiRouteLog> {
-    return this.#http.json('GET', '/tscluster/routes/logs', { query: { host, status, after } });
+  /** The newest matching requests of all proxies. `after`: the `Cursor` of the last answer. */
+  logs({ host = '', status = '', after = '', ...search }: RequestFilter = {}): Promise<ApiRouteLog> {
+    return this.#http.json('GET', '/tscluster/routes/logs', { query: { host, status, after, ...search } });
   }
 
   /** The root behind `tls: internal`, in PEM. */

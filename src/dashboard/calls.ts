@@ -47,8 +47,8 @@ export function createCalls(client: Client, clock: Clock, random: Random): Handl
       return lists[known](client, { now: clock.now(), measure: true });
     },
     backups: async () => (await client.backups.list()).toReversed(),
-    async requests() {
-      const log = await client.routes.logs().catch(unless('not_found'));
+    async requests({ status }) {
+      const log = await client.routes.logs({ status }).catch(unless('not_found'));
       if (log === undefined) throw invalid('This manager keeps no log of routes: upgrade it.');
       return { requests: log.Requests.slice(-requestsMax).reverse(), warnings: log.Warnings };
     },

@@ -115,7 +115,7 @@ export interface Calls {
   backups: { params: Record<string, never>; result: readonly BackupRun[] };
   /** Of all routes, newest first. */
   requests: {
-    params: Record<string, never>;
+    params: { readonly status: string };
     result: { readonly requests: readonly ApiLoggedRequest[]; readonly warnings: readonly string[] };
   };
   /** Of the rows of all lists. */

@@ -15,6 +15,9 @@ export const failoverBrakeLabel = label('tscluster.failover-brake', duration('24
 /** How long after expiry a node's certificate can be renewed without readmission. `0` = never. */
 export const certGraceLabel = label('tscluster.cert-grace', duration(), 90 * 24 * 3600_000);
 
+/** How long nodes keep the logs of dropped tasks, and the requests of routes. `0` = not at all. */
+export const logRetentionLabel = label('tscluster.log-retention', duration('168h'), 7 * 24 * 3600_000);
+
 /** Which services the leader rebalances unasked: all, those with a health check, or none. */
 export const rebalanceLabel = label<string | undefined>(
   'tscluster.rebalance',

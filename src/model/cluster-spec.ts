@@ -1,7 +1,13 @@
 /** Merges and validates changes to the cluster spec. Pure. */
 
 import { invalid, unsupported } from '../lib/errors.ts';
-import { certGraceLabel, failoverBrakeLabel, nodeGraceLabel, rebalanceLabel } from './cluster-labels.ts';
+import {
+  certGraceLabel,
+  failoverBrakeLabel,
+  logRetentionLabel,
+  nodeGraceLabel,
+  rebalanceLabel,
+} from './cluster-labels.ts';
 import { defaultClusterSpec, nanosToMs } from './defaults.ts';
 import { checkRouteSettings } from './route-settings.ts';
 import type { ClusterSpec } from './spec.ts';
@@ -44,6 +50,7 @@ export function checkClusterSpec(spec: ClusterSpec, stored: ClusterSpec): void {
   checkNodeGrace(spec);
   certGraceLabel.parse(spec.Labels);
   failoverBrakeLabel.parse(spec.Labels);
+  logRetentionLabel.parse(spec.Labels);
   checkRouteSettings(spec.Labels);
   rebalanceLabel.parse(spec.Labels);
   checkRaft(spec.Raft);

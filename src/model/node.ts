@@ -124,6 +124,8 @@ export interface NodeDescription {
   readonly streams?: true;
   /** It can send and receive volumes: its version knows how, and its host has rsync. */
   readonly movesVolumes?: true;
+  /** It keeps the logs of dropped tasks, and the requests of its proxy. */
+  readonly keepsPastLogs?: true;
 }
 
 export interface NodeCertificate {

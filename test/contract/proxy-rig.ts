@@ -18,6 +18,7 @@ import { emptyNetworkState, type NetworkState } from '../../src/model/network.ts
 import type { SiteRecord, SiteRoute } from '../../src/model/proxy.ts';
 import { createRequest, generateKey, issueLeaf } from '../../src/pki/certificate.ts';
 import { createAuthority } from '../../src/pki/root.ts';
+import type { PastFolder } from '../../src/worker/logs/past/folder.ts';
 import { withNumbers } from '../../src/worker/network/host/reserve-port.ts';
 import { ProxyPart, proxyFolderName } from '../../src/worker/network/proxy/index.ts';
 import { proxyPids } from '../../src/worker/network/proxy/process.ts';
@@ -82,10 +83,18 @@ export class Rig {
     writeFileSync(this.program, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
 
-  startDaemon(silenceMs = 300_000): void {
+  startDaemon(silenceMs = 300_000, pastFolder?: PastFolder): void {
     const { stateDir, clock, program, ports } = this;
     const setup = { addresses: ['127.0.0.1'], ports, silenceMs };
-    this.part = new ProxyPart({ stateDir, clock, program, setup, log: silentLog, again: () => void this.sync() });
+    this.part = new ProxyPart({
+      stateDir,
+      clock,
+      program,
+      setup,
+      pastFolder,
+      log: silentLog,
+      again: () => void this.sync(),
+    });
   }
 
   site(host: string, ...routes: readonly Partial<SiteRoute>[]): SiteRecord {

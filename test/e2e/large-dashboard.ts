@@ -105,7 +105,10 @@ export async function largeDashboard() {
       }),
       routes: {
         list: async () => ({ Routes: routes, Warnings: [] }),
-        logs: async () => ({ Requests: requests, Warnings: [] }),
+        logs: async ({ status }) => ({
+          Requests: requests.filter(({ Status }) => `${Status}`.startsWith(status.charAt(0))),
+          Warnings: [],
+        }),
       },
       backups,
       volumes: { list: async () => ({ Volumes: [lostVolume] }), moves: async () => [] },

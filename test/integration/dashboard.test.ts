@@ -521,9 +521,11 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     const heights = await wide.locator('.site').evaluateAll((sites) => sites.map((site) => site.clientHeight));
     expect(new Set(heights).size, 'no address takes a second line').toBe(1);
     await screenshot(wide, 'routes');
+    await wide.getByLabel('Status of requests').selectOption('5xx');
+    await expect.poll(() => wide.locator('[data-heading="Status"]').allInnerTexts()).toEqual(['503']);
     await click(wide, 'button', 'Search');
-    await wide.getByRole('combobox').fill('8080');
-    await sees(wide.getByRole('option'), 'app7');
+    await wide.getByRole('dialog').getByRole('combobox').fill('8080');
+    await sees(wide.getByRole('dialog').getByRole('option'), 'app7');
     await wide.close();
   });
 

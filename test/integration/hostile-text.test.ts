@@ -330,6 +330,7 @@ const agentMessages: { readonly [K in AgentMessage['kind']]: Extract<AgentMessag
     volumes: [{ name: 'data', usedBy: 'web.1', usedAt: 1, earlier: [{ usedBy: 'db.1', usedAt: 0 }] }],
   },
   unusedImages: { kind: 'unusedImages', names: ['docker.io/library/nginx:1'] },
+  pastLogs: { kind: 'pastLogs', serviceIds: ['web'] },
   reply: { kind: 'reply', id: 'r', reply: { error: 'no' } },
   log: {
     kind: 'log',

@@ -86,6 +86,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tasks': 'read',
   'GET /tasks/:id': 'read',
   'GET /tasks/:id/logs': 'read',
+  'GET /tscluster/services/:id/logs': 'read',
+  'GET /tscluster/tasks/:id/logs': 'read',
   'GET /tscluster/access': 'full', // names what a thief would want
   'POST /tscluster/access/create': 'full',
   'DELETE /tscluster/access/:id': 'full',

@@ -4,6 +4,7 @@ import {
   addressPoolsLabel,
   certGraceLabel,
   failoverBrakeLabel,
+  logRetentionLabel,
   nodeGraceLabel,
   rebalanceLabel,
 } from '../../model/cluster-labels.ts';
@@ -19,6 +20,7 @@ const labels: typeof settingLabels = {
   addrPoolAdd: { name: addressPoolsLabel },
   certGrace: certGraceLabel,
   failoverBrake: failoverBrakeLabel,
+  logRetention: logRetentionLabel,
   nodeGrace: nodeGraceLabel,
   rebalance: rebalanceLabel,
 };

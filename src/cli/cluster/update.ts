@@ -5,6 +5,7 @@ import {
   addressPoolsLabel,
   certGraceLabel,
   failoverBrakeLabel,
+  logRetentionLabel,
   nodeGraceLabel,
   rebalanceLabel,
 } from '../../model/cluster-labels.ts';
@@ -31,6 +32,7 @@ interface Options {
   readonly failoverBrake?: number;
   readonly logDriver?: string;
   readonly logOpt?: string[];
+  readonly logRetention?: number;
   readonly nodeGrace?: number;
   readonly rebalance?: string;
   readonly taskHistoryLimit?: number;
@@ -62,6 +64,11 @@ export function define(command: Command, ctx: Context): void {
     .option('--log-driver <driver>', 'Default log driver for services ("" = files on the nodes)')
     .option('--log-opt <option>', 'Options of that log driver', collect)
     .option(
+      '--log-retention <duration>',
+      'How long nodes keep requests and the logs of earlier tasks (initially and at most 168h, 0s = not at all)',
+      duration,
+    )
+    .option(
       '--rebalance <mode>',
       'Which services are rebalanced automatically (auto = all, checked = those with a health check, off)',
     )
@@ -73,7 +80,7 @@ export function define(command: Command, ctx: Context): void {
 /** Settings that Docker's spec has no field for. */
 function changedLabels(
   labels: Labels,
-  { addrPoolAdd = [], certGrace, failoverBrake, nodeGrace, rebalance }: Options,
+  { addrPoolAdd = [], certGrace, failoverBrake, logRetention, nodeGrace, rebalance }: Options,
 ): Labels {
   const { [nodeGraceLabel.name]: grace, ...others } = labels;
   const kept = nodeGrace === undefined ? grace : nodeGrace === 0 ? undefined : formatDuration(nodeGrace);
@@ -82,6 +89,7 @@ function changedLabels(
     ...others,
     ...(certGrace === undefined ? {} : { [certGraceLabel.name]: formatDuration(certGrace) }),
     ...(failoverBrake === undefined ? {} : { [failoverBrakeLabel.name]: formatDuration(failoverBrake) }),
+    ...(logRetention === undefined ? {} : { [logRetentionLabel.name]: formatDuration(logRetention) }),
     ...defined({ [nodeGraceLabel.name]: kept, [rebalanceLabel.name]: rebalance }),
     ...(pools === '' ? {} : { [addressPoolsLabel]: pools }),
   };

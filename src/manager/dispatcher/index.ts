@@ -16,7 +16,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Pace } from '../../lib/pace.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
-import { nodeGraceLabel } from '../../model/cluster-labels.ts';
+import { logRetentionLabel, nodeGraceLabel } from '../../model/cluster-labels.ts';
 import { assertKnowsTunnel } from '../../model/data-path.ts';
 import { keptEncryption } from '../../model/data-path-order.ts';
 import { sameSpec } from '../../model/equal.ts';
@@ -321,6 +321,18 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     });
   }
 
+  pastLogs(session: Session, serviceIds: readonly string[]): void {
+    const { view } = this.#options.store;
+    const retentionMs = logRetentionLabel.read(view.cluster()?.spec.Labels);
+    const removedServices = serviceIds.filter((id) => view.get('service', id) === undefined);
+    session.send({ kind: 'retention', retentionMs, removedServices });
+  }
+
+  #announceRetention(): void {
+    for (const [nodeId, { session }] of this.#nodes)
+      if (this.#options.store.view.get('node', nodeId)?.description?.keepsPastLogs) this.pastLogs(session, []);
+  }
+
   answered(session: Session): void {
     this.#alive(session);
   }
@@ -363,6 +375,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   #clusterChanged(before: Cluster | undefined, after: Cluster | undefined): void {
     if (rootsOf(before) !== rootsOf(after)) this.#certificates.changed(this.#nodes.keys());
+    if (logRetentionLabel.read(before?.spec.Labels) !== logRetentionLabel.read(after?.spec.Labels))
+      this.#options.clock.defer(() => this.#announceRetention());
     if (nodeGraceLabel.read(before?.spec.Labels) === nodeGraceLabel.read(after?.spec.Labels)) return;
     // Restart every connected node's deadline with the new grace period.
     for (const [nodeId, node] of this.#nodes) this.#liveness.touch(nodeId, this.#heartbeats.graceMs(node));

@@ -24,6 +24,7 @@ export interface SessionEvents {
   networkAck(session: Session, message: NetworkAck): void;
   volumes(session: Session, volumes: readonly ReportedVolume[]): void;
   unusedImages(session: Session, names: readonly string[], copies?: readonly string[]): void;
+  pastLogs(session: Session, serviceIds: readonly string[]): void;
   /** `legacy/asking.ts` has taken the answer itself. */
   answered(session: Session): void;
   closed(session: Session, error: Error | undefined): void;
@@ -131,6 +132,8 @@ export class Session {
         return this.#events.volumes(this, message.volumes);
       case 'unusedImages':
         return this.#events.unusedImages(this, message.names, message.copies);
+      case 'pastLogs':
+        return this.#events.pastLogs(this, message.serviceIds);
       case 'reply':
       case 'log':
       case 'logEnd':

@@ -220,6 +220,52 @@ describe.each(['current', 'released'])('logs of %s agents', (version) => {
     expect(following.texts()).toEqual(['one\n']);
   });
 
+  if (version === 'current')
+    test('dropped tasks are read from all nodes, and an absent, older or forgetful one is no error', async () => {
+      const { cluster, hosts } = await withService('n1', 'forgetful', 'absent', 'older');
+      hosts[0].executor.write('t0', 'listed');
+      const since = cluster.clock.now();
+      for (const { executor, agent, nodeId } of hosts.slice(0, 3)) {
+        const description = { ...(await executor.describe()), keepsPastLogs: true };
+        executor.describe = async () => description;
+        executor.past = {
+          async *read({ serviceId, listedIds }) {
+            yield [
+              {
+                taskId: `old-${nodeId}`,
+                stream: 'stdout',
+                time: '2026-01-01T00:00:00Z',
+                text: `${serviceId}-${listedIds}`,
+              },
+            ];
+          },
+          findWholeSince: async () => (nodeId === 'forgetful' ? since + 1 : since),
+        };
+        await agent.describe();
+      }
+      await cluster.change((tx) => ['t1', 't2', 't3'].map((id) => tx.remove('task', id)));
+      await cluster.clock.advance(2_000);
+      hosts[2].stall(true);
+      const [got, warnings] = [[], []];
+      const read = async () => {
+        const past = { warn: (text) => warnings.push(text) };
+        const batches = cluster.broker.logs(
+          { serviceId: 'web' },
+          { ...query, since },
+          new AbortController().signal,
+          past,
+        );
+        for await (const { text, origin } of flatten(batches)) got.push(`${text} ${origin?.nodeId}`);
+      };
+      await cluster.clock.settle(read());
+      expect(got).toEqual(['web-t0 n1', 'web- forgetful', 'listed undefined']);
+      expect(warnings).toEqual(
+        ['no longer has all lines of web', 'is not available', 'keeps none'].map((text) =>
+          expect.stringContaining(text),
+        ),
+      );
+    });
+
   test('of many nodes, 64 are read at a time', async () => {
     const { cluster, hosts } = await withService(...Array.from({ length: 100 }, (_, at) => `n${at}`));
     let asked = 0;

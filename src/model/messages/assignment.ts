@@ -118,6 +118,10 @@ export interface LogLine {
   readonly time: string;
   /** With its newline, if it had one. */
   readonly text: string;
+  /** Only for a task that the history has dropped. */
+  readonly slot?: number;
+  /** The same, but the manager adds it. */
+  readonly origin?: Pick<Task, 'nodeId' | 'serviceId'>;
 }
 
 /** Agent → manager. The first message of a session is `hello`. */
@@ -160,6 +164,8 @@ export type AgentMessage =
    * a former manager. The answer is `unneededImages`.
    */
   | { readonly kind: 'unusedImages'; readonly names: readonly string[]; readonly copies?: readonly string[] }
+  /** The node has past logs of these services. The answer is `retention`. */
+  | { readonly kind: 'pastLogs'; readonly serviceIds: readonly string[] }
   /** This and the next two are for released nodes only: `legacy/asking.ts`. */
   | { readonly kind: 'reply'; readonly id: string; readonly reply: NodeReply }
   | { readonly kind: 'log'; readonly subscription: string; readonly lines: readonly LogLine[] }
@@ -207,6 +213,8 @@ export type ManagerMessage =
   | ({ readonly kind: 'certificate' } & DesiredCertificate)
   /** Those of `unusedImages` that no service needs, in the same order. */
   | { readonly kind: 'unneededImages'; readonly names: readonly string[]; readonly copies?: readonly string[] }
+  /** How long to keep past logs, and whose to delete. It also comes when the setting changes. */
+  | { readonly kind: 'retention'; readonly retentionMs: number; readonly removedServices: readonly string[] }
   /** This and the next three are for released nodes only: `legacy/asking.ts`. */
   | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
   | {

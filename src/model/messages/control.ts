@@ -9,6 +9,7 @@ import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { DataPathMode } from '../data-path.ts';
 import type { ImageSummary, RegistryTag } from '../image.ts';
+import type { WithPast } from '../log-read.ts';
 import type { MoveDocument } from '../move.ts';
 import type { NetworkState } from '../network.ts';
 import type { Receiver } from '../notify.ts';
@@ -360,6 +361,7 @@ export interface ManagerBackend extends Control {
     selector: { serviceId: string } | { taskId: string },
     query: LogQuery,
     signal: AbortSignal,
+    past?: WithPast,
   ): AsyncIterable<readonly LogLine[]>;
   /**
    * A stream to a node, for one request. The caller closes it. Errors: `deadline` when the node

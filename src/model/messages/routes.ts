@@ -39,6 +39,8 @@ export interface ApiRouteLog {
   readonly Requests: readonly ApiLoggedRequest[];
   /** As `?after=`, with the same filters, it gives the requests that have ended since. */
   readonly Cursor: string;
+  /** Where the answer is cut, or does not reach back as far as asked. Absent up to 0.4.0. */
+  readonly Omissions?: readonly string[];
   readonly Warnings: readonly string[];
 }
 

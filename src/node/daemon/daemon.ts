@@ -28,6 +28,7 @@ import {
   type ContainerdExecutorOptions,
   createContainerdExecutor,
 } from '../../worker/containerd/executor.ts';
+import { PastFolder } from '../../worker/logs/past/folder.ts';
 import { createNetworkDriver } from '../../worker/network/driver.ts';
 import type { NetworkDriver } from '../../worker/network/network-driver.ts';
 import { Outbound } from '../../worker/outbound/outbound.ts';
@@ -97,7 +98,9 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   await makeFolder(workerDir);
   await chmod(workerDir, 0o700); // below are setuid files of containers
 
+  const pastFolder = await openPastLogs(workerDir, { parts, log });
   const network = createNetworkDriver({
+    pastFolder,
     stateDir: join(options.dataDir, 'network'),
     prefix: options.containerdNamespace,
     clock: realClock,
@@ -109,7 +112,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   const apiRelay = new ApiRelay(join(workerDir, 'api'), options.socket);
   await apiRelay.adopt();
   const room = await watchRoom(options.dataDir, { parts, log }, (): ClusterNode => node);
-  const runtime = openRuntime(options, { network, apiRelay, ...room }, log);
+  const runtime = openRuntime(options, { network, apiRelay, pastFolder, ...room }, log);
   parts.add(() => runtime.close());
   const isolation = await runtime.isolation();
   log.info('containers are isolated by', isolation);
@@ -179,6 +182,13 @@ async function serve(options: DaemonOptions, { node, api, meter, network, parts,
   await notifyReady(log);
 }
 
+async function openPastLogs(workerDir: string, { parts, log }: Pick<Start, 'parts' | 'log'>): Promise<PastFolder> {
+  const folder = new PastFolder({ directory: join(workerDir, 'past-logs'), clock: realClock, log: log.part('logs') });
+  await folder.open();
+  parts.add(() => folder.close());
+  return folder;
+}
+
 type RoomHooks = Pick<ContainerdExecutorOptions, 'admit' | 'describeUnneeded'>;
 
 /** Sets the spare room aside, and returns what the executor needs on a disk that is short. */
@@ -201,7 +211,7 @@ async function watchRoom(
 
 function openRuntime(
   options: DaemonOptions,
-  parts: Pick<ContainerdExecutorOptions, 'network' | 'apiRelay'> & RoomHooks,
+  parts: Pick<ContainerdExecutorOptions, 'network' | 'apiRelay' | 'pastFolder'> & RoomHooks,
   log: Log,
 ): ContainerdExecutor {
   const apiAddr = shownApiAddr(options);

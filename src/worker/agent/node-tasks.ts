@@ -137,6 +137,8 @@ export class NodeTasks {
     this.removeOnly();
     await this.#applying.idle();
     for (const task of this.#tasks.values()) task.unassign();
+    const { past } = this.#options.executor;
+    if (past !== undefined) await past.clear();
     while (this.#tasks.size > 0) await this.#taskGone.next();
     await this.#discardUnknown();
     this.#dependencies.clear();

@@ -201,6 +201,10 @@ export class ContainerController implements Controller {
     return this.#exit === undefined ? (this.#record?.ports ?? []) : [];
   }
 
+  get task(): AssignedTask {
+    return this.#task;
+  }
+
   /** Shared with the log's readers. Created lazily, so that an invalid option fails `prepare`. */
   get log(): TaskLog {
     return this.#context.logOf(this.#task.id, logLimits(this.#task.spec.LogDriver));

@@ -7,6 +7,7 @@
 
 import type { BlobStore } from '../../model/blob-store.ts';
 import type { GenerationStamp } from '../../model/claim.ts';
+import type { PastReader } from '../../model/log-read.ts';
 import type {
   AssignedConfig,
   AssignedSecret,
@@ -277,7 +278,19 @@ export interface Watchdog {
   get(taskId: string): number | undefined;
 }
 
+/** What a node keeps of the logs of dropped tasks, and of its proxy. Changes never throw. */
+export interface PastLogs extends PastReader {
+  listServices(): readonly string[];
+  /** Calls `handle` whenever a task has been dropped. */
+  onKept(handle: () => void): void;
+  configure(retentionMs: number, removedServices: readonly string[]): Promise<void>;
+  /** Deletes everything, because the node is no longer in its cluster. */
+  clear(): Promise<void>;
+}
+
 export interface Executor {
+  /** Absent: a log goes with its task. */
+  readonly past?: PastLogs | undefined;
   /** Absent: its containers end with the agent's process. */
   readonly watchdog?: Watchdog;
   /** Absent: it can always start tasks. */

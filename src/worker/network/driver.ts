@@ -35,7 +35,7 @@ import { Namespaces } from './namespaces.ts';
 import type { NetworkDriver, NodeTunnel, RouteProxy, Sandbox, SandboxRequest } from './network-driver.ts';
 import { createOverlayPart } from './overlay/index.ts';
 import { allFailed, type Desired, type Failures, type SandboxRecord } from './parts.ts';
-import { ProxyPart } from './proxy/index.ts';
+import { type ProxyOptions, ProxyPart } from './proxy/index.ts';
 import { readRequest, recordReaders } from './readers.ts';
 import { StateFile, type TaskFilePaths } from './records.ts';
 import { Sandboxes } from './sandboxes.ts';
@@ -55,6 +55,7 @@ export interface NetworkDriverOptions {
   readonly log: Log;
   /** A process of the task's container, if it runs. */
   readonly processOf?: (taskId: string) => number | undefined;
+  readonly pastFolder?: ProxyOptions['pastFolder'];
   /** Starts the DNS process; default: this installation's. */
   readonly namesCommand?: readonly string[];
 }
@@ -76,7 +77,7 @@ export function createNetworkDriver(options: NetworkDriverOptions): NetworkDrive
     overlay: createOverlayPart({ prefix, clock, log: log.part('overlay') }),
     names: createNamesPart({ ...names, again, ...defined({ command: namesCommand }) }),
     tunnel: new Tunnel({ stateDir, clock, random, again }),
-    proxy: new ProxyPart({ stateDir, clock, log: log.part('proxy'), again }),
+    proxy: new ProxyPart({ stateDir, clock, log: log.part('proxy'), again, pastFolder: options.pastFolder }),
   }));
 }
 

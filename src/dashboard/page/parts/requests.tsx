@@ -1,5 +1,6 @@
 /** The newest requests that the proxies have answered, as `route logs` lists them. */
 
+import { useState } from 'preact/hooks';
 import { asSentence } from '../../../lib/text.ts';
 import type { Level } from '../../../live/health.ts';
 import { timeText } from '../format.ts';
@@ -8,9 +9,18 @@ import { Problem, Section } from './basics.tsx';
 import { Table } from './table.tsx';
 
 export function Requests() {
-  const { data, error } = useCall('requests', {}, useTick(10_000));
+  const [status, setStatus] = useState('');
+  const { data, error } = useCall('requests', { status }, useTick(10_000));
+  const filter = (
+    <select aria-label="Status of requests" value={status} onChange={(event) => setStatus(event.currentTarget.value)}>
+      <option value="">Any status</option>
+      {['2xx', '3xx', '4xx', '5xx'].map((name) => (
+        <option key={name}>{name}</option>
+      ))}
+    </select>
+  );
   return (
-    <Section title="Recent requests">
+    <Section title="Recent requests" note={filter}>
       <Problem text={error} />
       {data && (
         <Table

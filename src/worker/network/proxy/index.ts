@@ -10,6 +10,7 @@ import type { NetworkState } from '../../../model/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { proxyPorts, proxyProblemPrefix, type RouteAnswers } from '../../../model/proxy.ts';
 import type { RouteLog, RouteLogQuery } from '../../../model/route-log.ts';
+import type { PastFolder } from '../../logs/past/folder.ts';
 import { removeTree } from '../../system/files.ts';
 import { memoryFolderName, privateDirectory, sharedMemory } from '../../system/memory-folder.ts';
 import type { RouteProxy } from '../network-driver.ts';
@@ -21,6 +22,7 @@ import { Leftovers } from './leftovers.ts';
 import { logOf } from './log.ts';
 import { acceptingOf, answersOf, changes, cleanUp, needsBackend, nothingObserved, planOf } from './plan.ts';
 import { hasOldLibraries, isProxy, programIdentity, proxyPids, signalProxies, startProxy } from './process.ts';
+import { RequestRecorder } from './recorder.ts';
 import { digest } from './rules.ts';
 import { type ProxyInfo, ProxySocket } from './socket.ts';
 
@@ -31,6 +33,8 @@ export interface ProxyOptions {
   readonly log: Log;
   /** Requests a full sync. */
   readonly again: () => void;
+  /** Absent: requests stay in HAProxy's memory. */
+  readonly pastFolder?: PastFolder | undefined;
   /** For tests. */
   readonly program?: string;
   readonly setup?: Partial<ProxySetup>;
@@ -58,6 +62,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   readonly #program: string;
   readonly #backoff = new Backoff({ firstMs: 1_000, maxMs: 60_000 });
   readonly #busy: BusyTasks;
+  readonly #recorder: RequestRecorder | undefined;
   #leftovers: Leftovers;
   #socket: ProxySocket | undefined;
   #pid: number | undefined;
@@ -76,6 +81,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   constructor(options: ProxyOptions) {
     this.#options = options;
     this.#program = options.program ?? 'haproxy';
+    this.#recorder = options.pastFolder && new RequestRecorder(options.pastFolder);
     this.#busy = new BusyTasks(options.clock);
     this.#leftovers = new Leftovers(options.clock);
   }
@@ -128,8 +134,9 @@ export class ProxyPart implements DriverPart, RouteProxy {
 
   async log(query: RouteLogQuery): Promise<RouteLog> {
     const ring: LogRing = query.status?.startsWith('5') ? 'failures' : 'requests';
+    const stored = query.after === undefined ? await this.#recorder?.files.search(query) : undefined;
     const lines = this.#pid === undefined ? undefined : await this.#socket?.ask(`show events ${ring}`);
-    return logOf(lines ?? '', query);
+    return logOf(lines ?? '', query, stored);
   }
 
   busyTasks(): readonly string[] {
@@ -143,6 +150,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   async close(): Promise<void> {
     this.#unwatch();
     await this.#finishEnding();
+    await this.#recorder?.stop();
   }
 
   async destroy(): Promise<void> {
@@ -247,6 +255,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     this.#cancelWatch ??= clock.timer(watchEveryMs, () => {
       this.#cancelWatch = undefined;
       this.#watch(socket);
+      this.#recorder?.keepUp(socket, this.#pid);
       void isDue().then((due) => due && this.#cancelWatch !== undefined && again());
     });
   }
@@ -269,6 +278,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
 
   #unwatch(): void {
     this.#busy.stop();
+    void this.#recorder?.stop();
     this.#cancelWatch?.();
     this.#cancelWatch = undefined;
   }

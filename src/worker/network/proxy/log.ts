@@ -29,21 +29,52 @@ const reasons: Readonly<Record<string, string>> = {
 /** As in nginx. HAProxy logs -1 or 400, and sends neither to anybody. */
 const clientLeftStatus = 499;
 
-/** A line's first word, `PID.NUMBER`, is the cursor. */
-export function logOf(ring: string, query: RouteLogQuery): RouteLog {
-  const lines = ring.split('\n').filter((line) => /^\d+\.\d+ /.test(line));
+/** `id` is the first word of its line: `PID.NUMBER`. */
+export type NumberedRequest = LoggedRequest & { readonly id: string };
+
+/** What the files have for a query. */
+export interface StoredRequests extends Pick<RouteLog, 'isUnfinished'> {
+  readonly requests: readonly NumberedRequest[];
+  readonly wholeSince: number;
+}
+
+const isRequestLine = (line: string): boolean => /^\d+\.\d+ /.test(line);
+
+/** Answers a query from a ring, and from files that were read before it. An id is the cursor. */
+export function logOf(ring: string, query: RouteLogQuery, stored?: StoredRequests): RouteLog {
+  const lines = ring.split('\n').filter(isRequestLine);
   const { after = '' } = query;
   const seen = lines.findLastIndex((line) => line.startsWith(`${after} `));
-  const requests = lines
-    .slice(seen + 1)
-    .flatMap(requestOf)
-    .filter((request) => matchesQuery(request, query));
+  const recent = lines.slice(seen + 1).flatMap(parseRequest);
+  const all = [...(stored?.requests ?? []), ...recent.filter((request) => matchesQuery(request, query))];
+  const distinct = new Map(all.map(({ id, ...request }) => [`${id} ${request.at}`, request]));
+  const requests = [...distinct.values()].sort((a, b) => getEnd(a) - getEnd(b));
+  const leftOut = requests.at(-loggedRequestsMax - 1);
   const isOverrun = seen < 0 && lines[0]?.split('.')[0] === after.split('.')[0];
-  return {
-    requests: requests.slice(-loggedRequestsMax),
-    cursor: lines.at(-1)?.split(' ')[0] ?? '',
-    hasGap: query.after !== undefined && (isOverrun || requests.length > loggedRequestsMax),
-  };
+  const log = { requests: requests.slice(-loggedRequestsMax), cursor: lines.at(-1)?.split(' ')[0] ?? '' };
+  if (query.after !== undefined) return { ...log, hasGap: isOverrun || leftOut !== undefined };
+  return defined({
+    ...log,
+    hasGap: false,
+    wholeSince:
+      stored && Math.min(stored.wholeSince, recent[0] === undefined || hasDropped(ring) ? Infinity : getEnd(recent[0])),
+    cutAt: leftOut && getEnd(leftOut) + 1,
+    isUnfinished: stored?.isUnfinished,
+  });
+}
+
+/** Tells whether HAProxy says in these lines that it has dropped some, rather than wait. */
+export function hasDropped(lines: string): boolean {
+  return / events? dropped$/m.test(lines);
+}
+
+export function getEnd({ at, durationMs }: LoggedRequest): number {
+  return at + durationMs;
+}
+
+export function parseRequest(line: string): NumberedRequest | [] {
+  const request = isRequestLine(line) ? requestOf(line) : [];
+  return Array.isArray(request) ? [] : Object.assign(request, { id: line.slice(0, line.indexOf(' ')) });
 }
 
 function requestOf(line: string): LoggedRequest | [] {

@@ -1,0 +1,136 @@
+/** A proxy's requests among the past logs: one line of JSON each, in files `GROUP.FIRST_END`. */
+import { open } from 'node:fs/promises';
+import { deadline } from '../../../lib/clock.ts';
+import { ClusterError } from '../../../lib/errors.ts';
+import {
+  getReadLimitMs,
+  type LoggedRequest,
+  loggedRequestsMax,
+  matchesQuery,
+  type RouteLogQuery,
+} from '../../../model/route-log.ts';
+import { checkLoggedRequest } from '../../../rpc/codec.ts';
+import { readBackwards } from '../../logs/cursor.ts';
+import { requestGroups } from '../../logs/past/budget.ts';
+import type { PastFolder } from '../../logs/past/folder.ts';
+import { isMissing } from '../../system/files.ts';
+import { getEnd, type NumberedRequest, type StoredRequests } from './log.ts';
+
+const { failed, slow, ordinary } = requestGroups;
+const slowFromMs = 1_000;
+/** Files are deleted whole, so each spans only a small part of the budget and of the retention. */
+const fileMax = { bytes: 4 * 1024 * 1024, ms: 3600_000, share: 1 / 16 };
+/** For each group, while the disk is slow. Further requests are dropped. */
+const waitingCharsMax = 8 * 1024 * 1024;
+/** By how much a request may be stored out of its order, or after its end. */
+export const disorderMs = 60_000;
+
+interface Lines {
+  readonly firstEnd: number;
+  text: string;
+}
+
+/** An answer that the task has cut keeps its status, and lies with the slow ones. */
+export function chooseGroup({ status, durationMs, reason, taskId }: LoggedRequest): string {
+  if (status >= 500) return failed;
+  const isCut = status < 400 && reason !== undefined && taskId !== undefined;
+  return durationMs >= slowFromMs || isCut ? slow : ordinary;
+}
+
+export class RequestFiles {
+  readonly #folder: PastFolder;
+  /** These two are by group. */
+  readonly #waiting = new Map<string, Lines>();
+  readonly #current = new Map<string, { readonly firstEnd: number; readonly bytes: number }>();
+  #writing: Promise<void> | undefined;
+
+  constructor(folder: PastFolder) {
+    this.#folder = folder;
+  }
+
+  add(group: string, request: NumberedRequest): void {
+    const lines = this.#waiting.get(group) ?? { firstEnd: getEnd(request), text: '' };
+    this.#waiting.set(group, lines);
+    if (lines.text.length < waitingCharsMax) lines.text += `${JSON.stringify(request)}\n`;
+    else this.#folder.noteLoss(group, getEnd(request));
+  }
+
+  /** Writes what waits, unless a write is under way. It never throws. */
+  flush(): Promise<void> {
+    this.#writing ??= this.#write().finally(() => {
+      this.#writing = undefined;
+    });
+    return this.#writing;
+  }
+
+  /** Finds the newest requests that match, and one more than fit into an answer. It never throws. */
+  async search(query: RouteLogQuery): Promise<StoredRequests> {
+    const folder = this.#folder;
+    const groups = listGroupsFor(query);
+    const requests: NumberedRequest[] = [];
+    const late = new AbortController();
+    const read = async (): Promise<void> => {
+      await this.flush();
+      for (const group of groups) {
+        const enough = requests.length + loggedRequestsMax;
+        for await (const texts of this.#readGroup(group, query))
+          if (late.signal.aborted || requests.push(...selectRequests(texts, query)) > enough) break;
+      }
+    };
+    const createError = (): Error => new ClusterError('deadline', 'reading requests');
+    await deadline(folder.clock, getReadLimitMs(query), read(), createError).catch(() => late.abort());
+    const wholeSince = Math.max(...groups.map((group) => folder.getWholeSince(group)));
+    return { requests, wholeSince, ...(late.signal.aborted && { isUnfinished: true }) };
+  }
+
+  async #write(): Promise<void> {
+    const { budgetBytes, retentionMs } = this.#folder;
+    const bytesMax = Math.min(fileMax.bytes, budgetBytes * fileMax.share);
+    const msMax = Math.min(fileMax.ms, retentionMs * fileMax.share);
+    for (const [group, lines] of [...this.#waiting]) {
+      this.#waiting.delete(group);
+      const last = this.#current.get(group);
+      const hasRoom = last !== undefined && last.bytes < bytesMax && lines.firstEnd - last.firstEnd < msMax;
+      const { firstEnd, bytes } = hasRoom ? last : { firstEnd: lines.firstEnd, bytes: 0 };
+      // After a restart, the same first request may lead to a file whose last line is torn.
+      const text = hasRoom ? lines.text : `\n${lines.text}`;
+      this.#current.set(group, { firstEnd, bytes: bytes + lines.text.length });
+      if (!(await this.#folder.append(`${group}.${firstEnd}`, text))) this.#current.delete(group);
+    }
+  }
+
+  async *#readGroup(group: string, { since = 0, until = Infinity }: RouteLogQuery): AsyncIterable<readonly string[]> {
+    for (const { name, addedAt, writtenAt } of this.#folder.list(group).toReversed()) {
+      // In the other groups, a request may have begun long before its file.
+      if (writtenAt + disorderMs < since || (group === ordinary && addedAt - disorderMs > until)) continue;
+      const file = await open(this.#folder.getPath(name)).catch((error: unknown) => {
+        if (!isMissing(error)) throw error;
+      });
+      if (file === undefined) continue;
+      try {
+        for await (const { texts } of readBackwards(file.fd)) yield texts;
+      } finally {
+        await file.close();
+      }
+    }
+  }
+}
+
+function listGroupsFor({ status, slowerThanMs = 0 }: RouteLogQuery): readonly string[] {
+  if (status?.startsWith('5')) return [failed];
+  return [...(status === undefined ? [failed] : []), slow, ...(slowerThanMs < slowFromMs ? [ordinary] : [])];
+}
+
+function selectRequests(texts: readonly string[], query: RouteLogQuery): readonly NumberedRequest[] {
+  // Looking for these words is much cheaper than parsing.
+  const words = [`"status":${query.status?.replace('xx', '') ?? ''}`, query.host?.replace('*', '') ?? ''];
+  return texts.flatMap((text) => {
+    if (!words.every((word) => text.includes(word))) return [];
+    try {
+      const request = JSON.parse(text) as NumberedRequest;
+      return matchesQuery(request, query) ? checkLoggedRequest(request) : [];
+    } catch {
+      return []; // torn by a power cut
+    }
+  });
+}
