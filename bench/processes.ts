@@ -1,11 +1,28 @@
 /** What processes have used, from /proc. A process that ends meanwhile counts as nothing. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 const tickMs = 10;
 
 /** Processor time of a process and of everything that it has started, running or ended. */
 export function totalMs(pid: number | undefined): number {
   return sum(withDescendants((one) => one === pid).map((one) => ownMs(one) + statusOf(one).endedChildrenMs));
+}
+
+/**
+ * Sums the processor time of the processes that name this folder, and of all that they have
+ * started, except for what still runs in containers.
+ */
+export function measureHostsMs(dir: string): number {
+  const pids = withDescendants((one) => read(`/proc/${one}/cmdline`).includes(dir)).filter(isOutsideContainers);
+  return sum(pids.map((one) => ownMs(one) + statusOf(one).endedChildrenMs));
+}
+
+function isOutsideContainers(pid: number): boolean {
+  try {
+    return readlinkSync(`/proc/${pid}/ns/pid`) === readlinkSync('/proc/self/ns/pid');
+  } catch {
+    return false;
+  }
 }
 
 /** Returns how long `work` takes, and the processor time of these processes alone meanwhile. */

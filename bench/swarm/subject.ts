@@ -24,6 +24,8 @@ export interface Ground {
   readonly orchestrator: Orchestrator;
   /** By digest, as Docker's client pins it: by tag, Swarm would ask the registry for every task. */
   readonly image: string;
+  /** The command of this side's own client. */
+  readonly client: readonly string[];
 }
 
 export interface Setting {
@@ -56,8 +58,10 @@ export class Subject {
   readonly name: string;
   readonly #image: string;
   readonly #hosts: Hosts;
+  readonly #client: readonly string[];
 
-  private constructor(name: string, image: string, hosts: Hosts) {
+  private constructor(name: string, image: string, hosts: Hosts, client: readonly string[]) {
+    this.#client = client;
     this.name = name;
     this.#image = image;
     this.#hosts = hosts;
@@ -82,7 +86,7 @@ export class Subject {
       await form(hosts.hosts, isEncrypted);
       const { Version } = await get<ApiVersion>(hosts.host(1), '/version');
       const name = orchestrator === 'swarm' ? `Docker Swarm ${Version?.replace(/\+.*/, '')}` : 'tscluster';
-      return new Subject(name, image, hosts);
+      return new Subject(name, image, hosts, orchestrator === 'swarm' ? ['docker'] : command);
     } catch (error) {
       const logs = hosts.hosts.map((host) => `-- last lines of ${host.name}'s daemon\n${host.logTail()}`);
       await clearHosts();
@@ -101,7 +105,7 @@ export class Subject {
       const tasks = await get<ApiTask[]>(leader, '/tasks');
       const orchestrator = this.name === 'tscluster' ? 'tscluster' : 'swarm';
       return tasks.length === 0
-        ? { leader, follower, orchestrator, hosts: this.#hosts, image: this.#image }
+        ? { leader, follower, orchestrator, hosts: this.#hosts, image: this.#image, client: this.#client }
         : undefined;
     });
   }

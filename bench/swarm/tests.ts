@@ -8,12 +8,13 @@ import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/i
 import { execute, type Host, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { hostMemoryMb, peakMb, sum, totalMs } from '../processes.ts';
+import { checkHealth, floodLog, logSteadily, pipeThroughExec, readFullLog } from './all-day.ts';
 import { deploy } from './deploy.ts';
 import { containerdAlone, syncRate } from './limits.ts';
 import { buildAndDeploy, largeImage } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
-import { routeRate, routeUpdates } from './routes.ts';
+import { compareRequestFiles, routeRate, routeUpdates } from './routes.ts';
 import { addressOf, type Ground } from './subject.ts';
 import { distantMove, moveDowntime, volumeMove } from './volume-move.ts';
 
@@ -31,11 +32,17 @@ export const tests: Readonly<Record<string, Test>> = {
   'update 6': (ground) => update(ground, 6),
   deploy,
   exec,
+  steady: logSteadily,
+  logs: readFullLog,
+  bulk: pipeThroughExec,
+  health: checkHealth,
+  flood: floodLog,
   rebalance,
   move: volumeMove,
   distant: distantMove,
   downtime: moveDowntime,
   'route rate': routeRate,
+  'route files': compareRequestFiles,
   'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
@@ -51,6 +58,7 @@ export const tests: Readonly<Record<string, Test>> = {
 /** Rows that belong together, by the names of their tests or the first words of those. */
 export const groups: Readonly<Record<string, readonly string[]>> = {
   tasks: ['create', 'crun', 'update', 'exec'],
+  'all-day': ['steady', 'logs', 'bulk', 'health', 'flood', 'route files'],
   deploys: ['deploy', 'image'],
   failures: ['failover', 'leader', 'rebalance'],
   routes: ['route'],
