@@ -43,7 +43,7 @@ describe.skipIf(lacksPostgres)('the past', () => {
     await deploy(0);
     await product.awaitOpening([address]);
     [{ id: taskId }] = await running(hosts.host(1), 'shop_api');
-    const since = new Date().toISOString();
+    const since = new Date(Date.now() - 1_000).toISOString();
     expect((await askShop(address, '/api/error')).status).toBe(500);
     expect((await askShop(address, '/api/slow')).status).toBe(200);
     await expect.poll(async () => (await cli('service logs shop_api')).stderr).toContain('the basket is broken');

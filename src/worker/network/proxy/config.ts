@@ -190,7 +190,7 @@ function routers({ dir, silenceMs }: ProxySetup): string {
   option log-separate-errors
   log ring@requests len 2048 format raw local0
   log ring@failures len 2048 format raw local0 err
-  log-format "%pid.%rt %f %Ts%ms %Ta %ST %ts %s %[var(txn.client)] %[var(txn.host)] %HM %HPO"
+  log-format "%pid.%rt %f %Ts%ms+%Ti %Ta %ST %ts %s %[var(txn.client)] %[var(txn.host)] %HM %HPO"
   acl asks_up path /.tscluster/up
   http-request set-log-level silent if asks_up
   http-request return status 200 content-type text/plain string "up\n" if asks_up { nbsrv(${probeBackend}) gt 0 }

@@ -11,3 +11,11 @@ test.each([
   const [request] = logOf(`1.1 last 1000 5 ${end} 192.0.2.1 a.test POST /upload`, {}).requests;
   expect([request.status, request.reason]).toEqual([status, reason]);
 });
+
+test.each([
+  ['1000+900', 1_900],
+  ['1000+-1', 1_000],
+  ['1000', 1_000],
+])('a request begins after the idle time of its connection: %s', (time, at) => {
+  expect(logOf(`1.1 first ${time} 5 200 -- t1:80 192.0.2.1 a.test GET /`, {}).requests).toMatchObject([{ at }]);
+});

@@ -78,13 +78,15 @@ export function parseRequest(line: string): NumberedRequest | [] {
 }
 
 function requestOf(line: string): LoggedRequest | [] {
-  const [, router, at, ms, code, state = '', server = '', client = '', host = '', method = '', path = ''] =
+  const [, router, at = '', ms, code, state = '', server = '', client = '', host = '', method = '', path = ''] =
     line.split(' ');
   // The client got the answer of the second try, which has a line of its own.
   if (router === 'first' && code === '502' && state.endsWith('H')) return [];
   const taskId = server.includes(':') ? server.split(':')[0] : undefined;
+  // On a kept connection, HAProxy's date is the end of the request before.
+  const [date, idleMs = 0] = at.split('+');
   return defined({
-    at: Number(at),
+    at: Number(date) + Math.max(0, Number(idleMs)),
     durationMs: Math.max(0, Number(ms)),
     status: statusOf(state, Number(code)),
     client,
