@@ -51,7 +51,7 @@ export class Outcome {
   readonly target: Target;
   /** Undefined while it is open. */
   verdict: 'done' | { readonly failure: string } | undefined;
-  /** The cluster has given the change up. A time-out is no such failure, nor is another's change. */
+  /** The cluster has given the change up. Neither a time-out nor another's change counts. */
   hasFailedForGood = false;
   service: ApiService | undefined;
   progress: Progress | undefined;
