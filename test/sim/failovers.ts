@@ -195,8 +195,8 @@ export class Failovers {
     if (service?.specVersion !== old.specVersion || service.jobStatus !== undefined) return;
     const mayOverlap = old.spec.ContainerSpec.Mounts === undefined && !('tscluster.exclusive' in service.spec.Labels);
     if (!mayOverlap || !this.#wasReady(old.nodeId, since) || old.status.state !== TaskState.running) return;
-    // An update that starts first still has the task before it.
-    if (this.#slotOf(old).some((task) => task.id === old.replaces && runs(task))) return;
+    // An update that starts first still has the task before it, or its stand-in.
+    if (this.#slotOf(old).some((task) => (task.id === old.replaces || task.isStandIn) && runs(task))) return;
     const next = this.#slotOf(old).filter(({ meta }) => meta.createdAt >= since);
     if (next.length > 0 && next.every(({ runningSince }) => runningSince === undefined))
       this.#world.fail(`${old.id} leaves ${old.nodeId} before its successor runs`);

@@ -179,6 +179,17 @@ describe('a task that serves stays until its successor listens', () => {
     expect(harm(site)).toEqual(unharmed);
   });
 
+  test('also a new task in its monitor period, if the old one refuses', async () => {
+    const site = await openSite('good', { update_config: { ...startFirst, monitor: '10s' } });
+    await site.begin('deaf', 9_000, { deploy: { update_config: {} } });
+    await site.run.set(site.containers[0].host.name, 'pause');
+    await site.begin('late', 9_000);
+    site.downMs = 0;
+    await site.run.set(site.containers.find(({ listens }) => listens).host.name, 'drain');
+    await site.reach('completed', 'late');
+    expect(site.downMs).toBe(0);
+  });
+
   test('also if it opens its port only after the update has begun', async () => {
     const site = await openSite('deaf:1', { update_config: { ...startFirst, monitor: '8s' } });
     await site.begin('slow', 18_000);

@@ -182,8 +182,12 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
   const node = nodeOf(fresh.nodeId);
   // The old task still serves, so the new one is tried again beside it.
   if (isTerminal(fresh.status.state)) return retryEnded(pair, context);
-  // The fault is its node's, and costs no attempt.
-  if (isLost(fresh, node) || leavingSince(fresh) !== undefined) return retryElsewhere(pair, context);
+  if (isLost(fresh, node) || leavingSince(fresh) !== undefined) {
+    // It alone serves, so it takes over first, and then leaves as any task does.
+    if (isServing(fresh) && !isServing(old)) return { actions: [stop(old, context)] };
+    // The fault is its node's, and costs no attempt.
+    return retryElsewhere(pair, context);
+  }
   // The restart delay of an earlier attempt has not passed.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
   // The outage is shortest once the image is pulled and the container made.
