@@ -198,7 +198,9 @@ export interface Revision extends StoreObject {
   /** How far its update had come when it was replaced. */
   readonly outcome?: 'applied' | 'updating' | 'overtaken' | 'paused' | 'rolled back';
   readonly trial?: Trial;
-  /** With `trial`: the revision that its own rollback would have gone to. Absent: the one before. */
+  /**
+   * With `trial`: the revision that its own rollback would have gone to. Absent: the one before.
+   */
   readonly follows?: number;
   /** The names of its networks by id, because they may be removed. */
   readonly networks?: Readonly<Record<string, string>>;

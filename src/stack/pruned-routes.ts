@@ -6,7 +6,9 @@ import type { ServiceSpec } from '../model/spec.ts';
 import type { Notice } from './notices.ts';
 import type { Operation } from './operations.ts';
 
-/** Names each route that passes from a pruned service to a new one, and the way without an outage. */
+/**
+ * Names each route that passes from a pruned service to a new one, and the way without an outage.
+ */
 export function warnOfPrunedRoutes(operations: readonly Operation[]): readonly Notice[] {
   const services = operations.filter((one) => one.kind === 'service').filter(({ isInterim }) => !isInterim);
   const pruned = services.flatMap(({ action, existing }) => (action === 'removed' && existing?.Spec) || []);

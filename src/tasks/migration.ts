@@ -103,7 +103,9 @@ function findWaitForJob(view: ClusterView, job: Service, dependant: Service, spe
   return completion === 'failed' ? never('has failed') : { text, hasFailed: false };
 }
 
-/** Whether it is a migration that must not run: its release was taken back, and nothing needs it. */
+/**
+ * Whether it is a migration that must not run: its release was taken back, and nothing needs it.
+ */
 export function isSetAside(view: ClusterView, job: Service): boolean {
   const record = findTakenBack(job);
   if (record === undefined || completionOf(view, job) === 'succeeded') return false;

@@ -1,6 +1,7 @@
 /**
  * The record that a revision's tasks were tried, and that none served through the monitor period.
- * A rollback skips such revisions. An update opens the record, and a task that serves ends it. Pure.
+ * A rollback skips such revisions. An update opens the record, and a task that serves ends it.
+ * Pure.
  */
 import { defined } from '../lib/defined.ts';
 import { effectiveUpdateConfig } from '../model/defaults.ts';

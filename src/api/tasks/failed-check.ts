@@ -9,7 +9,9 @@ import { type ApiContext, freshView } from '../context.ts';
 /** Replicas mostly fail alike, and each costs a question to its node. */
 const askedMax = 3;
 
-/** Gives a task that starts slowly, or was stopped for that, its last failed check as its output. */
+/**
+ * Gives a task that starts slowly, or was stopped for that, its last failed check as its output.
+ */
 export async function addFailedCheck(context: ApiContext, task: Task): Promise<Task> {
   if (!isSlowToStart(task, context.clock.now())) return task;
   const last = (await healthLogOf(context, task))?.results.at(-1);

@@ -12,7 +12,10 @@ const listenMs = 10_000;
 export class ClosedPorts {
   /** By task: since when it runs with a closed port. */
   readonly #since = new Map<string, number>();
-  /** The tasks and causes that have been said. A program may begin to listen in the wrong place later. */
+  /**
+   * The tasks and causes that have been said. A program may begin to listen in the wrong place
+   * later.
+   */
   readonly #said = new Set<string>();
 
   /** Returns the lines that are due and new. `subject` is what waits for these tasks. */

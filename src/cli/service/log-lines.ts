@@ -13,7 +13,9 @@ export interface Target {
 interface LineQuery extends LogOptions {
   /** With this and `since`, dropped tasks are read too. It hears what is missing. */
   readonly warn?: (text: string) => void;
-  /** Takes a terminal's bytes where they have no frames, so that times cannot be taken out again. */
+  /**
+   * Takes a terminal's bytes where they have no frames, so that times cannot be taken out again.
+   */
   readonly printVerbatim?: ((bytes: Buffer) => Promise<void>) | undefined;
 }
 

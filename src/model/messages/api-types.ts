@@ -47,7 +47,9 @@ export interface ApiService extends ApiObject {
     readonly Outcome?: ServiceOutcome;
     /** A tscluster extension: its part of the list of problems. Absent: it has none. */
     readonly Problems?: readonly Problem[];
-    /** A tscluster extension: the new spec waits for a migration, or for a change of `Dependency`. */
+    /**
+     * A tscluster extension: the new spec waits for a migration, or for a change of `Dependency`.
+     */
     readonly Held?: { readonly Message: string; readonly HasFailed: boolean; readonly Dependency?: string };
     /** A tscluster extension: a migration that does not run, since its release was taken back. */
     readonly IsSetAside?: true;

@@ -25,7 +25,9 @@ export function parseListeners(table: string): readonly Listener[] {
   return [...found.values()].filter(({ address }) => address !== clusterResolver);
 }
 
-/** Decodes words of 32 bits in the host's byte order. Java binds IPv4 addresses in their IPv6 form. */
+/**
+ * Decodes words of 32 bits in the host's byte order. Java binds IPv4 addresses in their IPv6 form.
+ */
 function decodeAddress(words: string): string {
   const { buffer } = Uint32Array.from(words.match(/.{8}/g) ?? [], (word) => Number.parseInt(word, 16));
   const digits = Buffer.from(buffer)

@@ -96,7 +96,9 @@ function wasCreatedByUpdate({ old, fresh }: Pair): boolean {
   return fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
 }
 
-/** Whether the new task serves wherever the old one does. An update also has to prove its release. */
+/**
+ * Whether the new task serves wherever the old one does. An update also has to prove its release.
+ */
 function mayTakeOver(pair: Pair, { nodeOf }: SlotContext): boolean {
   const { old, fresh } = pair;
   const node = nodeOf(fresh.nodeId);

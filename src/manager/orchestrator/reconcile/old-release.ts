@@ -13,7 +13,9 @@ import { replace } from './succession.ts';
 
 type Nodes = Pick<SlotContext, 'nodeOf'>;
 
-/** Lists the wanted tasks of earlier releases, if a start-first update has put `fresh` beside them. */
+/**
+ * Lists the wanted tasks of earlier releases, if a start-first update has put `fresh` beside them.
+ */
 export function listOldTasks(fresh: Task, kept: readonly Task[]): readonly Task[] {
   const { handover, updateBegunAt, moveBegunAt, specVersion } = fresh;
   if (handover !== 'start-first' || updateBegunAt === undefined || moveBegunAt !== undefined) return [];

@@ -63,7 +63,9 @@ export class RequestFiles {
     return this.#writing;
   }
 
-  /** Finds the newest requests that match, and one more than fit into an answer. It never throws. */
+  /**
+   * Finds the newest requests that match, and one more than fit into an answer. It never throws.
+   */
   async search(query: RouteLogQuery): Promise<StoredRequests> {
     const folder = this.#folder;
     const groups = listGroupsFor(query);
