@@ -12,8 +12,8 @@ export const protobufPackage = "containerd.types";
 export const protobufFileName = "containerd/types.proto";
 
 /**
- * Field tables of containerd's public gRPC API, written by hand: only what the worker uses. Numbers
- * never change upstream; the same set serves containerd 1.6 to 2.x.
+ * Field tables of containerd's public gRPC API, written by hand: only what the worker uses. Numbers never change upstream;
+ * the same set serves containerd 1.6 to 2.x.
  */
 
 export interface Mount {
