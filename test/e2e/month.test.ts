@@ -66,6 +66,21 @@ describe.skipIf(lacksPrograms)('the first month', () => {
     expect(await countOrders('shop')).toBe('1000\n');
   });
 
+  test('the database accepts only its new password, and the application writes with it', async () => {
+    const logIn = (password: string) =>
+      laptop.run(`tscluster exec shop_db sh -c 'PGPASSWORD=${password} psql -U postgres -h $(hostname) -c ""'`);
+    const [before, proxies] = [read('db_password.txt'), [hosts.host(1).address]];
+    expect(await logIn(before)).toMatchObject({ code: 0 });
+    const during = await visitDuring(proxies, () => follow('databases', 'Change the password'));
+    const after = await visitDuring(proxies, async () => {
+      expect((await logIn(before)).stderr).toContain('password authentication failed');
+    });
+    expect(after.failed).toEqual([]);
+    expect(await product.findMissing([...during.acknowledged, ...after.acknowledged])).toEqual([]);
+    await product.query('delete from orders where release is not null');
+    expect(await countOrders('shop')).toBe('1000\n');
+  });
+
   test('the repository accepts only its new password', async () => {
     const [add, update, remove] = blocksIn('docs/backup.md', 'Change the password');
     const listKeys = () => laptop.run('set -a; . ./old.env; restic key list --json');
