@@ -14,11 +14,21 @@ x-one-on-each-host: &one-on-each-host
 # help with that, so it comes only after an hour of failures, or two for a new task.
 x-patient: &patient { interval: 10s, retries: 360, start_period: 1h, start_interval: 2s }
 
+# A dead host's connections end, and its locks with them: idle ones after 10 seconds, and others after 13. In that order,
+# no lock passes from one dead session to the next. A TCP user time-out would also cut clients that read slowly.
+x-find-dead-peers: &find-dead-peers
+  net.ipv4.tcp_keepalive_time: 3
+  net.ipv4.tcp_keepalive_intvl: 1
+  net.ipv4.tcp_keepalive_probes: 7
+  net.ipv4.tcp_retries2: 5
+
 services:
   # Applications connect to this proxy. It is the only service on their network.
   primary:
     <<: *common
     command: haproxy -f /haproxy.cfg
+    environment: { MEMBERS_NETWORK: "${COMPOSE_PROJECT_NAME:?}_private" }
+    sysctls: *find-dead-peers
     healthcheck: { <<: *patient, test: "curl -fsS http://127.0.0.1:8404/" }
     x-progress-deadline: 2h
     networks: [private, clients]
@@ -31,13 +41,15 @@ services:
     <<: *common
     command: python3 /start-pg.py
     hostname: "pg-{{.Task.Slot}}"
-    environment: { PATRONICTL_CONFIG_FILE: /patroni.yml }
+    environment: { PATRONICTL_CONFIG_FILE: /patroni.yml, PGPASSFILE: /dev/shm/passwords }
+    sysctls: *find-dead-peers
     healthcheck:
       <<: *patient
       test: >-
         curl -fs -X OPTIONS http://127.0.0.1:8008/primary ||
         { curl -fsS -X OPTIONS 'http://127.0.0.1:8008/replica?lag=16MB' &&
-        curl -sS http://127.0.0.1:8008/patroni | grep '"replication_state": "streaming"'; }
+        curl -sS http://127.0.0.1:8008/patroni | grep '"replication_state": "streaming"'; } ||
+        { echo 'this member neither leads nor keeps up with a primary'; exit 1; }
     x-progress-deadline: 2h
     stop_grace_period: 1m
     shm_size: 256m
@@ -69,7 +81,7 @@ services:
     x-schedule-timeout: 12h
     secrets: [admin_password]
     volumes: ["archive:/data"]
-    configs: [backup.sh]
+    configs: [backup.sh, dump-archive.sh]
 
   # Hands that copy back if all members are empty.
   archive:
@@ -89,6 +101,7 @@ volumes:
 
 configs:
   backup.sh: { file: backup.sh }
+  dump-archive.sh: { file: dump-archive.sh }
   haproxy.cfg: { file: haproxy.cfg }
   patroni.yml: { file: patroni.yml }
   start-etcd.py: { file: start-etcd.py }

@@ -5,15 +5,16 @@ etcd3:
 restapi:
   listen: 0.0.0.0:8008
 
-# Only a new database reads this part. Change it later with `patronictl edit-config`.
+# Only a new database reads this part. It then lives in etcd: see "Change a setting" in README.md.
 bootstrap:
   dcs:
     ttl: 20 # the least that Patroni allows; at least loop_wait + 2 * retry_timeout
     loop_wait: 2
     retry_timeout: 9
-    synchronous_mode: true
+    # A commit waits for either replica, and the one that is ahead follows a dead primary.
+    synchronous_mode: quorum
     synchronous_mode_strict: true
-    # The synchronous replica has every commit, however far an unfinished bulk load is ahead of it.
+    # That replica has every commit, however far an unfinished bulk load is ahead of it.
     maximum_lag_on_failover: 1099511627776
     # The primary goes on without etcd while it reaches all other members.
     failsafe_mode: true
@@ -41,5 +42,7 @@ postgresql:
     shared_buffers: 128MB
     jit: "off"
     max_slot_wal_keep_size: 2GB
+    # A long query of a dead client would keep its locks.
+    client_connection_check_interval: 2s
     # After a failover, commits wait until the remaining replica has reconnected.
     wal_retrieve_retry_interval: 1s

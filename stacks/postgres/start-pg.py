@@ -19,6 +19,7 @@ config = yaml.safe_load(Path("/patroni.yml").read_text())
 data = Path(config["postgresql"]["data_dir"])
 draft = data.with_name("draft")
 archive = "http://archive:8080/latest"
+secrets = {"postgres": "admin_password", "app": "db_password"}
 
 
 def read_secret(secret):
@@ -44,20 +45,36 @@ def has_archived_copy():
 
 
 def run_sql(*statements):
-    settings = ["--exit_on_error=on", "--synchronous_commit=local", "--log_min_error_statement=panic"]
+    hide_passwords = ["--log_min_error_statement=panic", "--log_error_verbosity=terse"]
+    settings = ["--exit_on_error=on", "--synchronous_commit=local", *hide_passwords]
     script = "".join(f"{statement};\n\n" for statement in statements)
     command = ["postgres", "--single", "-j", "-D", draft, *settings, "postgres"]
     subprocess.run(command, input=script, text=True, stdout=subprocess.DEVNULL, check=True)
 
 
-def quote_secret(secret):
-    return "'" + read_secret(secret).replace("'", "''") + "'"
+def quote(text):
+    return "'" + text.replace("'", "''") + "'"
+
+
+def set_passwords():
+    """An archived copy has the passwords of its day, and its owner may have dropped the user app."""
+    changes = (f"ALTER USER {user} PASSWORD {quote(read_secret(secret))}" for user, secret in secrets.items())
+    run_sql(*("DO " + quote(f"BEGIN {change}; EXCEPTION WHEN undefined_object THEN END") for change in changes))
+
+
+def write_password_file():
+    """Lets psql and pg_restore reach the primary from this container while their input is a file."""
+    with open(os.environ["PGPASSFILE"], "w") as file:
+        for user, secret in secrets.items():
+            password = read_secret(secret).replace("\\", "\\\\").replace(":", "\\:")
+            print(f"primary:*:*:{user}:{password}", file=file)
 
 
 def create():
     print("creating an empty database")
-    subprocess.run(["initdb", "--data-checksums", "--auth=reject", "--no-instructions", "--no-sync", draft], check=True)
-    run_sql(f"CREATE USER app PASSWORD {quote_secret('db_password')}", "CREATE DATABASE app OWNER app")
+    options = ["--locale=en_US.utf8", "--data-checksums", "--auth=reject", "--no-instructions", "--no-sync"]
+    subprocess.run(["initdb", *options, draft], check=True)
+    run_sql("CREATE USER app", "CREATE DATABASE app OWNER app")
 
 
 def restore():
@@ -70,7 +87,7 @@ def build(fill):
     """The folder gets its name last, so a start that is cut off begins again."""
     draft.mkdir(mode=0o700)
     fill()
-    run_sql(f"ALTER USER postgres PASSWORD {quote_secret('admin_password')}")
+    set_passwords()
     subprocess.run(["sync", "-f", draft], check=True)
     draft.rename(data)
     subprocess.run(["sync", data.parent], check=True)
@@ -112,6 +129,7 @@ def start_patroni():
 
 
 os.umask(0o077)
+write_password_file()
 remove_unfinished_copies()
 if name == "pg-1" and not data.exists():
     build_if_all_are_empty()

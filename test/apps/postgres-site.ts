@@ -1,10 +1,12 @@
 /**
  * `stacks/postgres` as its page sets it up: a laptop that knows all managers, and an application of
- * another stack, to which a client writes through the floating address.
+ * another stack, to which a client writes through the floating address. Workers on every host
+ * use the database directly.
  */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
+import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
@@ -18,10 +20,10 @@ import { SshHosts } from '../e2e/ssh-hosts.ts';
 import { commandsOf, missingLines } from '../support/markdown.ts';
 import { audit, type Entry, Ledger } from './ledger.ts';
 import { Site, type SiteOptions } from './site.ts';
-import { folderOf, readStack } from './stacks.ts';
+import { folderOf, readStack, type StackName } from './stacks.ts';
+import { Workers } from './workers.ts';
 
 const page = 'stacks/postgres/README.md';
-const image = 'postgres/postgres';
 
 interface Member {
   readonly name: string;
@@ -33,18 +35,20 @@ interface Member {
 export class PostgresSite {
   site: Site;
   ledger: Ledger;
+  workers: Workers;
   #ssh: SshHosts;
+  #measuredSince = 0;
   /** The laptop's addresses, in their order. */
   #managers: readonly Host[] = [];
   #keepaliveds: ChildProcess[] = [];
 
   /** Sets everything up before the first test of the file. */
-  static run(options: SiteOptions): PostgresSite {
+  static run(options: SiteOptions, first: StackName = 'postgres'): PostgresSite {
     const postgres = new PostgresSite();
     const report = async () => console.error(await postgres.#describe());
     beforeAll(async () => {
-      postgres.site = await Site.up(options, ['postgres']);
-      await postgres.#setUp().catch((error) => report().then(() => Promise.reject(error)));
+      postgres.site = await Site.up(options, [...new Set([first, 'postgres'] as const)]);
+      await postgres.#setUp(first).catch((error) => report().then(() => Promise.reject(error)));
     });
     afterEach(({ task }) => (task.result?.state === 'fail' ? report() : undefined));
     afterAll(async () => {
@@ -54,21 +58,43 @@ export class PostgresSite {
     return postgres;
   }
 
-  async #setUp(): Promise<void> {
+  async #setUp(first: StackName): Promise<void> {
     this.#managers = this.site.reachable;
     this.#ssh = new SshHosts(this.site.hosts);
     await this.#ssh.start(this.#managers);
-    this.#writeProject();
-    const deployed = this.follow('Deploy it').then(() => this.deployApp('first'));
-    await Promise.all([deployed, this.putFirst(this.site.manager)]);
+    this.workers = new Workers(join(this.site.hosts.dir, 'journal'));
+    this.copyFolder(first);
+    this.#writeApps(`${first}/postgres`);
+    const deployed = first === 'postgres' ? this.follow('Deploy it') : this.deploy('postgres');
+    await Promise.all([deployed.then(() => this.deployApp('first')), this.putFirst(this.site.manager)]);
     await until('the table exists', () => this.#ask('POST'));
     this.ledger = new Ledger('row', (key, value) => this.#ask('PUT', `${key}/${value}`, 3_000));
+    await this.deploy('-c workers.yml workers');
   }
 
-  #writeProject(): void {
-    const stack = readStack('postgres');
-    for (const service of Object.values(stack.services)) service['image'] = image;
+  /** Copies a stack's folder to the laptop. The image was built from it before. */
+  copyFolder(name: StackName): void {
+    const stack = readStack(name);
+    for (const service of Object.values(stack.services)) service['image'] = `${name}/postgres`;
+    cpSync(folderOf(name), this.project, { recursive: true });
+    writeFiles(this.project, { 'compose.yaml': stringify(stack, { version: '1.1' }) });
+  }
+
+  readFile(name: string): string {
+    return readFileSync(join(this.project, name), 'utf8');
+  }
+
+  #writeApps(image: string): void {
     const app = parse(blocksIn(page, 'Connect an application')[0].text);
+    const worker = {
+      ...app.services.web,
+      image,
+      command: 'python3 /workers.py',
+      init: true,
+      environment: { ...app.services.web.environment, PGAPPNAME: '{{.Node.Hostname}}' },
+      volumes: [`${join(projectDir, 'test/apps/workers.py')}:/workers.py:ro`, `${this.workers.folder}:/journal`],
+      deploy: { mode: 'global' },
+    };
     Object.assign(app.services.web, {
       image,
       command: 'python3 /rows.py',
@@ -78,9 +104,8 @@ export class PostgresSite {
       'x-routes': [{ host: 'shop.internal', port: 8000, tls: 'internal' }],
       deploy: { replicas: 2, update_config: { parallelism: 2, order: 'start-first' } },
     });
-    cpSync(folderOf('postgres'), this.project, { recursive: true });
     writeFiles(this.project, {
-      'compose.yaml': stringify(stack, { version: '1.1' }),
+      'workers.yml': stringify({ ...app, services: { worker } }),
       'shop.yml': stringify(app),
       '.env': `DB_PASSWORD="it's a \\\\ test"\nADMIN_PASSWORD="it's: a \\\\ secret"\n`,
     });
@@ -118,21 +143,30 @@ export class PostgresSite {
     return stdout + stderr;
   }
 
+  deploy(words: string): Promise<string> {
+    return this.onLaptop(`tscluster stack deploy --detach=false ${words}`);
+  }
+
   deployApp(release: string): Promise<string> {
     writeFiles(this.project, { 'release.env': `RELEASE=${release}\n` });
-    return this.onLaptop('tscluster stack deploy --detach=false -c shop.yml shop');
+    return this.deploy('-c shop.yml shop');
   }
 
   /** Runs the commands of a section of the page, whose `host1` is the first of `cast`, and so on. */
   async follow(heading: string, cast: readonly Host[] = []): Promise<string> {
     let output = '';
     const blocks = blocksIn(page, heading);
-    const shown = blocks.find(({ kind }) => kind === 'text')?.text;
-    const commands = blocks.flatMap(commandsOf);
-    for (const command of commands) {
+    const commands = blocks.flatMap((block, at) => {
+      const text = blocks[at + 1]?.kind === 'text' ? blocks[at + 1].text : undefined;
+      return commandsOf(block).map((command, _, all) => ({
+        command,
+        shown: command === all.at(-1) ? text : undefined,
+      }));
+    });
+    for (const { command, shown } of commands) {
       const line = command.line
         .replace(/ +#.*/, '')
-        .replace('--build', '--detach=false')
+        .replace(/--build( --wait)?/, '--detach=false')
         .replace('restic.env', join(this.project, 'restic.env'))
         .replaceAll(/\bhost(\d)/g, (_, number) => cast[number - 1].name)
         .replaceAll(/192\.0\.2\.(\d)/g, (_, number) => cast[number - 1].address);
@@ -140,8 +174,8 @@ export class PostgresSite {
         command.host === 'laptop' ? this.onLaptop(line) : this.#onHost(cast[Number(command.host.at(-1)) - 1], line);
       // A demotion takes a moment.
       if (line.startsWith('tscluster node rm')) output += await until(line, run);
-      else if (shown === undefined || command !== commands.at(-1)) output += await run();
-      else await until(line, async () => missingLines(shown, await run()).length === 0 || undefined);
+      else if (shown === undefined) output += await run();
+      else await until(line, async () => expectShown(shown, await run()));
     }
     return output;
   }
@@ -182,14 +216,14 @@ export class PostgresSite {
     }
   }
 
-  /** Waits until Patroni has a primary, and a replica of each kind. Gives them in that order. */
+  /** Waits until Patroni has a primary, and two replicas that may follow it. The primary comes first. */
   members(): Promise<readonly Member[]> {
     return until('three members work', async () => {
       const text = await this.site.exec('postgres_pg.1', 'curl', '-fsS', 'http://127.0.0.1:8008/cluster');
-      const members = ['leader running', 'sync_standby streaming', 'replica streaming'].map((wanted) =>
-        JSON.parse(text).members.find(({ role, state }) => `${role} ${state}` === wanted),
+      const members = ['leader running', 'quorum_standby streaming'].flatMap((wanted) =>
+        JSON.parse(text).members.filter(({ role, state }) => `${role} ${state}` === wanted),
       );
-      if (!members.includes(undefined)) return members;
+      if (members.length === 3 && members[0].role === 'leader') return members;
       await sleep(1_000);
       throw new Error(text);
     });
@@ -204,10 +238,16 @@ export class PostgresSite {
     return (await this.site.exec(task, 'psql', '-Atc', sql, 'app')).trim();
   }
 
-  /** The application takes writes, and has each row that it has acknowledged, once. */
-  async expectRows(): Promise<void> {
-    const acknowledged = await this.ledger.progress();
+  /**
+   * The application and each worker of these hosts go on, and none has read stale data. Each
+   * acknowledged row is there once. Gives those rows.
+   */
+  async expectRows(hosts = this.site.reachable): Promise<ReadonlyMap<string, string>> {
+    const [ofApp, ofWorkers] = await Promise.all([this.ledger.progress(), this.workers.progress(hosts)]);
+    const acknowledged = new Map([...ofApp, ...ofWorkers]);
     expect(audit('rows', acknowledged, (await this.read()).rows)).toEqual([]);
+    expect(this.workers.listStale()).toEqual([]);
+    return acknowledged;
   }
 
   /** Besides, all tasks run, and each of the three members has those rows. */
@@ -216,8 +256,7 @@ export class PostgresSite {
     const members = await this.members();
     const settings = await this.site.exec('postgres_pg.1', 'curl', '-fsS', 'http://127.0.0.1:8008/config');
     expect(JSON.parse(settings)).toMatchObject({ synchronous_mode_strict: true });
-    await this.expectRows();
-    const acknowledged = new Map(this.ledger.acknowledged);
+    const acknowledged = await this.expectRows();
     const sql = 'SELECT json_agg(ARRAY[key, value]) FROM ledger';
     for (const { name } of members) {
       const read = async () => JSON.parse(await this.query(taskOf(name), sql));
@@ -226,8 +265,24 @@ export class PostgresSite {
     await this.site.exec(taskOf(members[0].name), 'pg_amcheck', '--install-missing', '--heapallindexed', 'app');
   }
 
-  reportPause(cause: string): void {
-    console.log(`${cause}: writes paused for ${(this.ledger.takeLongestGapMs() / 1_000).toFixed(1)} s`);
+  listOthers(host: Host): readonly Host[] {
+    return this.site.reachable.filter((one) => one !== host);
+  }
+
+  beginMeasuring(): void {
+    this.ledger.takeLongestGapMs();
+    this.#measuredSince = Date.now();
+  }
+
+  /** Prints the pauses of the site, and of the workers on these hosts. */
+  reportPause(cause: string, hosts = this.site.reachable): void {
+    const pauses = {
+      site: this.ledger.takeLongestGapMs(),
+      ...this.workers.measurePausesMs(hosts, this.#measuredSince),
+    };
+    const figures = Object.entries(pauses).map(([name, ms]) => `${name} ${(ms / 1_000).toFixed(1)} s`);
+    console.log(`${cause}: ${figures.join(', ')}; load ${loadavg()[0].toFixed(0)}`);
+    this.beginMeasuring();
   }
 
   async #describe(): Promise<string> {
@@ -235,6 +290,11 @@ export class PostgresSite {
     const results = await Promise.all(logs.map((command) => this.site.manager.cli(command)));
     return [await this.site.describe(), ...results.map(({ stdout, stderr }) => stdout + stderr)].join('\n');
   }
+}
+
+function expectShown(shown: string, output: string): true {
+  expect(missingLines(shown, output), output).toEqual([]);
+  return true;
 }
 
 /** `postgres_pg.1` for `pg-1`. */

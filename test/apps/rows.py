@@ -12,7 +12,10 @@ password = Path("/run/secrets/postgres_db_password").read_text()
 
 class Rows(BaseHTTPRequestHandler):
     def do_POST(self):
-        self.commit("CREATE TABLE IF NOT EXISTS ledger (id serial PRIMARY KEY, key text, value text)")
+        self.commit(
+            "CREATE TABLE IF NOT EXISTS ledger (id serial PRIMARY KEY, key text, value text);"
+            "CREATE TABLE IF NOT EXISTS counter AS SELECT 0 AS count"
+        )
 
     def do_PUT(self):
         self.commit("INSERT INTO ledger (key, value) VALUES (%s, %s)", *self.path.split("/")[1:])
@@ -22,7 +25,7 @@ class Rows(BaseHTTPRequestHandler):
 
     def commit(self, statement, *values):
         try:
-            with closing(psycopg2.connect(password=password, connect_timeout=5)) as db, db, db.cursor() as sql:
+            with closing(psycopg2.connect(password=password)) as db, db, db.cursor() as sql:
                 sql.execute(statement, values)
                 rows = sql.description and sql.fetchall()
         except psycopg2.Error as error:

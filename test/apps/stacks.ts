@@ -1,5 +1,6 @@
 /** The stack files of the apps, as objects that a step can edit as a user would. */
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { projectDir } from '../e2e/hosts.ts';
@@ -7,7 +8,7 @@ import { projectDir } from '../e2e/hosts.ts';
 /** Those with a client of their own. `postgres` only serves other stacks. */
 export const stackNames = ['orders', 'blog', 'etcd'] as const;
 export type AppName = (typeof stackNames)[number];
-export type StackName = AppName | 'postgres';
+export type StackName = AppName | 'postgres' | 'postgres-0.4.0';
 
 export interface StackService {
   build: { target: string };
@@ -24,7 +25,24 @@ export interface StackFile {
 export type Edit = (file: StackFile) => void;
 
 export function folderOf(stack: StackName): string {
-  return join(projectDir, 'stacks', stack);
+  return stack === 'postgres-0.4.0' ? unpack('09dd4e66', 'postgres') : join(projectDir, 'stacks', stack);
+}
+
+/** Unpacks a release's stack from git, and gives its folder. */
+function unpack(commit: string, stack: string): string {
+  const folder = join(projectDir, '.cache/stacks', commit, stack);
+  if (existsSync(folder)) return folder;
+  const input = execFileSync('git', [
+    '-c',
+    'safe.directory=*',
+    '-C',
+    projectDir,
+    'archive',
+    `${commit}:stacks/${stack}`,
+  ]);
+  mkdirSync(folder, { recursive: true });
+  execFileSync('tar', ['-xC', folder], { input });
+  return folder;
 }
 
 export function readStack(stack: StackName): StackFile {
