@@ -21,6 +21,7 @@ export interface Notice {
 export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
   'no-volume': 'data',
   'anonymous-volume': 'data',
+  'no-hostname': 'data',
   'other-data': 'data',
   'files-appeared': 'data',
   'loose-database': 'data',

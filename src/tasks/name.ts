@@ -95,3 +95,8 @@ export function ownerAttributes(task: Named, node: Node | undefined): Record<str
   if (node !== undefined) attributes['node.name'] = hostnameOf(node);
   return attributes;
 }
+
+/** Gives the hostname of a container whose spec has none. */
+export function getDefaultHostname(taskId: string): string {
+  return taskId.slice(0, 12);
+}

@@ -312,6 +312,15 @@ const rows: Readonly<Record<string, Row>> = {
     says: /as earlier versions did/,
     remedy: (p, text) => (p.file.volumes.pg.name = /its data in "(.*?)"/.exec(text)[1]),
   },
+  'no-hostname': {
+    provoke: (p) => p.mounts('./queue:/var/lib/rabbitmq'),
+    says: /RabbitMQ names its folder/,
+    remedy(p, text) {
+      const [{ id }] = p.view.tasksOfService(p.view.serviceByName('app_a').id);
+      expect(text).toContain(`present data, write hostname: "${id.slice(0, 12)}"`);
+      writeKey('a', /write (hostname: .*)/)(p, text);
+    },
+  },
   'missing-path': { provoke: (p) => p.mounts('/srv/d:/d'), says: /is on no node/ },
   'own-name': {
     provoke: (p) => p.set('a', { hostname: 'b', healthcheck: { test: 'wget http://a/' } }),
@@ -370,6 +379,17 @@ test.each(Object.entries(rows))('the remedy for %s works', async (kind, { provok
   // The simulator fails if that container sees anything but the last write.
   await project.until('the database has its data', () => project.at(project.data));
   expect(project.world.files.hostsWith(project.data).map(({ name }) => name)).toContain(project.at(project.data));
+});
+
+test('a new RabbitMQ gets a hostname without a warning, and keeps it until the file has another', async () => {
+  const project = await Project.make();
+  const hostnames = [];
+  for (const keys of [{ volumes: ['./queue:/var/lib/rabbitmq'] }, { image: 'y' }, { hostname: 'own' }]) {
+    project.set('queue', keys);
+    expect(await project.deployed()).not.toContain('hostname');
+    hostnames.push(project.spec('queue').TaskTemplate.ContainerSpec.Hostname);
+  }
+  expect(hostnames).toEqual(['queue', 'queue', 'own']);
 });
 
 test('an update says at once that a replica fits nowhere, its way on works, and a rollback needs none', async () => {

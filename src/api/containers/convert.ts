@@ -12,7 +12,7 @@ import { expandTemplate } from '../../model/values/template.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listAllMounts } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
-import { containerLabels, hostnameOf, taskName, templateContext } from '../../tasks/name.ts';
+import { containerLabels, getDefaultHostname, hostnameOf, taskName, templateContext } from '../../tasks/name.ts';
 import { time } from '../common.ts';
 import { maskTaskSpec } from '../passwords.ts';
 import { isUnknown } from '../tasks/convert.ts';
@@ -156,7 +156,7 @@ function convertConfig(view: ClusterView, task: Task) {
   const expand = (text: string, what: string) =>
     description === undefined ? text : expandTemplate(text, templateContext(task, description), what);
   return {
-    Hostname: Hostname ? expand(Hostname, 'hostname') : task.id.slice(0, 12),
+    Hostname: Hostname ? expand(Hostname, 'hostname') : getDefaultHostname(task.id),
     User: User ?? '',
     Tty: TTY ?? false,
     /** The input of a task is never writable. */

@@ -32,6 +32,7 @@ import { progressOf } from '../service/converge.ts';
 import { registryAuth } from '../service/registry-auth.ts';
 import { type CommitChange, findCommitChange } from './commits.ts';
 import { type Choice, cachePushedImages, chooseBuilds, type ListPushed } from './earlier-builds.ts';
+import { settleHostnames } from './hostnames.ts';
 import { addFileOption, type FileOptions } from './load.ts';
 import { askRegistry, chooseBuildOrRegistry } from './registry-builds.ts';
 
@@ -116,6 +117,7 @@ export async function planDeploy(
   });
   const chosen: readonly Choice[] =
     options.build === true ? pinned : await chooseBuilds(client, loaded.file, pinned, services, listPushed);
+  const named = await settleHostnames(client, loaded.file, chosen, services);
   const present = {
     ...known,
     networks: [...external, ...known.networks],
@@ -123,11 +125,11 @@ export async function planDeploy(
     outdated,
     ...(await ended(client, services, ofStack)),
   };
-  const operations = operationsOf({ ...plan, services: chosen }, present, options.prune === true);
+  const operations = operationsOf({ ...plan, services: named.services }, present, options.prune === true);
   const checked = await check(requestOf(operations));
   const past = await compareWithHistories(client, operations, { known, commits, listPushed });
   const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
-  const notices = [...cautions, ...chosen.flatMap(({ notice }) => notice ?? [])];
+  const notices = [...cautions, ...named.notices, ...chosen.flatMap(({ notice }) => notice ?? [])];
   return { operations, checked, mounts, logins, ...past, commits, notices };
 }
 
