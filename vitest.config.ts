@@ -46,7 +46,7 @@ const more = {
     'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,remedies,shutdown,silence}.test.ts',
     'test/sim/{seeds*,moves,mutants*,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
     'test/sim/{copies,obstacles,restore-commands,unfit,clones,releases,release-order,constraints,shapes}.test.ts',
-    'test/sim/planned-stops.test.ts',
+    'test/sim/{planned-stops,failing-checks}.test.ts',
   ],
   contract: [
     'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,last-user,mount-debian13,nfs,proxy*,restic,restic-storage,volume-archives,volume-move,volume-passes,volume-saves,volume-snapshots,volume-plugins}.test.ts',

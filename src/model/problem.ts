@@ -49,6 +49,8 @@ export interface Way {
   /** When or why to take the steps. It may be empty. */
   readonly text: string;
   readonly steps: readonly RemedyStep[];
+  /** The text has a task's output, which may hold secrets. Notifications leave it out. */
+  readonly quotesTask?: true;
 }
 
 export type Check =

@@ -77,6 +77,8 @@ export interface Task extends StoreObject {
   readonly failures?: number;
   /** When it was first seen running, by the leader's clock, ms since the epoch. */
   readonly runningSince?: number;
+  /** Its `meta.updatedAt` before the report of a failing check, which is no step of a start. */
+  readonly lastStepAt?: number;
   /** When the leader first asked it to stop, by the leader's clock, ms since the epoch. */
   readonly stopAskedAt?: number;
   /**
@@ -169,11 +171,15 @@ export interface TaskStatus {
   readonly routed?: RoutedPorts;
   /** Where it listens while a routed port is closed. Absent: nowhere, or its node cannot tell. */
   readonly listeners?: readonly Listener[];
+  /** Its health check has failed for `failingCheckMs`. This is its untrusted output from then. */
+  readonly failingCheck?: string;
   /** It is rejected, but an earlier run of its agent may have started it. */
   readonly mayHaveRun?: true;
   /** Only in an agent's report. The store has it in `Task.output`, which no assignment carries. */
   readonly output?: TaskOutput;
 }
+
+export const failingCheckMs = 5 * 60_000;
 
 /** Whether a task accepts its own node's connections. A port in neither list cannot be checked. */
 export interface RoutedPorts {

@@ -60,6 +60,7 @@ export const problemCodes = [
   'no-node',
   'node-lost',
   'not-starting',
+  'health-failing',
   'restarting',
   'crash-loop',
   'given-up',

@@ -60,7 +60,7 @@ function whyDown({ view, now, service, slots }: ServiceFacts): Cause | undefined
 
 /** A task whose node cannot check the port may be serving it. */
 function findClosedRoute({ spec }: Service, running: readonly Task[], now: number): Cause | undefined {
-  if (running.every(({ meta }) => now - meta.updatedAt <= listenMs)) return undefined;
+  if (running.every(({ meta, lastStepAt = meta.updatedAt }) => now - lastStepAt <= listenMs)) return undefined;
   const route = routesOf(spec).find(({ port = 0 }) =>
     running.every(({ status }) => status.routed?.closed.includes(port)),
   );

@@ -3,6 +3,7 @@ import { nginx, obedient, type World, worldOf } from '../manager/orchestrator/te
 import { TaskState } from '../model/task-state.ts';
 import { forecast } from '../scheduler/index.ts';
 import { serviceOutcome } from '../tasks/outcome.ts';
+import { reported } from '../tasks/report.ts';
 import { serviceProblems } from './services.ts';
 
 const problems = (world: World) => serviceProblems(world.store.view, world.clock.time)(world.get('web'));
@@ -152,6 +153,18 @@ test('a task that never gets healthy is a problem after the progress deadline', 
   expect(codes(world)).toEqual([]);
   await world.advance(20_000);
   expect(codes(world)).toEqual(['critical not-starting']);
+});
+
+test('its failing check is a warning before that, and does not put the deadline off', async () => {
+  const world = await worldOf(1);
+  world.agent = () => TaskState.starting;
+  await world.service('web', 1);
+  await world.advance(300_000);
+  const [task] = world.tasks();
+  await world.store.transact((tx) => tx.update('task', reported(task, { ...task.status, failingCheck: 'no' }, tx.now)));
+  expect(codes(world)).toEqual(['warning health-failing']);
+  await world.advance(310_000);
+  expect(codes(world)).toEqual(['critical not-starting', 'warning health-failing']);
 });
 
 test('a release that was rolled back is a problem for a day, unless a user did that', async () => {

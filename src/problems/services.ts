@@ -37,6 +37,7 @@ import { listAllOperations, listOperations } from '../volumes/operations.ts';
 import { uncoveredProblems } from './backups.ts';
 import type { ServiceFacts } from './facts.ts';
 import { about, type Found, on, serviceCommands, start } from './facts.ts';
+import { findFailingChecks } from './health.ts';
 import { findHeldRelease, judgeAsMigration } from './held-release.ts';
 import { outageOf } from './outage.ts';
 import { routeProblems } from './routes.ts';
@@ -76,6 +77,7 @@ function findProblems(facts: ServiceFacts): readonly Found[] {
         ofSchedule,
         ofVolumes,
         taskProblems,
+        findFailingChecks,
         ofNetworks,
         routeProblems,
         ofPlacement,

@@ -142,7 +142,8 @@ function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProb
   const { state, err } = task.status;
   const hasError = err !== '' && isOnNode(task);
   // Each step of a start is a write. An error is none, though its text may change with each try.
-  const waitedMs = now - Math.max(hasError ? task.meta.createdAt : task.meta.updatedAt, task.notBefore ?? 0);
+  const waitedMs =
+    now - Math.max(hasError ? task.meta.createdAt : (task.lastStepAt ?? task.meta.updatedAt), task.notBefore ?? 0);
   const limitMs = hasError ? errorPatienceMs : ownLabels.progressDeadline.read(service.spec.Labels);
   // A migration may run for any time, and has a problem of its own if it fails.
   if (waitedMs <= limitMs || findMigrationWait(view, service) !== undefined) return undefined;

@@ -13,6 +13,11 @@ export function boundedOutput({ log, healthCheck }: TaskOutput): TaskOutput {
   return healthCheck === undefined ? own : { ...own, healthCheck: endOf(healthCheck, healthCheckBytesMax) };
 }
 
+/** Cuts a probe's output to what suits a problem's line, and a status that assignments carry. */
+export function boundCheckOutput(output: string): string {
+  return endOf(output, 500);
+}
+
 function endOf(text: string, bytesMax: number): string {
   // The cut may split a character.
   return Buffer.from(text.trimEnd())

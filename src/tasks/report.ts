@@ -11,7 +11,14 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
   const stamps = { ...(starts ? { runningSince: now } : {}), ...(ends ? { endedAt: now } : {}) };
   const isEvicted = task.leave?.reason === 'eviction' && status.state === TaskState.shutdown;
   const kept = output !== undefined && status.state === TaskState.failed ? { output: boundedOutput(output) } : {};
-  return notePorts({ ...task, status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept }, now);
+  return notePorts(
+    { ...noteLastStep(task, status), status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept },
+    now,
+  );
+}
+
+function noteLastStep({ lastStepAt, ...task }: Task, { failingCheck }: TaskStatus): Task {
+  return failingCheck === undefined ? task : { ...task, lastStepAt: lastStepAt ?? task.meta.updatedAt };
 }
 
 function notePorts(task: Task, now: number): Task {

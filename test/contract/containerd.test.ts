@@ -514,6 +514,18 @@ describe('health', () => {
     await controller.remove();
   });
 
+  test('a listener hears each probe, also in the start period', async () => {
+    const failsOnce = check('test -e /ready || { touch /ready; echo not yet; exit 3; }');
+    const Healthcheck = { ...failsOnce, Timeout: 300e9, StartPeriod: 300e9 };
+    const controller = executor.controller(shell('sleep 1000', { Healthcheck }), nothing);
+    const heard = [];
+    controller.watchProbes((failure) => heard.push(failure));
+    await controller.prepare(never());
+    await controller.start(never());
+    expect(heard.slice(0, 2)).toEqual(['not yet\n(exit code 3)', undefined]);
+    await controller.remove();
+  });
+
   test('an unhealthy container is stopped and says so', async () => {
     const task = shell('sleep 1000', { Healthcheck: check('exit 1'), StopGracePeriod: 1_000_000 });
     const controller = executor.controller(task, nothing);

@@ -348,5 +348,6 @@ function guardedController(
     remove: () => process.outside(() => controller.remove()),
     status: () => process.outside(() => controller.status()),
     ports: () => controller.ports(),
+    watchProbes: (listener) => controller.watchProbes?.(listener),
   };
 }

@@ -507,6 +507,17 @@ const ofServices: Record<string, Row> = {
     shows: /to prepare its image/,
     next: (scene) => void (scene.world.slowContainers = false),
   },
+  'health-failing': {
+    async provoke(scene) {
+      const { executor } = scene.host('a1');
+      const [{ id }] = scene.view.tasksOfService(scene.view.serviceByName('db').id);
+      executor.probe(id, 'no');
+      await scene.world.pass(301_000);
+      executor.probe(id, 'no');
+    },
+    prints: 'tscluster service logs db',
+    next: (scene) => scene.sh('service restart db'),
+  },
   'restart-needed': {
     async provoke(scene) {
       const outdatedTasks = [...scene.view.tasksOfService(scene.view.serviceByName('db').id)].map(({ id }) => id);

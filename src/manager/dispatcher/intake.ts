@@ -9,7 +9,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { boundedOutput } from '../../tasks/output.ts';
+import { boundCheckOutput, boundedOutput } from '../../tasks/output.ts';
 import { reported } from '../../tasks/report.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { bindClaims } from '../volumes/claims.ts';
@@ -125,10 +125,10 @@ function moves(view: ClusterView, { nodeId, report }: Item): boolean {
 /** Whether to retry the report. After a successful batch, only what loops wait for is. */
 function missing(view: ClusterView, item: Item, stored: boolean): boolean {
   if (!moves(view, item)) return false;
-  const { state, halted, routed } = item.report.status;
+  const { state, halted, routed, failingCheck } = item.report.status;
   const known = view.get('task', item.report.taskId)?.status;
   if (!stored || known?.state !== state || known.halted !== halted) return true;
-  return JSON.stringify(known.routed) !== JSON.stringify(routed);
+  return known.failingCheck !== failingCheck || JSON.stringify(known.routed) !== JSON.stringify(routed);
 }
 
 function apply(tx: Transaction, item: Item): void {
@@ -146,6 +146,7 @@ function isNews(task: Task, status: TaskStatus): boolean {
   if (state !== task.status.state) return state > task.status.state;
   if (isTerminal(state)) return false;
   if (JSON.stringify(status.listeners) !== JSON.stringify(task.status.listeners)) return true;
+  if (status.failingCheck !== task.status.failingCheck) return true;
   const { message, err, container, ports, halted, routed } = task.status;
   return (
     JSON.stringify([message, err, container, ports, halted, routed]) !==
@@ -166,6 +167,7 @@ function cleanStatus(status: TaskStatus): TaskStatus {
     ...defined({ container: container && cleanContainer(container), ports: ports?.map(cleanPort) }),
     ...defined({ listeners: status.listeners?.map(({ address, port }) => ({ address, port })) }),
     ...defined({ routed: routed && { open: routed.open, closed: routed.closed } }),
+    ...defined({ failingCheck: status.failingCheck && boundCheckOutput(status.failingCheck) }),
     ...defined({ halted, mayHaveRun, output: output && boundedOutput(output) }),
   };
 }

@@ -49,7 +49,8 @@ function formatEntry({ level, text, remedy, outline }: Problem): string {
   return [`${level}: ${summary}`, ...shown.flatMap(formatWay)].map(sanitise).join('\n');
 }
 
-function formatWay({ text, steps }: Way): readonly string[] {
+function formatWay({ text, steps, quotesTask }: Way): readonly string[] {
+  if (quotesTask === true) return [];
   const commands = steps.map((step) => `  ${stepText(step)}`);
   return text === '' ? commands : [`- ${text}${steps.length > 0 ? ':' : ''}`, ...commands];
 }

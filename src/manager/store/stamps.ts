@@ -38,6 +38,7 @@ function settledTask(task: Task, now: number): Task {
     runningSince: now,
     acceptingSince: now,
     servingSince: now,
+    lastStepAt: now,
     stopAskedAt: now,
     endedAt: now,
     updateBegunAt: now,

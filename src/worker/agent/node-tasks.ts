@@ -264,11 +264,12 @@ export class NodeTasks {
     manager.update(task);
     this.#gate.set(task.id, task.claims);
     const { reporter } = this.#options;
-    const { state, halted, routed } = manager.status;
+    const { state, halted, routed, failingCheck } = manager.status;
     // In the same state a report may still be news: after a boot, the task has another container.
     const isKnown =
       task.status.state === state &&
       task.status.halted === halted &&
+      task.status.failingCheck === failingCheck &&
       JSON.stringify(task.status.routed) === JSON.stringify(routed);
     if (task.status.state > state) reporter.forget(task.id);
     // The managers lost this status in a recovery from older state.

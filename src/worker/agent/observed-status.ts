@@ -94,6 +94,12 @@ export class ObservedStatus {
     this.#set({ ...rest, ...defined({ routed }), ...nonEmpty({ listeners }) });
   }
 
+  /** The timestamp stays here too. */
+  setFailingCheck(failingCheck: string | undefined): void {
+    const { failingCheck: before, ...rest } = this.#current;
+    if (failingCheck !== before && !isTerminal(this.state)) this.#set({ ...rest, ...defined({ failingCheck }) });
+  }
+
   /** Says why the task stays in its state. */
   explain(err: string): void {
     if (isTerminal(this.state) || this.#current.err === err) return;

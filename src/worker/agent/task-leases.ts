@@ -64,6 +64,7 @@ export class TaskLeases {
       remove: () => controller.remove().then(release),
       status: () => controller.status(),
       ports: () => controller.ports(),
+      watchProbes: (listener) => controller.watchProbes?.(listener),
       failedProbe: () => controller.failedProbe?.(),
     };
   }

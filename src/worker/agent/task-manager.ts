@@ -22,6 +22,7 @@ import { isWanted } from '../../tasks/task.ts';
 import { outcome } from '../executor/outcome.ts';
 import type { Controller, Exit } from '../executor/port.ts';
 import { ClaimGate } from './claim-gate.ts';
+import { trackFailingCheck } from './failing-check.ts';
 import { ObservedStatus } from './observed-status.ts';
 import { type PortChecks } from './port-checks.ts';
 import { isStopping, nextStep, type Situation, type Step } from './task-step.ts';
@@ -106,6 +107,10 @@ export class TaskManager {
 
   start(): void {
     assert(this.#done === undefined, `task ${this.task.id} is managed twice: its steps would overlap`);
+    const track = trackFailingCheck(this.#options.clock, this.#status);
+    this.#options.controller.watchProbes?.((failure) => {
+      if (!this.#detached && !this.#unassigned) track(failure);
+    });
     this.#done = this.#run().finally(this.#halted.resolve);
   }
 

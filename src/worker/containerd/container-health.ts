@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { isKind, messageOf } from '../../lib/errors.ts';
 import { type HealthResult, healthResultsMax } from '../../model/messages/node-stream.ts';
 import { formatDuration } from '../../model/values/duration.ts';
+import type { ProbeListener } from '../executor/port.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';
@@ -18,6 +19,7 @@ export interface CheckedContainer {
 }
 
 export class ContainerHealth {
+  listener: ProbeListener | undefined;
   readonly #context: ExecutorContext;
   readonly #container: CheckedContainer;
   #healthy: Promise<void> | undefined;
@@ -70,6 +72,7 @@ export class ContainerHealth {
     const output = [failure, printed].filter(Boolean).join(': ');
     const results = [...this.#log.results, { startedAt, endedAt: clock.now(), exitCode, output }];
     this.#log.results = results.slice(-healthResultsMax);
+    this.listener?.(exitCode === 0 ? undefined : this.#lastProbe);
     return exitCode;
   }
 

@@ -18,7 +18,7 @@ import { hostPortsOf } from '../../model/values/ports.ts';
 import { signalNumber } from '../../model/values/signal.ts';
 import { noClient } from '../executor/foreground.ts';
 import { outcome } from '../executor/outcome.ts';
-import type { Controller, Dependencies, Exit } from '../executor/port.ts';
+import type { Controller, Dependencies, Exit, ProbeListener } from '../executor/port.ts';
 import type { TaskLog } from '../logs/task-log.ts';
 import { outOfMemory } from './cgroups.ts';
 import { ContainerHealth } from './container-health.ts';
@@ -191,6 +191,10 @@ export class ContainerController implements Controller {
         ...defined({ gateway, isChecked: health && (true as const) }),
       }
     );
+  }
+
+  watchProbes(listener: ProbeListener): void {
+    this.#health.listener = listener;
   }
 
   failedProbe(): string | undefined {

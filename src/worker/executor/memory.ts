@@ -19,7 +19,16 @@ import { Foreground, noOneOff } from './foreground.ts';
 import { startCommand } from './memory-command.ts';
 import { MemoryContainer } from './memory-container.ts';
 import { MemoryNetworks } from './memory-networks.ts';
-import type { Connection, Controller, Dependencies, ExecOptions, Execution, Executor, Exit } from './port.ts';
+import type {
+  Connection,
+  Controller,
+  Dependencies,
+  ExecOptions,
+  Execution,
+  Executor,
+  Exit,
+  ProbeListener,
+} from './port.ts';
 import type { ScriptProcess } from './script.ts';
 
 export interface MemoryExecutorOptions {
@@ -55,6 +64,7 @@ export class MemoryExecutor implements Executor {
   readonly #failures = new Map<string, ClusterError>();
   /** Processes started, by task, over the whole life of the host. */
   readonly #starts = new Map<string, number>();
+  readonly #probeListeners = new Map<string, ProbeListener>();
   #boot = 1;
   #pid = 100;
   #preparing = 0;
@@ -86,6 +96,7 @@ export class MemoryExecutor implements Executor {
       remove: () => this.discard(task.id),
       status: async () => this.#status(task.id),
       ports: () => this.#ports(task),
+      watchProbes: (listener) => void this.#probeListeners.set(task.id, listener),
     };
   }
 
@@ -96,6 +107,7 @@ export class MemoryExecutor implements Executor {
   async discard(taskId: string): Promise<void> {
     await this.#shutdown(taskId);
     this.networks?.detach(taskId);
+    this.#probeListeners.delete(taskId);
     const container = this.#containers.get(taskId);
     if (container === undefined) return;
     this.#containers.delete(taskId);
@@ -187,6 +199,11 @@ export class MemoryExecutor implements Executor {
     if (container?.state !== 'running') return false;
     container.end({ exitCode, at: this.#clock.now(), ...defined({ reason }) });
     return true;
+  }
+
+  /** A probe of the task's health fails with this output, or passes without one. */
+  probe(taskId: string, failure?: string): void {
+    this.#probeListeners.get(taskId)?.(failure);
   }
 
   /** The process writes a line. */

@@ -93,7 +93,12 @@ export interface Controller {
   ports(): readonly PortConfig[];
   /** The result of the probe that made the container unhealthy, if one did. */
   failedProbe?(): string | undefined;
+  /** Sets the one listener that hears of each probe, also of those that count for no retry. */
+  watchProbes?(listener: ProbeListener): void;
 }
+
+/** `failure` is the output of a probe that has failed. Undefined: it has passed. */
+export type ProbeListener = (failure: string | undefined) => void;
 
 export type ExecOptions = Omit<ExecRequest, 'kind' | 'taskId'>;
 

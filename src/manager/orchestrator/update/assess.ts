@@ -101,7 +101,7 @@ function progressOfMissing(current: Task, context: AssessContext): Progress {
   if (waitOf(current)?.code === 'node' || owesEarlierUpdate) return { stage: 'settled' };
   const progress = progressOf(current, context);
   const isStarting = progress.begunAt !== undefined && current.runningSince === undefined && current.status.err === '';
-  return isStarting ? { ...progress, begunAt: current.meta.updatedAt } : progress;
+  return isStarting ? { ...progress, begunAt: current.lastStepAt ?? current.meta.updatedAt } : progress;
 }
 
 function progressOf(current: Task, context: AssessContext): Progress {
