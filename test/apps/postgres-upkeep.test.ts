@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { tscluster } from '../e2e/hosts.ts';
 import { PostgresSite } from './postgres-site.ts';
 
-const postgres = PostgresSite.run({ prefix: 'apu', network: '10.204.19' }, 'postgres-0.4.0');
+const postgres = PostgresSite.run({ prefix: 'apu', network: '10.204.19' }, 'old-postgres');
 
 function askAll(sql: string): Promise<readonly string[]> {
   return Promise.all([1, 2, 3].map((slot) => postgres.query(`postgres_pg.${slot}`, sql)));

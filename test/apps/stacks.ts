@@ -8,7 +8,8 @@ import { projectDir } from '../e2e/hosts.ts';
 /** Those with a client of their own. `postgres` only serves other stacks. */
 export const stackNames = ['orders', 'blog', 'etcd'] as const;
 export type AppName = (typeof stackNames)[number];
-export type StackName = AppName | 'postgres' | 'postgres-0.4.0';
+/** `old-postgres` is that stack as 0.4.0 had it. */
+export type StackName = AppName | 'postgres' | 'old-postgres';
 
 export interface StackService {
   build: { target: string };
@@ -25,7 +26,7 @@ export interface StackFile {
 export type Edit = (file: StackFile) => void;
 
 export function folderOf(stack: StackName): string {
-  return stack === 'postgres-0.4.0' ? unpack('09dd4e66', 'postgres') : join(projectDir, 'stacks', stack);
+  return stack === 'old-postgres' ? unpack('09dd4e66', 'postgres') : join(projectDir, 'stacks', stack);
 }
 
 /** Unpacks a release's stack from git, and gives its folder. */
