@@ -54,6 +54,9 @@ export class DevProxy {
 
   #serve(route: SiteRoute, turn: number, { request, response, pagesOf }: Exchange): void {
     const { url = '/', headers, socket } = request;
+    for (const [name, value] of Object.entries(route.headers ?? {}))
+      if (value !== '' && name !== 'Strict-Transport-Security')
+        response.setHeader(name, Buffer.from(value).toString('latin1'));
     const allowed = route.guard?.allow.flatMap((text) => parseBlock(text) ?? []);
     const client = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
     if (allowed?.some((block) => contains(block, client)) === false)
@@ -65,7 +68,7 @@ export class DevProxy {
       return void response.writeHead(401, { 'www-authenticate': 'Basic realm="Restricted"' }).end();
     const tasks = [...this.#state().tasks.values()].filter((task) => task.active && task.serviceId === route.serviceId);
     const pages = pagesOf(tasks.map(({ taskId }) => taskId));
-    const page = pages[turn % pages.length];
+    const page = pages[route.sticky ? 0 : turn % pages.length];
     if (page === undefined) return void response.writeHead(503).end('No task of this service runs.\n');
     if (route.strip) request.url = url.slice(route.path.length).replace(/^\/*/, '/');
     answerFor(page, request, response);

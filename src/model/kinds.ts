@@ -11,7 +11,7 @@ import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { hasReceiver, notifyKind } from './notify.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
 import { isOneOff, oneOffKind, oneOffSettingsKind } from './one-off.ts';
-import { accessRulesKind, hasAccessRules } from './routes.ts';
+import { accessRulesKind, answerRulesKind, hasAccessRules, hasAnswerRules } from './routes.ts';
 import { proxyNodes, routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
@@ -35,6 +35,10 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
   [
     accessRulesKind,
     ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAccessRules),
+  ],
+  [
+    answerRulesKind,
+    ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAnswerRules),
   ],
   [notifyKind, ({ table, object }) => table === 'cluster' && hasReceiver(object?.spec.Labels)],
   [backupsKind, ({ table, object }) => table === 'cluster' && hasBackupSetting(object?.spec.Labels)],
@@ -118,6 +122,11 @@ export function proxiesWithoutAccessRules(view: ClusterView): readonly string[] 
   return proxyNodes(view)
     .filter((node) => !kindsReadBy(node).includes(accessRulesKind))
     .map(nameOf);
+}
+
+/** Lists their names. Workers count too: they read the label to check the ports of their tasks. */
+export function listNodesWithoutAnswerRules(view: ClusterView): readonly string[] {
+  return [...view.list('node')].filter((node) => !kindsReadBy(node).includes(answerRulesKind)).map(nameOf);
 }
 
 function nameOf({ id, description }: Node): string {

@@ -11,7 +11,11 @@ export interface SiteRecord {
   readonly thumbprint?: string;
 }
 
-export interface SiteRoute extends Pick<Route, 'path' | 'port' | 'redirect' | 'strip' | 'protocol' | 'stripAuth'> {
+export interface SiteRoute
+  extends Pick<
+    Route,
+    'path' | 'port' | 'redirect' | 'strip' | 'protocol' | 'stripAuth' | 'headers' | 'compress' | 'sticky'
+  > {
   readonly serviceId: string;
   /** Plain HTTP is redirected to HTTPS. */
   readonly secure: boolean;

@@ -6,6 +6,7 @@ import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { groupBy } from '../lib/group-by.ts';
 import { quote } from '../lib/text.ts';
+import { formatHeader, parseHeader, type RouteHeaders, readHeaders } from './route-headers.ts';
 import { parseAddress } from './values/ip.ts';
 import type { LabelValue } from './values/label.ts';
 import { block, oneOf, port, type Reader, text, within } from './values/parse.ts';
@@ -17,6 +18,8 @@ const pathCharsMax = 255;
 const allowedBlocksMax = 64;
 /** The kind (`kinds.ts`) of the routes for which `hasAccessRules` holds. */
 export const accessRulesKind = 'allow and strip_auth of routes';
+/** The same for `hasAnswerRules`. */
+export const answerRulesKind = 'headers, compress and sticky of routes';
 
 export interface Route {
   /** Lower case, without a last dot. It may begin with `*.`, which stands for one label. */
@@ -40,6 +43,22 @@ export interface Route {
   readonly stripAuth?: boolean;
   /** The blocks of the clients that may enter. Absent: all. */
   readonly allow?: readonly string[];
+  readonly headers?: RouteHeaders;
+  /** Answers of text are sent with gzip. */
+  readonly compress?: boolean;
+  /** Each client's address stays on one task. */
+  readonly sticky?: boolean;
+}
+
+/** Also true for `sticky=false`: 0.4.0 reads a label with such a key as no routes at all. */
+export function hasAnswerRules({ headers, compress, sticky }: Route): boolean {
+  return (headers ?? compress ?? sticky) !== undefined;
+}
+
+export type Protection = 'auth' | 'allow';
+
+export function listProtections(route: Route): readonly Protection[] {
+  return (['auth', 'allow'] as const).filter((key) => route[key] !== undefined);
 }
 
 export function hasAccessRules({ allow, stripAuth }: Route): boolean {
@@ -74,6 +93,11 @@ function allowedBlock(value: string): string {
   return block(family === undefined ? value : `${value}/${family === 4 ? 32 : 128}`);
 }
 
+function readSwitch(value: string): boolean {
+  return oneOf('true', 'false')(value) === 'true';
+}
+
+/** CONTRIBUTING.md has the checklist for a new key. */
 const fields = {
   host: routeHost,
   path: routePath,
@@ -86,18 +110,24 @@ const fields = {
   auth: secretName,
   strip_auth: oneOf('true', 'false'),
   allow: allowedBlock,
+  header: parseHeader,
+  compress: readSwitch,
+  sticky: readSwitch,
 };
-type Fields = { readonly [K in Exclude<keyof typeof fields, 'allow'>]?: ReturnType<(typeof fields)[K]> };
+export const routeKeys: readonly string[] = Object.keys(fields);
+type Fields = { readonly [K in Exclude<keyof typeof fields, 'allow' | 'header'>]?: ReturnType<(typeof fields)[K]> };
 
-/** Only `allow` may be repeated. Errors: `invalid`. */
+/** Only `allow` and `header` may be repeated. Errors: `invalid`. */
 export function routeOfFields(pairs: readonly (readonly [string, string])[]): Route {
   const read = new Map<string, unknown>();
   const allowed = new Set<string>();
+  const headers: ReturnType<typeof parseHeader>[] = [];
   for (const [key, value] of pairs) {
-    if (!Object.hasOwn(fields, key)) throw invalid(`unknown key ${quote(key)}: use ${Object.keys(fields).join(', ')}`);
+    if (!Object.hasOwn(fields, key)) throw invalid(`unknown key ${quote(key)}: use ${routeKeys.join(', ')}`);
     if (read.has(key)) throw invalid(`${key} is given twice`);
     const field = within(key, () => fields[key as keyof typeof fields](value));
     if (key === 'allow') allowed.add(String(field));
+    else if (key === 'header') headers.push(parseHeader(value));
     else read.set(key, field);
   }
   const {
@@ -114,11 +144,12 @@ export function routeOfFields(pairs: readonly (readonly [string, string])[]): Ro
   // Browsers treat these names as secure without TLS, and no CA signs them.
   const auto = /(^|\.)localhost$/.test(host) ? 'off' : 'auto';
   const source = rest.certificate === undefined ? (tls === undefined || tls === 'auto' ? auto : tls) : 'own';
-  const access = defined({
+  const optional = defined({
     stripAuth: stripAuth === 'true' || undefined,
     allow: allowed.size === 0 ? undefined : [...allowed],
+    headers: headers.length === 0 ? undefined : readHeaders(headers),
   });
-  return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest, ...access });
+  return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest, ...optional });
 }
 
 function checked(route: Route): Route {
@@ -128,6 +159,8 @@ function checked(route: Route): Route {
   if (redirect === host || redirect?.startsWith('*')) throw invalid(`${host} cannot redirect to ${redirect}`);
   if (redirect !== undefined && (strip || route.auth !== undefined || route.protocol !== 'http'))
     throw invalid('a redirect takes no strip, auth or protocol');
+  if (redirect !== undefined && (route.compress || route.sticky))
+    throw invalid('a redirect takes no compress or sticky');
   if (route.stripAuth && route.auth === undefined) throw invalid('strip_auth needs auth');
   if ((route.allow?.length ?? 0) > allowedBlocksMax) throw invalid(`allow takes at most ${allowedBlocksMax} blocks`);
   if (strip && path === '') throw invalid('strip needs a path');
@@ -164,10 +197,13 @@ export function formatRoute(route: Route): string {
     certificate,
     auth,
     strip_auth: route.stripAuth,
+    compress: route.compress || undefined,
+    sticky: route.sticky || undefined,
   });
+  const headers = Object.entries(route.headers ?? {}).map((header) => `header=${formatHeader(header)}`);
   const allowed = (route.allow ?? []).map((one) => `allow=${one}`);
   const short = redirect === undefined ? [`${routeAddress(route)}:${route.port}`] : [];
-  return [...short, ...Object.entries(options).map((pair) => pair.join('=')), ...allowed].join(',');
+  return [...short, ...Object.entries(options).map((pair) => pair.join('=')), ...allowed, ...headers].join(',');
 }
 
 /** No two routes of a cluster have the same. */

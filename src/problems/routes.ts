@@ -1,9 +1,9 @@
 /** Problems of routes, their certificates and their proxies. Pure. */
 
-import { proxiesWithoutAccessRules } from '../model/kinds.ts';
+import { listNodesWithoutAnswerRules, proxiesWithoutAccessRules } from '../model/kinds.ts';
 import { makeWay } from '../model/outline.ts';
 import { routeProblem } from '../model/route-status.ts';
-import { hasAccessRules } from '../model/routes.ts';
+import { hasAccessRules, hasAnswerRules } from '../model/routes.ts';
 import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../model/routing.ts';
 import type { ClusterView } from '../model/view.ts';
 import { missingIssuer } from '../pki/chain.ts';
@@ -24,7 +24,8 @@ export function* proxyProblems(view: ClusterView): Iterable<Found> {
     const outline = { summary: 'no node serves routes: none matches --route-nodes', ways };
     yield { code: 'no-proxy', level: 'critical', check: 'routes', text, remedy: list, outline };
   }
-  for (const text of olderProxyWarnings(view)) yield { code: 'proxy-outdated', check: 'routes', text, remedy: list };
+  for (const text of [...olderProxyWarnings(view), ...warnOfOlderNodes(view)])
+    yield { code: 'proxy-outdated', check: 'routes', text, remedy: list };
   for (const text of chainWarnings(view)) yield { code: 'chain-incomplete', level: 'advice', check: 'routes', text };
 }
 
@@ -46,6 +47,15 @@ function olderProxyWarnings(view: ClusterView): readonly string[] {
   return proxiesWithoutAccessRules(view).map(
     (name) =>
       `proxy node ${name} lets nobody into routes with "allow", and ignores "strip_auth": upgrade tscluster on it`,
+  );
+}
+
+/** Such a node joined, or was put back, after the route was accepted. */
+function warnOfOlderNodes(view: ClusterView): readonly string[] {
+  if (!clusterRoutes(view).some(({ route }) => hasAnswerRules(route))) return [];
+  return listNodesWithoutAnswerRules(view).map(
+    (name) =>
+      `node ${name} ignores "headers", "compress" and "sticky" of routes, and does not check the ports of their tasks: upgrade tscluster on it`,
   );
 }
 

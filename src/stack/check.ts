@@ -99,6 +99,8 @@ function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, posi
     ([key, item]) =>
       !(isSection && key.startsWith('x-')) && (item !== null || ['scalar', 'object'].includes(shape.value.kind)),
   );
+  if (shape.check !== undefined && !position.raw)
+    for (const [key, item] of own) at([...position.path, key], () => shape.check?.(key, item));
   return Object.fromEntries(
     own.map(([key, item]) => [key, item === null ? null : conform(item, shape.value, below(position, key))]),
   );

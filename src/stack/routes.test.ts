@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { routeList } from '../model/routes.ts';
 import { convertStack } from './convert.ts';
 import { mergeFiles } from './merge.ts';
 import { parseSource } from './parse.ts';
@@ -60,6 +61,9 @@ test.each([
   ['{ host: b.test, port: 80, allow: [] }', 'allow has no value'],
   ['{ host: b.test, port: 80, allow: [""] }', 'not a block of IP addresses'],
   ['b.test:80,allow=192.0.2.0/33', 'not a block of IP addresses'],
+  ['b.test:80,header=Server', 'use NAME:VALUE'],
+  ['b.test:80,header=Server:a%0Ab', 'has a line break'],
+  ['b.test:80,header=Server:a,header=server:b', 'Server is given twice'],
   ['b.test:80,strip_auth=true', 'strip_auth needs auth'],
 ])('%s is refused with its line', (route, reason) => {
   expect(() => labelOf(web('a.test:80', route))).toThrow('stack.yml:6: ');
@@ -91,4 +95,26 @@ test.each(['x-schedule', 'x-exclusive'])("%s needs a value, unlike Compose's key
 
 test.each(['*/5 * * * *', '@daily'])('the schedule %s without quotes is explained', (cron) => {
   expect(() => labelOf(`services:\n  job:\n    x-schedule: ${cron}\n`)).toThrow('put it in quotes');
+});
+
+const withHeader = (line: string) =>
+  web(`host: a.test\n        port: 80\n        headers:\n          server: ""\n          ${line}`);
+
+test.each([
+  [String.raw`"a, b=c %20 100% %C2%A0 \u00a0\u2003\t€ $$x"`, 'a, b=c %20 100% %C2%A0 \u00a0\u2003\t€ $x'],
+  [">\n            default-src 'self';\n            img-src *", "default-src 'self'; img-src *"],
+  ['0', '0'],
+  ['1.10', '1.10'],
+])('the value %s of a header passes the label as it was written', (written, value) => {
+  const [{ headers }] = routeList.parse(labelOf(withHeader(`X-Robots-Tag: ${written}`)), '');
+  expect(headers).toEqual({ Server: '', 'X-Robots-Tag': value });
+});
+
+test.each([
+  ['cannot set the header "Set-Cookie"', 'Set-Cookie: a'],
+  ['has a line break', String.raw`X-Robots-Tag: "a\r\nb: c"`],
+  ['is too long', `X-Robots-Tag: ${'ü'.repeat(1_501)}`],
+  ['has no value', 'X-Robots-Tag:'],
+])('a header is refused with its own line: %s', (reason, line) => {
+  expect(() => labelOf(withHeader(line))).toThrow(new RegExp(`stack.yml:9: .*${reason}`));
 });

@@ -2,6 +2,7 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
+import { formatHeader, readHeaders } from '../model/route-headers.ts';
 import { checkRoutesApart, formatRoute, parseRoute, type Route, routeAddress, routeOfFields } from '../model/routes.ts';
 import { proxyPortOf, routesOf } from '../model/routing.ts';
 import { ownLabels } from '../model/service-labels.ts';
@@ -14,12 +15,20 @@ import { refusals } from './refusals.ts';
 
 export function routeOfEntry(entry: unknown): Route {
   if (!isRecord(entry)) return parseRoute(String(entry));
-  const pairsOf = ([key, value]: [string, unknown]) => {
+  const pairsOf = ([key, value]: [string, unknown]): (readonly [string, string])[] => {
+    if (key === 'headers' && isRecord(value))
+      return Object.entries(value).map(([name, text]) => ['header', formatHeader([name, String(text)])]);
     const values = [value].flat();
     if (values.length === 0) throw invalid(`${key} has no value: give one, or remove the key`);
     return values.map((one) => [key, String(one)] as const);
   };
   return routeOfFields(Object.entries(entry).flatMap(pairsOf));
+}
+
+/** Checks one header by itself, so that its error has its own line. */
+export function checkHeaderEntry(name: string, value: unknown): void {
+  readHeaders([[name, typeof value === 'string' ? value : '']]);
+  if (value === null) throw invalid('the header has no value: give one, or write "" to remove it from answers');
 }
 
 /** An entry whose variables are not replaced yet stands for itself. */

@@ -4,7 +4,7 @@ import { invalid } from '../lib/errors.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { parseDuration } from '../model/values/duration.ts';
 import { mountKinds } from './document.ts';
-import { routeOfEntry } from './routes.ts';
+import { checkHeaderEntry, routeOfEntry } from './routes.ts';
 import { parseBytes, parseCpus } from './values.ts';
 
 export type Shape =
@@ -17,7 +17,7 @@ export type Shape =
   | { readonly kind: 'choice'; readonly words: readonly string[] }
   | { readonly kind: 'text'; check?(text: string): void }
   | { readonly kind: 'list'; readonly item: Shape }
-  | { readonly kind: 'map'; readonly value: Shape }
+  | { readonly kind: 'map'; readonly value: Shape; check?(key: string, value: unknown): void }
   | {
       readonly kind: 'object';
       readonly keys: Readonly<Record<string, Shape>>;
@@ -80,6 +80,9 @@ const route = either(
       auth: text,
       strip_auth: boolean,
       allow: textOrTexts,
+      headers: { kind: 'map', value: scalar, check: checkHeaderEntry },
+      compress: boolean,
+      sticky: boolean,
     },
     required: ['host'],
     open: false,

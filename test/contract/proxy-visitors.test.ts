@@ -1,5 +1,5 @@
 /** Which task a visitor gets. Each visitor has a loopback address of its own. */
-import type { RequestOptions } from 'node:http';
+import { Agent, type RequestOptions } from 'node:http';
 import { expect, test } from 'vitest';
 import { takeServerId } from '../../src/worker/network/proxy/hashing.ts';
 import { Rig } from './proxy-rig.ts';
@@ -105,4 +105,22 @@ test('a process without the map of this release serves on, in turns', async () =
   rig.install('[ "$1" = -v ] || sed -i /hashed.map/d "$3"; exec haproxy "$@"');
   await serve(rig, [1, 3]);
   expect(await listTurns(rig)).toEqual([1, 1, 3, 3]);
+});
+
+test('a sticky route goes by the address alone, in an update and across a hand-over too', async () => {
+  const rig = await startProxy({});
+  await serve(rig, [1, 2, 3], { sticky: true });
+  const tasks = await listTasks(rig);
+  expect(new Set(tasks)).toEqual(new Set([1, 2, 3]));
+  rig.releases = { 3: 'new' };
+  await serve(rig, [1, 2, 3], { sticky: true });
+  const agent = new Agent({ keepAlive: true });
+  const kept = visitors.map((visitor, at) => ({ ...visitor, ...browsers[at], agent }));
+  expect(await listTasks(rig, kept)).toEqual(tasks);
+  rig.install('exec haproxy "$@" # upgraded');
+  await rig.sync();
+  expect(await rig.pids()).toHaveLength(2);
+  expect(await listTasks(rig, kept)).toEqual(tasks);
+  await serve(rig, [1, 2], { sticky: true });
+  expect((await listTasks(rig)).filter((task, at) => task !== tasks[at] && tasks[at] !== 3)).toEqual([]);
 });

@@ -253,14 +253,24 @@ test('managers: no text of a site adds a word or a command for HAProxy, costs an
   const route = { serviceId: 'web', path: '/a', port: 80, strip: true, protocol: 'h2c', secure: true };
   const pem = '-----BEGIN PRIVATE KEY-----\nAAAA\n\n-----END PRIVATE KEY-----\n';
   const guard = { allow: ['10.8.0.0/16'], credentials: 'bWU6cHc=' };
-  const routes = [{ ...route, redirect: 'b.test', credentials: 'bWU6cHc=', stripAuth: true, guard }];
+  const routes = [
+    {
+      ...route,
+      redirect: 'b.test',
+      credentials: 'bWU6cHc=',
+      stripAuth: true,
+      guard,
+      compress: true,
+      headers: { Server: 'a b' },
+    },
+  ];
   const site = { host: 'a.test', routes, pem, thumbprint: 't'.repeat(43) };
   const sent = { site, trust: { blocks: ['10.9.0.0/16'], proxyProtocol: true }, tasks: records.tasks };
   const forms = [
     /^add server (b\d+|probe)\/[\w.:-]+ [\d.]+:80 weight 1( pool-max-conn \d+ pool-purge-delay \w+ proto h2 ws h1)? (backup|check inter 2s fastinter 1s downinter 1s fall 2 rise 1)$/,
     /^add server probe\/none 127\.0\.0\.1:1 weight 1$/,
     /^enable (server|health) (b\d+|probe)\/[\w.:-]+$/,
-    /^add map \/run\/\w+\.map \w[\w./-]{0,510} [\w.:/,-]{1,300}((\|[\w.:/,-]{1,300}){10})?$/,
+    /^add map \/run\/\w+\.map \w[\w./-]{0,510} [\w.:/,-]{1,300}((\|[\w.:/,-]{1,300}){11}\|[\w:+/=-]{1,4100})?$/,
   ];
   for (const one of [sent, ...variants(sent)]) {
     const sites = [one.site, { host: 'good.test', routes: [route] }];

@@ -3,6 +3,7 @@ import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { routingOf } from '../../model/routing.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import { createInternalRoot, issueSite } from '../../pki/site.ts';
+import { proxyProblems } from '../../problems/routes.ts';
 import { newNode } from '../ca/ca.ts';
 import { routed, routeWorld } from '../certificates/testing/world.ts';
 import { sitesFor } from '../dispatcher/network/sites.ts';
@@ -181,3 +182,19 @@ test('a password may have empty lines after it; a space is pointed out, and a ha
   expect((await deploy('web', 'a.example:80,auth=staff')).warnings.join()).toContain('ends with a space');
   await expect(secret('staff', 'ann:$$apr1$$x\n\n')).rejects.toThrow('has a hash');
 });
+
+test.each(['sticky=true', 'compress=false', 'header=Server:'])(
+  '%s waits for the upgrade of every worker',
+  async (key) => {
+    const { deploy, store, view } = await world();
+    await deploy('early', `b.test:80,tls=off,${key}`);
+    await store.transact((tx) => tx.create('node', newNode('old', 'worker', 'active', 0)));
+    await deploy('web', 'a.test:80,tls=off');
+    await expect(deploy('web', `a.test:80,tls=off,${key}`)).rejects.toThrow(
+      /not every node .*upgrade tscluster on old/,
+    );
+    // A node that came later blocks no other change.
+    await deploy('early', `b.test:80,tls=off,${key}`, { Mode: { Replicated: { Replicas: 2 } } });
+    expect([...proxyProblems(view)].map(({ text }) => text).join()).toContain('node old ignores "headers"');
+  },
+);

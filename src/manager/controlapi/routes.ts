@@ -1,13 +1,14 @@
 /** Checks routes against the rest of the cluster: other routes, published ports and secrets. */
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { usesTunnel } from '../../model/data-path.ts';
-import { proxiesWithoutAccessRules } from '../../model/kinds.ts';
+import { listNodesWithoutAnswerRules, proxiesWithoutAccessRules } from '../../model/kinds.ts';
 import type { Secret } from '../../model/objects.ts';
 import { routeSettings, whyNoCaSigns } from '../../model/route-settings.ts';
 import {
   checkRoutesApart,
   formatRoute,
   hasAccessRules,
+  hasAnswerRules,
   type Route,
   routeAddress,
   routesMax,
@@ -56,6 +57,16 @@ export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', 
   }
   for (const route of added) within(`route ${routeAddress(route)}`, () => checkSources(tx, route));
   checkProxies(tx, added);
+  checkAllNodes(tx, newAmong(routes.filter(hasAnswerRules), before.filter(hasAnswerRules)));
+}
+
+function checkAllNodes(view: ClusterView, [route]: readonly Route[]): void {
+  const older = route === undefined ? [] : listNodesWithoutAnswerRules(view);
+  if (route === undefined || older.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `route ${routeAddress(route)}: not every node knows "headers", "compress" and "sticky" yet: upgrade tscluster on ${older.join(', ')}`,
+  );
 }
 
 function checkProxies(view: ClusterView, routes: readonly Route[]): void {

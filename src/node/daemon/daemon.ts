@@ -118,7 +118,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   log.info('containers are isolated by', isolation);
   const facts = { version: await runtime.probe(), snapshotter: await runtime.snapshotter(), ...isolation };
   await network.start();
-  if (halts) return haltAlone(runtime, options.dataDir, log).then(() => end(undefined));
+  if (halts) return haltAlone(runtime, network.routeProxy, options.dataDir, log).then(() => end(undefined));
   const cache = new ResticCache(options.dataDir);
   const node = new ClusterNode({
     dataDir: options.dataDir,

@@ -5,9 +5,16 @@ import { realClock, realRandom } from '../../lib/real.ts';
 import { NodeTasks } from '../../worker/agent/node-tasks.ts';
 import { createFileTaskDb } from '../../worker/agent/task-db-file.ts';
 import type { Executor } from '../../worker/executor/port.ts';
+import type { RouteProxy } from '../../worker/network/network-driver.ts';
 
 /** Tells no manager: they already count from the daemon's end. */
-export async function haltAlone(executor: Executor, dataDir: string, log: Log): Promise<void> {
+export async function haltAlone(
+  executor: Executor,
+  proxy: RouteProxy | undefined,
+  dataDir: string,
+  log: Log,
+): Promise<void> {
+  await proxy?.announceShutdown();
   const db = createFileTaskDb({ path: join(dataDir, 'tasks') });
   const reporter = { has: () => false, put: () => {}, forget: () => {} };
   const tasks = new NodeTasks({ executor, db, reporter, clock: realClock, random: realRandom, log });

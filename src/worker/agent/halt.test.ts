@@ -45,6 +45,22 @@ test('under a leader that never answers, a container still gets its whole grace 
   await clock.until(() => executor.isRunning('db'));
 });
 
+test('a halt warns balancers first, and lasts until they have had their time', async () => {
+  const { clock, executor, tasks } = await node();
+  const seen: (readonly string[])[] = [];
+  const announceShutdown = async () => {
+    seen.push(executor.running());
+    await sleep(clock, 120_000);
+    seen.push(executor.running());
+  };
+  const [session, reporter] = [{ open: false, describe: async () => {} }, { delivered: async () => {} }];
+  await clock.settle(
+    new Halt({ tasks, session, reporter, proxy: { announceShutdown }, clock, log: silentLog }).run(),
+    200_000,
+  );
+  expect(seen).toEqual([['db'], []]);
+});
+
 test('a halt that comes while the agent still reads its tasks stops them', async () => {
   const { clock, executor, tasks, fresh } = await node();
   await tasks.detach();

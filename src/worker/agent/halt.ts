@@ -11,6 +11,7 @@ import type { Log } from '../../lib/log.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { drainLimitMs } from '../../model/service-labels.ts';
 import { TaskState } from '../../model/task-state.ts';
+import type { RouteProxy } from '../network/network-driver.ts';
 import type { NodeTasks } from './node-tasks.ts';
 import type { Reporter } from './reporter.ts';
 import type { ManagerSession } from './session.ts';
@@ -19,6 +20,7 @@ export interface HaltOptions {
   readonly tasks: NodeTasks;
   readonly session: Pick<ManagerSession, 'open' | 'describe'>;
   readonly reporter: Pick<Reporter, 'delivered'>;
+  readonly proxy: Pick<RouteProxy, 'announceShutdown'> | undefined;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -58,14 +60,16 @@ export class Halt {
   }
 
   async #run(): Promise<void> {
-    const { tasks, reporter, log } = this.#options;
+    const { tasks, reporter, proxy, log } = this.#options;
     log.info('the host shuts down: stopping the containers');
+    const announced = proxy?.announceShutdown();
     const running = tasks.list().filter(({ status }) => status.state === TaskState.running);
     const drainMs = Math.max(0, ...running.map(({ task }) => drainLimitMs(task.serviceLabels)));
     await this.#tolerate('taking the traffic from the tasks', drainMs + withdrawalLimitMs, this.#withdraw());
     await tasks.halt();
     await this.#tolerate('reporting the stopped tasks', reportLimitMs, reporter.delivered());
     log.info('the containers have stopped');
+    await announced;
   }
 
   async #withdraw(): Promise<void> {

@@ -65,6 +65,8 @@ export interface RouteProxy {
    */
   busyTasks(): readonly string[];
   onBusyTasks(handle: () => void): void;
+  /** Fails the checks of balancers, and gives them some seconds to move. It never rejects. */
+  announceShutdown(): Promise<void>;
 }
 
 export type PortState = 'open' | 'closed' | 'unknown';

@@ -14,6 +14,7 @@ import type {
 } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkKey, NetworkSubnet } from '../../model/objects.ts';
 import type { RouteGuard, SiteRecord, SiteRoute, TrustRecord } from '../../model/proxy.ts';
+import { readHeaders } from '../../model/route-headers.ts';
 import { routeHost, routePath } from '../../model/routes.ts';
 import { vxlanIdMax } from '../../model/values/network-options.ts';
 import {
@@ -143,6 +144,9 @@ const site = record<SiteRecord>({
       secure: flag,
       credentials: optional(text), // HAProxy gets only its hash
       stripAuth: optional(flag),
+      headers: optional((value) => readHeaders(Object.entries(dictionary(text)(value)))),
+      compress: optional(flag),
+      sticky: optional(flag),
       guard: optional(record<RouteGuard>({ allow: list(block), credentials: optional(text) })),
     }),
   ),

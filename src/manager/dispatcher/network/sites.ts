@@ -113,10 +113,22 @@ export function sitesFor(view: ClusterView, nodeId: string): ProxyRecords | unde
 }
 
 function siteRoute(serviceId: string, route: ServedRoute): SiteRoute {
-  const { path, port, redirect, strip, stripAuth, protocol, tls, auth, allow } = route;
+  const { path, port, redirect, strip, stripAuth, protocol, tls, auth, allow, headers, compress, sticky } = route;
   const password = auth === undefined ? {} : { credentials: route.credentials ?? '' };
   const access = allow === undefined ? password : { credentials: '', guard: { allow, ...password } };
-  return defined({ serviceId, path, strip, protocol, secure: tls !== 'off', port, redirect, stripAuth, ...access });
+  const answers = { headers, compress, sticky };
+  return defined({
+    serviceId,
+    path,
+    strip,
+    protocol,
+    secure: tls !== 'off',
+    port,
+    redirect,
+    stripAuth,
+    ...access,
+    ...answers,
+  });
 }
 
 export function sitesOf({ routes, certificates, acme }: Routing): readonly SiteRecord[] {

@@ -1,4 +1,5 @@
 /** HAProxy's configuration. It has no text of a user: routes are rows of its maps. Pure. */
+import { type HeaderName, headerNames } from '../../../model/route-headers.ts';
 import { routesMax, strippedSegmentsMax } from '../../../model/routes.ts';
 
 export interface ProxySetup {
@@ -39,10 +40,14 @@ export const routeFields = [
   'anyPath',
   'stripAuth',
   'allow',
+  'compress',
+  'headers',
 ] as const;
 export type RouteRow = Readonly<Record<(typeof routeFields)[number], string>>;
 /** The value of a field that does not apply. */
 export const unset = '-';
+/** In place of the value of a header that answers must not have. */
+export const removed = '_';
 
 /** Backends cannot be added at run time. A route that changes its target needs a spare one. */
 export const backendNames = Array.from({ length: routesMax + 128 }, (_, at) => `b${at}`);
@@ -65,6 +70,8 @@ export function pathsIn(dir: string) {
     socket: `${dir}/haproxy.sock`,
     jail: `${dir}/empty`,
     certificates: `${dir}/certificates.list`,
+    /** Its one row `closing` is `true` while the host shuts down. No plan changes it. */
+    hostMap: `${dir}/host.map`,
     map: (name: MapName) => `${dir}/${name}.map`,
   };
 }
@@ -79,6 +86,9 @@ const isSafe = '{ method GET HEAD OPTIONS } !has_body';
 const onlyTryMark = 'x-tscluster-only-try';
 /** The key is used once. Otherwise two tasks that refuse would get all tries of their visitors. */
 const byHash = ['  balance hash var(txn.visitor),unset-var(txn.visitor)', '  hash-type consistent'];
+/** In a request, the edge offers to compress. Before an answer's type, the router asks for it. */
+const gzipMark = 'x-tscluster-gzip';
+const textTypes = String.raw`^(text/(html|css|plain|xml|csv|javascript)|application/(javascript|wasm|([\w.-]+\+)?(json|xml))|image/svg\+xml) *(;|$)`;
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
 /** `stamp` comes back in `show info`. `servers`: by backend, those that the process starts with. */
@@ -94,7 +104,9 @@ export function configText(setup: ProxySetup, stamp: string, servers: ReadonlyMa
   fd-hard-limit ${setup.files}
   # Otherwise it would silently share its ports with another HAProxy.
   noreuseport
-  tune.bufsize 32768
+  tune.bufsize 36864
+  # Room for the headers of a route, beside a full buffer.
+  tune.maxrewrite 5120
   tune.http.maxhdr 512
   # An upload carries one window in each round trip. This is as much as Linux lets TCP send.
   tune.h2.initial-window-size 4194304
@@ -126,6 +138,8 @@ function edge({ dir, addresses, ports, silenceMs, files }: ProxySetup): string {
   return `defaults edge
   mode http
   option abortonclose
+  # Otherwise the kernel holds each piece of a plain stream for 200 ms.
+  option http-no-delay
   timeout client ${silenceMs}
   timeout http-request 20s
   timeout http-keep-alive 75s
@@ -145,6 +159,15 @@ frontend web
 ${hasBody}
   http-request set-var(txn.repeatable) bool(1) if ${isSafe} !{ stopping }
   http-request set-header ${onlyTryMark} 1 if { stopping }
+  # The filter takes no condition but the type, so only an earlier pass can choose for it.
+  compression algo gzip
+  compression type ${gzipMark}
+  http-request set-header ${gzipMark} 1
+  # Over HTTP/2, only its length shows there that an answer was cut.
+.if version_before(3.0)
+  http-request del-header ${gzipMark} if { req.ver 2.0 }
+.endif
+  http-response replace-header content-type ^${gzipMark}(.*) '\\1' if { res.fhdr(content-type) -m beg ${gzipMark} }
   use_backend to_%[so_name]`;
 }
 
@@ -193,6 +216,7 @@ function routers({ dir, silenceMs }: ProxySetup): string {
   log-format "%pid.%rt %f %Ts%ms+%Ti %Ta %ST %ts %s %[var(txn.client)] %[var(txn.host)] %HM %HPO"
   acl asks_up path /.tscluster/up
   http-request set-log-level silent if asks_up
+  http-request return status 503 content-type text/plain string "This host shuts down.\n" if asks_up { str(closing),map_str(${pathsIn(dir).hostMap}) -m str true }
   http-request return status 200 content-type text/plain string "up\n" if asks_up { nbsrv(${probeBackend}) gt 0 }
   http-request return status 503 content-type text/plain string "This proxy reaches no task.\n" if asks_up
 ${clientRules(dir)}
@@ -253,7 +277,39 @@ function choiceRules(dir: string): string {
 function hashRules(dir: string): string {
   return `  http-request set-var(txn.hashed) ${field('backend')},map_str(${pathsIn(dir).map('hashed')})
   http-request set-var(txn.twin) ${field('backend')},concat(${twinSuffix}) if { var(txn.hashed) -m found }
+  http-request set-var-fmt(txn.visitor) %[var(txn.client)] if { var(txn.hashed) -m str address }
   http-request set-var-fmt(txn.visitor) %[var(txn.client)]/%[req.fhdr(user-agent),crc32] if { var(txn.hashed) -m str browser }`;
+}
+
+/** They also cover the proxy's own answers. No failure is cached, and HSTS is only for HTTPS. */
+function headerRules(): string {
+  const conditions: Partial<Record<HeaderName, string>> = {
+    'Strict-Transport-Security': '{ var(txn.scheme) -i -m str https }',
+    'Cache-Control': '{ status lt 400 }',
+  };
+  const rules = headerNames.map((name, at) => {
+    const value = `${field('headers')},field(${at + 1},:)`;
+    return `  http-after-response del-header ${name} if { ${value} -m str ${removed} }
+  http-after-response set-header ${name} %[${value},b64dec] if { ${value},length gt 1 } ${conditions[name] ?? ''}`;
+  });
+  return `  http-request set-var-fmt(txn.scheme) %[req.hdr(x-forwarded-proto,1)] if !${lacks('headers')}
+  http-after-response allow if !{ var(txn.scheme) -m found }
+${rules.join('\n')}`;
+}
+
+/** Marks an answer for the edge. These come last, because `allow` skips all later rules. */
+function gzipRules(): string {
+  return `  http-response allow if !{ var(txn.gzip) -m found }
+  http-response allow if !{ status 200 } || { res.hdr_val(content-length) lt 1024 } || !{ res.fhdr(content-type) -i -m reg '${textTypes}' }
+  http-response allow if { res.hdr(content-encoding) -m found } || { res.hdr(cache-control) -i no-transform }
+  # There the end of each piece of a stream may wait for the next.
+.if version_before(3.0)
+  http-response allow if !{ res.hdr(content-length) -m found }
+.endif
+  http-response add-header vary Accept-Encoding if !{ var(txn.gzip) -m bool } !{ res.hdr(vary) -i accept-encoding }
+  http-response allow if !{ var(txn.gzip) -m bool }
+  http-response del-header accept-ranges
+  http-response replace-header content-type (.*) '${gzipMark}\\1'`;
 }
 
 /** These rules run in the route's backend, so that it counts their answers. */
@@ -272,6 +328,12 @@ function backendDefaults({ dir, silenceMs }: ProxySetup): string {
   retries 3
   option redispatch 1
   retry-on conn-failure
+  option http-no-delay
+${headerRules()}
+  # The edge of an earlier release makes no offer, and would leave the mark in the answer.
+  http-request set-var(txn.gzip) bool(0) if !${lacks('compress')} { req.hdr(${gzipMark}) -m found }
+  http-request set-var(txn.gzip) bool(1) if { var(txn.gzip) -m found } { req.hdr(accept-encoding) -i -m beg gzip }
+  http-request del-header ${gzipMark}
   http-request set-var-fmt(txn.source) %[${field('allow')}]/%[var(txn.client),hex,length]/%[var(txn.client),hex] if !${lacks('allow')}
   http-request return status 403 content-type text/plain string "Your address may not use this route.\n" if !${lacks('allow')} !{ var(txn.source),map_beg(${pathsIn(dir).map('allowed')}) -m found }
   http-request redirect location %[${field('redirect')}]%[pathq] code 308 if !${lacks('redirect')}
@@ -289,5 +351,6 @@ ${upTo(strippedSegmentsMax).map(strip).join('\n')}
   http-response del-header content-length if { res.fhdr(content-type) ${isGrpc} }
   http-response set-header content-length 0 if { res.hdr(grpc-status) -m found } { res.fhdr(content-type) ${isGrpc} }
 .endif
-  http-response track-sc0 srv_name table ${streamsTable} if { status 101 } || { res.hdr(content-type) -i -m beg text/event-stream }`;
+  http-response track-sc0 srv_name table ${streamsTable} if { status 101 } || { res.hdr(content-type) -i -m beg text/event-stream }
+${gzipRules()}`;
 }

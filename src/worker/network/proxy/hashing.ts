@@ -1,9 +1,11 @@
 /** When a route keeps each visitor on one task, and the ids by which all proxies agree. Pure. */
 import type { TaskRecord } from '../../../model/network.ts';
+import type { SiteRoute } from '../../../model/proxy.ts';
 import { digest } from './rules.ts';
 
 /** Chooses what tells the visitors of a route apart. Undefined: its tasks take turns. */
-export function chooseHashKey(tasks: readonly TaskRecord[]): 'browser' | undefined {
+export function chooseHashKey({ sticky }: SiteRoute, tasks: readonly TaskRecord[]): 'address' | 'browser' | undefined {
+  if (sticky) return 'address';
   return new Set(tasks.map(({ release }) => release)).size > 1 ? 'browser' : undefined;
 }
 

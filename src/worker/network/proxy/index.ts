@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { Backoff } from '../../../lib/backoff.ts';
-import type { Cancel, Clock } from '../../../lib/clock.ts';
+import { type Cancel, type Clock, sleep } from '../../../lib/clock.ts';
 import { ClusterError, isKind, messageOf, toClusterError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
 import type { NetworkState } from '../../../model/network.ts';
@@ -45,6 +45,8 @@ const watchEveryMs = 1_000;
 const steadyMs = 60_000;
 /** For the requests under way when this node stops being a proxy. Then its keys are gone. */
 const lastRequestsMs = 10_000;
+/** The manual's keepalived needs two checks and three missed announcements to move an address. */
+const balancerMs = 8_000;
 const examineEveryMs = 5_000;
 /** After these in a row the process counts as hung. One alone may be a pause of the whole host. */
 const silencesMax = 2;
@@ -75,6 +77,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   #refused: ReadonlyMap<string, string> = new Map();
   #applied: NetworkState | undefined;
   #nextExamAt = 0;
+  #isClosing = false;
   #cancelWatch: Cancel | undefined;
   #ending: { readonly pids: readonly number[]; readonly dir: string; readonly cancel: Cancel } | undefined;
 
@@ -147,6 +150,19 @@ export class ProxyPart implements DriverPart, RouteProxy {
     this.#busy.changed.add(handle);
   }
 
+  async announceShutdown(): Promise<void> {
+    const { clock, log } = this.#options;
+    this.#isClosing = true;
+    try {
+      const socket = await this.#open();
+      if ((await socket?.info()) === undefined) return;
+      await socket?.setClosing(true);
+      await sleep(clock, balancerMs);
+    } catch (error) {
+      log.warn('telling balancers of the shutdown', { reason: messageOf(error) });
+    }
+  }
+
   async close(): Promise<void> {
     this.#unwatch();
     await this.#finishEnding();
@@ -194,6 +210,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     if (running === undefined) return;
     this.#refused = await syncCertificates(socket, certificatesOf(state, socket.dir));
     await syncRoutes(socket, state, this.#leftovers);
+    await socket.setClosing(this.#isClosing);
     await this.#busy.follow(socket);
   }
 

@@ -101,7 +101,7 @@ export function planOf(state: NetworkState, observed: Observed, counts: Counts):
     for (const source of allowedKeys(route.guard?.allow ?? [])) allowed.set(source, 'yes');
     const tasks = route.port === undefined ? [] : chooseTasks(route, tasksOf.get(route.serviceId) ?? []);
     for (const [name, options] of serversOf(route, tasks, () => 'weight 1')) servers.set(`${backend}/${name}`, options);
-    const hashKey = observed.lacks?.includes('hashed') ? undefined : chooseHashKey(tasks);
+    const hashKey = observed.lacks?.includes('hashed') ? undefined : chooseHashKey(route, tasks);
     if (hashKey === undefined) continue;
     hashed.set(backend, hashKey);
     const twin = backend + twinSuffix;

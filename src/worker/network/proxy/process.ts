@@ -59,6 +59,7 @@ async function writeFiles(setup: ProxySetup, { stamp, plan, certificates }: Star
   const write = (path: string, text: string) => writeFile(path, text, { mode: 0o600 });
   for (const { path, pem } of certificates) await write(path, `${pem}\n`);
   await write(paths.certificates, certificates.map(({ line }) => `${line}\n`).join(''));
+  await write(paths.hostMap, 'closing false\n');
   for (const name of mapNames)
     await write(paths.map(name), [...plan.maps[name]].map((row) => `${row.join(' ')}\n`).join(''));
   const servers = new Map<string, string[]>();

@@ -1,8 +1,9 @@
 /** What a route asks of its requests, as fields and rows of HAProxy's maps. Pure. */
 import { createHash } from 'node:crypto';
 import { credentialsOf, type SiteRecord, type SiteRoute } from '../../../model/proxy.ts';
+import { headerNames, type RouteHeaders } from '../../../model/route-headers.ts';
 import { parseBlock } from '../../../model/values/ip.ts';
-import { unset } from './config.ts';
+import { removed, unset } from './config.ts';
 
 type Sites = ReadonlyMap<string, SiteRecord>;
 
@@ -28,7 +29,17 @@ export function rulesOf(route: SiteRoute, sites: Sites | undefined) {
     password: credentials === undefined ? unset : password,
     stripAuth: stripAuth ? 'yes' : unset,
     allow: guard === undefined ? unset : listName(guard.allow),
+    compress: route.compress ? 'yes' : unset,
+    headers: route.headers === undefined ? unset : encodeHeaders(route.headers),
   };
+}
+
+/** Gives each known name a place. In base64, no text of a user means anything to HAProxy. */
+function encodeHeaders(headers: RouteHeaders): string {
+  const values = headerNames.map((name) => headers[name]);
+  return values
+    .map((value) => (value === undefined ? unset : Buffer.from(value).toString('base64') || removed))
+    .join(':');
 }
 
 /**

@@ -126,6 +126,11 @@ export class ProxySocket {
     return new Map(planned.map((cell) => [`${cell('pxname')}/${cell('svname')}`, serverOf(cell)]));
   }
 
+  /** Makes `/.tscluster/up` fail, or work again. Routes are served either way. */
+  async setClosing(isClosing: boolean): Promise<void> {
+    await this.ask(`set map ${pathsIn(this.dir).hostMap} closing ${isClosing}`);
+  }
+
   /** Open WebSockets and event streams, by server. */
   async streams(): Promise<ReadonlyMap<string, number>> {
     const rows = (await this.ask(`show table ${streamsTable}`)).matchAll(/ key=(\S+) .* conn_cur=(\d+)/g);

@@ -1,0 +1,69 @@
+/** Walks the keys of a route. Types notice none of these steps if it is forgotten. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { routed } from '../../src/manager/certificates/testing/world.ts';
+import { sitesOf } from '../../src/manager/dispatcher/network/sites.ts';
+import { newKindsOf } from '../../src/model/kinds.ts';
+import { accessRulesKind, answerRulesKind, formatRoute, parseRoute, routeKeys } from '../../src/model/routes.ts';
+import { checkValue } from '../../src/stack/check.ts';
+import { routeOfEntry } from '../../src/stack/routes.ts';
+import { fileShape } from '../../src/stack/schema.ts';
+import { nothingObserved, planOf } from '../../src/worker/network/proxy/plan.ts';
+import { recordReaders } from '../../src/worker/network/readers.ts';
+
+const usual = { host: 'a.test', path: '/a', port: 80, auth: 'staff' };
+
+/**
+ * By kind and key: how it changes the usual route. A release reads a label with an unknown key as no
+ * routes, so a kind that has been released never gains a key.
+ */
+const changes = {
+  routes: {
+    host: { host: 'b.test' },
+    path: { path: '/b' },
+    port: { port: 81 },
+    redirect: { redirect: 'b.test', port: undefined, auth: undefined },
+    strip: { strip: true },
+    protocol: { protocol: 'h2c' },
+    tls: { tls: 'off' },
+    certificate: { certificate: 'own' },
+    auth: { auth: undefined },
+  },
+  [accessRulesKind]: { strip_auth: { strip_auth: true }, allow: { allow: ['192.0.2.0/24'] } },
+  [answerRulesKind]: {
+    header: { headers: { Server: 'a, b' } },
+    compress: { compress: true },
+    sticky: { sticky: true },
+  },
+};
+const rows = Object.entries(changes).flatMap(([kind, keys]) =>
+  Object.entries(keys).map(([key, change]) => ({ kind, key, change })),
+);
+
+function readEntry(change: object) {
+  const file = JSON.parse(JSON.stringify({ services: { web: { 'x-routes': [{ ...usual, ...change }] } } }));
+  return routeOfEntry(checkValue(file, fileShape).services.web['x-routes'][0]);
+}
+
+function planProxy(change: object) {
+  const [site] = sitesOf({ routes: new Map([['web', [readEntry(change)]]]), certificates: new Map() });
+  const sites = new Map([[site.host, recordReaders.sites(site)]]);
+  return planOf({ sites, tasks: new Map() }, nothingObserved, new Map());
+}
+
+test('every key has its row here', () => {
+  expect(rows.map(({ key }) => key).toSorted()).toEqual(routeKeys.toSorted());
+});
+
+test.each(rows)(
+  '$key passes file and label, has its kind, reaches the proxy, and is in the manual',
+  ({ kind, key, change }) => {
+    const label = formatRoute(readEntry(change));
+    expect(parseRoute(label)).toEqual(readEntry(change));
+    expect(newKindsOf([{ table: 'service', object: { spec: routed('web', label) } }])).toContain(kind);
+    // The proxy gets the certificate itself, and not its name.
+    if (key !== 'certificate') expect(planProxy(change)).not.toEqual(planProxy({}));
+    const manual = readFileSync(new URL('../../docs/reference/routes.md', import.meta.url), 'utf8');
+    expect(manual).toContain(`| \`${Object.keys(change)[0]}\``);
+  },
+);
