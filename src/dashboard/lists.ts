@@ -3,7 +3,7 @@ import type { ApiService, Client } from '../client/index.ts';
 import { humanSize } from '../lib/text.ts';
 import type { Status } from '../live/health.ts';
 import { copiesText, originText } from '../live/images.ts';
-import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../live/routes.ts';
+import { answersText, certificateText, describeAccess, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
 import { shortenCommit } from '../live/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
@@ -26,6 +26,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       const cells = {
         Service: links([{ id: route.ServiceID, name: route.Service }]),
         Certificate: { text: certificateText(route, now), level } as const,
+        Access: describeAccess(route),
         Target: targetText(route),
         Tasks: tasksText(route),
         Answers: answersText(route),

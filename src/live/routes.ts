@@ -19,6 +19,10 @@ export function routeWarnings(routes: readonly ApiRoute[]): readonly string[] {
   return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
 }
 
+export function describeAccess({ Protections }: ApiRoute): string {
+  return Protections === undefined ? '' : Protections.join(', ') || 'open';
+}
+
 export function targetText({ Port, Redirect }: ApiRoute): string {
   return Redirect ?? `:${Port}`;
 }

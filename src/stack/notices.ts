@@ -47,6 +47,8 @@ const cautionKinds = [
   'secret-in-build',
   'open-database',
   'pruned-route',
+  'open-route',
+  'shared-host',
   'rehearsal',
 ];
 

@@ -10,7 +10,7 @@ import type { Node } from '../../model/objects.ts';
 import type { Problem } from '../../model/problem.ts';
 import { letsEncrypt, routeSettings } from '../../model/route-settings.ts';
 import { awaitsCertificate, devRoutePort, routeProblem } from '../../model/route-status.ts';
-import { routeAddress, routeUrl } from '../../model/routes.ts';
+import { listProtections, routeAddress, routeUrl } from '../../model/routes.ts';
 import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { proxyProblems } from '../../problems/routes.ts';
@@ -112,6 +112,7 @@ function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRo
         Port: route.port,
         Redirect: route.redirect,
         TLS: devPort === undefined ? route.tls : 'off',
+        Protections: listProtections(route),
         RunningTasks: running,
         AcceptingTasks: route.port === undefined ? undefined : counted?.accepting.get(routeAddress(route)),
         ClosedCause: route.port === undefined ? undefined : findClosedCause(route.port, tasks),

@@ -1,5 +1,12 @@
 import type { Command } from 'commander';
-import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../../live/routes.ts';
+import {
+  answersText,
+  certificateText,
+  describeAccess,
+  routeWarnings,
+  targetText,
+  tasksText,
+} from '../../live/routes.ts';
 import type { ApiRoute } from '../../model/messages/routes.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
@@ -14,12 +21,16 @@ export function define(command: Command, ctx: Context): void {
     .action(async (options: ListOptions) => {
       const { Routes, Warnings } = await (await ctx.client()).routes.list({ answers: true });
       const sorted = Routes.toSorted((a, b) => naturally(a.URL, b.URL));
-      printList(ctx, columns(ctx.clock.now()), sorted, { ...options, spare: ['TARGET', 'ANSWERS'] });
+      printList(ctx, columns(ctx.clock.now(), ctx.stdout.isTTY === true), sorted, {
+        ...options,
+        spare: ['TARGET', 'ANSWERS'],
+      });
       if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted)] });
     });
 }
 
-function columns(now: number): Column<ApiRoute>[] {
+/** Scripts count the columns, so a pipe gets no new one. */
+function columns(now: number, isTerminal: boolean): Column<ApiRoute>[] {
   const column = (field: string, value: (route: ApiRoute) => string, shown = true) => ({
     field,
     value,
@@ -29,6 +40,7 @@ function columns(now: number): Column<ApiRoute>[] {
   return [
     column('URL', ({ URL }) => URL),
     column('Service', ({ Service }) => Service),
+    column('Access', describeAccess, isTerminal),
     column('Target', targetText),
     column('Tasks', tasksText),
     column('Answers', answersText),

@@ -305,6 +305,45 @@ describe('rollback', () => {
   );
 });
 
+describe('a route is not open or taken in silence', () => {
+  const at = (route: string) => ({ image: 'x:1', 'x-routes': [`${route},tls=off`] });
+  const guard = 'auth=staff,allow=192.0.2.1';
+  const secrets = { staff: { content: 'ann:pw' } };
+
+  test('a plan lists new routes, and warns of a path that lacks what a shorter one has', async () => {
+    const { deploy, diff } = await cluster();
+    const file = (web: string, api: string) => ({ services: { web: at(web), api: at(api) }, secrets });
+    const first = await deploy(file(`x/a:80,${guard}`, 'x/api:81'));
+    expect(first).toMatchObject({ code: 0, stderr: '' });
+    expect(first.stdout).toContain('route: x/a to port 80, with auth and allow\n');
+    expect((await diff(file(`x:80,${guard}`, 'x/api:81,auth=staff'))).stderr).toContain('lacks the "allow" of x:');
+    expect((await diff(file(`x:80,${guard}`, `x/api:81,${guard}`))).stderr).toBe('');
+    const stderr = expect.stringMatching(/^WARNING: route x.api of app_api lacks the "auth" and "allow" of x:.*\n$/);
+    expect(await deploy(file(`x:80,${guard}`, 'x/api:81'))).toMatchObject({ code: 0, stderr });
+  });
+
+  test("a plan warns when it takes a path of another stack's host", async () => {
+    const { deploy, run } = await cluster();
+    await deploy({ services: { web: at('x:80') } });
+    const stage = () => run('stack deploy -d --resolve-image never -c - staging', { services: { a: at('x/a:80') } });
+    expect(await stage()).toMatchObject({ code: 0, stderr: expect.stringContaining('a host that stack app serves') });
+    expect(await stage()).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  test('a terminal shows what protects each route, and a drain says that its host still serves them', async () => {
+    const { api, deploy, run } = await cluster();
+    const [{ id }] = api.node.store.view.list('node');
+    const drain = async () => (await run(`node update --dry-run --availability drain ${id}`)).stderr;
+    expect(await drain()).toBe('');
+    await deploy({ services: { a: at(`x:80,${guard}`), b: at('y:80') }, secrets });
+    expect(await drain()).toContain('still serves routes');
+    let shown = '';
+    await run('route ls', {}, { stdout: { isTTY: true, write: (text) => (shown += text) } });
+    expect(shown).toMatch(/app_a +auth, allow .*\n.*app_b +open /);
+    expect((await run('route ls')).stdout).not.toContain('ACCESS');
+  });
+});
+
 describe('one deploy', () => {
   const at = (...hosts: string[]) => ({ image: 'x:1', 'x-routes': hosts.map((host) => `${host}:80,tls=off`) });
   const front = { image: 'x:1', ports: ['443:443'] };

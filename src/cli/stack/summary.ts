@@ -8,6 +8,8 @@ import type { Forecast } from '../../model/messages/explain.ts';
 import { makeWay, outlineProblem } from '../../model/outline.ts';
 import type { Problem } from '../../model/problem.ts';
 import { isFault } from '../../model/problem.ts';
+import { listProtections, type Route, routeAddress } from '../../model/routes.ts';
+import { routesOf } from '../../model/routing.ts';
 import { changeText, type FieldChange } from '../../model/spec-diff.ts';
 import type { PlannedMount } from '../../stack/convert.ts';
 import type { Operation } from '../../stack/operations.ts';
@@ -22,6 +24,8 @@ export interface Entry {
   readonly Changes: readonly (FieldChange & { readonly ByHand: boolean })[];
   readonly Commit?: CommitChange;
   readonly Note?: string;
+  /** Of a new service, in words. Those of a changed one are among its changes. */
+  readonly Routes?: readonly string[];
   readonly Mounts?: readonly PlannedMount[];
   /** From this deploy on, its tasks wait for the node that has their volume. */
   readonly GetsOwnVolume?: boolean;
@@ -60,8 +64,17 @@ export function summaryOf(
       }),
       Warnings: result === undefined ? [] : [...result.warnings, ...(warnings?.get(name) ?? [])],
       ...nonEmpty({ Problems: remainingProblems(operation) }),
+      ...nonEmpty({
+        Routes: kind === 'service' && action === 'new' ? routesOf(operation.spec).map(describeRoute) : [],
+      }),
     };
   });
+}
+
+function describeRoute(route: Route): string {
+  const protections = listProtections(route).join(' and ');
+  const target = route.redirect === undefined ? `to port ${route.port}` : `redirects to ${route.redirect}`;
+  return `${routeAddress(route)} ${target}${protections && `, with ${protections}`}`;
 }
 
 /** "Unchanged" must not read as "well". */
@@ -108,12 +121,13 @@ function describeCommits({ Old, New }: CommitChange): string {
 }
 
 function detailLines(
-  { Commit, Changes, Tasks, GetsOwnVolume, Mounts = [], Problems = [] }: Entry,
+  { Commit, Changes, Tasks, GetsOwnVolume, Routes = [], Mounts = [], Problems = [] }: Entry,
   width?: number,
 ): string[] {
   return [
     ...(Commit === undefined ? [] : [`    ${describeCommits(Commit)}`]),
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
+    ...Routes.map((route) => `    route: ${route}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
     ...(GetsOwnVolume
       ? ["    has its own volume: its task waits while the volume's node is down, paused or full"]

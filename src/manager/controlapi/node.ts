@@ -15,6 +15,7 @@ import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { loseClaims } from '../volumes/claims.ts';
 import { longestCertExpiry } from './cluster.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
+import { warnOfDrainedProxy } from './route-exposure.ts';
 
 const graceMs = 7 * 24 * 3600 * 1000;
 /** How long a readmission is valid. */
@@ -42,7 +43,9 @@ export const dryRunNode: Handler<'node.dryRun'> = (options, request) =>
     const spec = { ...request.spec, Labels: request.spec.Labels ?? {} };
     checkNodeSpec(spec);
     if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(options, tx, node);
-    return forecastNodeUpdate(tx, node, spec, tx.now);
+    const forecast = forecastNodeUpdate(tx, node, spec, tx.now);
+    const routes = warnOfDrainedProxy(tx, { ...node, spec, role: spec.Role });
+    return { ...forecast, Warnings: [...forecast.Warnings, ...routes] };
   });
 
 /** Other changes of the node do not restart the drain. */

@@ -15,6 +15,7 @@ import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { createNetwork } from './network.ts';
+import { findExposures } from './route-exposure.ts';
 import { checkRoutesHandedOver } from './routes.ts';
 import { createConfig, createSecret, restoreSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
 import { createService, removeService, updateService } from './service.ts';
@@ -50,10 +51,19 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   // A follower finds its nodes only after those that it follows, and each of these follows fewer.
   const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
   const services: CheckedService[] = [];
+  const exposures = findExposures(options.store.view, tx);
   const homes: PlannedHomes = new Map();
   for (const { service, said, at } of order.sort((one, other) => one.follows - other.follows)) {
     const { spec } = service;
-    services[at] = { name: spec.Name, ...said, forecast: forecast(tx, { spec, service, now: tx.now }, index, homes) };
+    const exposed = exposures.filter(({ serviceIds }) => serviceIds.includes(service.id));
+    const warnings = [...said.warnings, ...exposed.map(({ text }) => text)];
+    const kinds = [...(said.kinds ?? []), ...exposed.map(({ kind }) => kind)];
+    services[at] = {
+      name: spec.Name,
+      warnings,
+      kinds,
+      forecast: forecast(tx, { spec, service, now: tx.now }, index, homes),
+    };
   }
   return { outdated: before.filter((id) => !after.has(id)), services };
 };

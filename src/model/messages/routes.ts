@@ -1,6 +1,6 @@
 /** The answers of `GET /tscluster/routes` and `GET /tscluster/routes/logs`. */
 import type { AnswerCounts } from '../proxy.ts';
-import type { Route } from '../routes.ts';
+import type { Protection, Route } from '../routes.ts';
 
 export interface ApiRoutes {
   readonly Routes: readonly ApiRoute[];
@@ -18,6 +18,8 @@ export interface ApiRoute {
   readonly Port?: number;
   readonly Redirect?: string;
   readonly TLS: Route['tls'];
+  /** Empty: everybody may enter. Managers up to 0.4.0 do not say. */
+  readonly Protections?: readonly Protection[];
   readonly RunningTasks: number;
   /** With `?answers=1`: those that accept connections, from the proxy that reaches fewest. */
   readonly AcceptingTasks?: number;
