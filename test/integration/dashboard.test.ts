@@ -178,7 +178,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   });
 
   test.each([
-    ['Routes', /shop.localhost.*api shop_api .*:8000 10\/10/],
+    ['Routes', /shop.localhost.*api shop_api .*open :8000 10\/10/],
     ['Volumes', /shop_data n4 .*shop_db.1/],
     ['Networks', /shop_default overlay shop_agent/],
     ['Secrets', /db_password shop_api ?, shop_db/],
