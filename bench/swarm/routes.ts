@@ -148,6 +148,6 @@ async function requestRate(host: Host, url: string, flags: readonly string[]): P
   const args = ['-t1', '-c64', `-d${loadSeconds}s`, '--timeout', '30s', ...flags, url];
   const { stdout, stderr } = await host.run('wrk', args);
   const rate = /^Requests\/sec: +([\d.]+)/m.exec(stdout)?.[1];
-  if (rate === undefined || /Non-2xx|Socket errors/.test(stdout)) throw new Error(`wrk ${url}: ${stdout}${stderr}`);
+  if (!(Number(rate) > 0) || /Non-2xx|Socket errors/.test(stdout)) throw new Error(`wrk ${url}: ${stdout}${stderr}`);
   return Number(rate);
 }
