@@ -30,7 +30,8 @@ function write(name: string, text: string): string {
 
 async function loadEarlier(): Promise<Configure> {
   const source = await must('git', ['-C', projectDir, 'show', '09dd4e66:src/worker/network/proxy/config.ts']);
-  return (await import(write('earlier.mts', source.replace('../../..', join(projectDir, 'src'))))).configText;
+  const movable = source.replace(/(?<=from ')[./]+/, join(projectDir, 'src/'));
+  return (await import(write('earlier.mts', movable))).configText;
 }
 
 function startProxy(configure: Configure, keys: Partial<SiteRoute>): ChildProcess {
