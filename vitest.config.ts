@@ -42,7 +42,7 @@ const more = {
     'test/integration/{claims,clients,crowd,dashboard,demo,managers,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
-    'test/sim/failed-deploys.test.ts',
+    'test/sim/{access,failed-deploys}.test.ts',
     'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,remedies,shutdown,silence}.test.ts',
     'test/sim/{seeds*,moves,mutants*,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
     'test/sim/{copies,obstacles,restore-commands,unfit,clones,releases,release-order,constraints,shapes}.test.ts',

@@ -10,6 +10,8 @@ import type { Responder } from './respond.ts';
 /** The dependencies shared by all routes. */
 export interface ApiContext {
   readonly node: NodeBackend;
+  /** Set if this instance serves one limited access. `node` then shows only its stacks. */
+  readonly limited?: { readonly accessId: string; readonly wholeNode: NodeBackend };
   readonly clock: Clock;
   readonly log: Log;
   readonly version: string;

@@ -11,6 +11,7 @@ import type { Clock } from '../lib/clock.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { NodeBackend } from '../model/messages/control.ts';
+import { limitNode } from './access/limited-node.ts';
 import { assertDecided, authorize } from './access/rights.ts';
 import { accessRoutes } from './access/routes.ts';
 import { backupRoutes } from './backups/routes.ts';
@@ -102,7 +103,13 @@ const nouns = [
   accessRoutes,
 ];
 
-export function createApi(options: ApiOptions): FastifyInstance {
+/** Creates the API for the connections of one access that is limited to stacks. */
+export function createLimitedApi(options: ApiOptions, accessId: string): FastifyInstance {
+  const { node } = options;
+  return createApi({ ...options, node: limitNode(node, accessId), limited: { accessId, wholeNode: node } });
+}
+
+export function createApi(options: ApiOptions & Pick<ApiContext, 'limited'>): FastifyInstance {
   const app = Fastify({
     logger: false,
     bodyLimit: bodyBytesMax,

@@ -589,6 +589,7 @@ export const nouns: readonly Noun[] = [
         summary: 'Revoke access certificates',
         load: () => import('./access/rm.ts'),
       },
+      { name: 'update', summary: 'Change what a limited access may do', load: () => import('./access/update.ts') },
     ],
   },
 ];

@@ -1,4 +1,12 @@
-import type { ApiAccess, CreatedAccess, NewAccess } from '../model/messages/api-types.ts';
+import type {
+  AccessChange,
+  AccessRefusal,
+  ApiAccess,
+  CreatedAccess,
+  NewAccess,
+  NewLimitedAccess,
+} from '../model/messages/api-types.ts';
+import type { AccessCheck } from '../model/messages/control.ts';
 import { enc } from './request.ts';
 import type { Transport } from './transport.ts';
 
@@ -15,6 +23,19 @@ export class AccessClient {
 
   create(body: NewAccess): Promise<CreatedAccess> {
     return this.#http.json('POST', '/tscluster/access/create', { body });
+  }
+
+  createLimited(body: NewLimitedAccess): Promise<CreatedAccess> {
+    return this.#http.json('POST', '/tscluster/access/create-limited', { body });
+  }
+
+  update(name: string, body: AccessChange): Promise<{ readonly Warnings: readonly string[] }> {
+    return this.#http.json('POST', `/tscluster/access/${enc(name)}/update`, { body });
+  }
+
+  /** Lists what this client's own access may not deploy of a stack. */
+  check(body: AccessCheck): Promise<AccessRefusal[]> {
+    return this.#http.json('POST', '/tscluster/plan/access', { body });
   }
 
   async remove(name: string): Promise<void> {

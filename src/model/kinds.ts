@@ -4,6 +4,7 @@
  */
 
 import { ClusterError } from '../lib/errors.ts';
+import { limitKind } from './access.ts';
 import { backupsKind, hasBackupSetting } from './backup-settings.ts';
 import { claimsKind } from './claim.ts';
 import { dataPathKind } from './data-path.ts';
@@ -40,6 +41,8 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
     answerRulesKind,
     ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAnswerRules),
   ],
+  // An older leader would carry out its calls without the guard.
+  [limitKind, ({ table, object }) => table === 'access' && object?.limit !== undefined],
   [notifyKind, ({ table, object }) => table === 'cluster' && hasReceiver(object?.spec.Labels)],
   [backupsKind, ({ table, object }) => table === 'cluster' && hasBackupSetting(object?.spec.Labels)],
   [dataPathKind, ({ table, object }) => table === 'cluster' && object?.dataPath !== undefined],

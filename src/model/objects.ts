@@ -3,6 +3,7 @@
  * its Raft entry. Only managers have these. Agents get tasks, and the secrets and configs of their
  * tasks (`assignment.ts`).
  */
+import type { Access } from './access.ts';
 import type { Backup } from './backup.ts';
 import type { Certificate } from './certificate.ts';
 import type { Cluster } from './cluster.ts';
@@ -14,6 +15,7 @@ import type { ConfigSpec, NetworkSpec, SecretSpec, VolumeSpec } from './spec.ts'
 import type { StoreObject } from './store-object.ts';
 import type { Task } from './task.ts';
 
+export type { Access } from './access.ts';
 export type * from './cluster.ts';
 export type { Image } from './image.ts';
 export type * from './node.ts';
@@ -64,22 +66,6 @@ export interface NetworkSubnet {
   readonly range?: string;
   /** Addresses that are never allocated. */
   readonly reserved?: readonly string[];
-}
-
-/**
- * Lets one certificate use the API from other machines. A certificate without such an entry has no
- * access.
- */
-export interface Access extends StoreObject {
-  readonly name: string;
-  /** `src/api/access/rights.ts` lists the routes that are excluded. */
-  readonly readOnly: boolean;
-  /** SHA-256 of the certificate. */
-  readonly fingerprint: string;
-  /** The root that signed it. Access ends when that root is replaced. */
-  readonly caPem: string;
-  /** Ms since the epoch. */
-  readonly expiresAt: number;
 }
 
 /** Its id is its name. */

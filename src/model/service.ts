@@ -52,6 +52,11 @@ export interface Service extends StoreObject {
   readonly startVersion?: number;
   /** When that was, ms since the epoch. */
   readonly startedAt?: number;
+  /**
+   * By the id of another stack's network: the only aliases that count there, since a limited access
+   * wrote the service. Read it with `listAliases`.
+   */
+  readonly admittedAliases?: Readonly<Record<string, readonly string[]>>;
   /** Of a migration whose release was rolled back. Read it with `findTakenBack`. */
   readonly takenBack?: TakenBack;
 }

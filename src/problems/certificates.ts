@@ -1,5 +1,6 @@
-/** The certificates of the cluster and its nodes that are near their end. Pure. */
+/** The certificates of the cluster, its nodes and its users that are near their end. Pure. */
 
+import { stateOf } from '../model/access.ts';
 import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
@@ -17,12 +18,14 @@ const overduePart = 1 / 5;
 /** Warn earlier for the root, because a user has to rotate it. */
 const rootPart = 1 / 3;
 const rootMsMax = 365 * 24 * 3600_000;
+const accessNoticeMs = 30 * 24 * 3600_000;
 
 export function certificateProblems(facts: ClusterFacts): readonly Problem[] {
   // The clock of the manager that asks may be the wrong one.
   const now = facts.now + (middleClock(facts.nodes)?.aheadMs ?? 0);
   return [
     ...about(wholeCluster, ofRoot(facts, now)),
+    ...about(wholeCluster, findExpiringAccess(facts, now)),
     ...facts.nodes.flatMap((one) => about(nodeSubject(one), ofNode(one, facts.view, now))),
   ];
 }
@@ -37,6 +40,20 @@ function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> 
   const remedy = on(manager, 'tscluster ca --rotate');
   const outline = { summary, ways: [{ text: 'replace it before then', steps: remedy }] };
   yield { code: 'root-expiring', check: 'certificates', text, remedy, outline };
+}
+
+function* findExpiringAccess({ view, manager }: ClusterFacts, now: number): Iterable<Found> {
+  const expiring = [...view.list('access')].filter((access) => {
+    const isLongLived = access.expiresAt - access.meta.createdAt > 2 * accessNoticeMs;
+    return isLongLived && access.expiresAt - now <= accessNoticeMs && stateOf(access, view.cluster(), now) === 'valid';
+  });
+  if (expiring.length === 0) return;
+  const summary = expiring.map(({ name, expiresAt }) => `access ${name} expires on ${day(expiresAt)}`).join(', ');
+  const advice = 'create and hand out a new one, and then run';
+  const command = `tscluster access rm ${expiring.map(({ name }) => name).join(' ')}`;
+  const remedy = on(manager, command);
+  const outline = { summary, ways: [{ text: advice, steps: remedy }] };
+  yield { code: 'access-expiring', check: 'certificates', text: `${summary}: ${advice} "${command}"`, remedy, outline };
 }
 
 function* ofNode({ node, name }: Examined, view: ClusterView, now: number): Iterable<Found> {

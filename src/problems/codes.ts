@@ -19,6 +19,7 @@ export const problemCodes = [
   'firewall',
   'root-expiring',
   'certificate-expiring',
+  'access-expiring',
   'data-path-dead',
   'data-path-waits',
   'data-path-plain',

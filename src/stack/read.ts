@@ -205,7 +205,12 @@ function withContexts(file: StackFile, parts: readonly ParsedSource[]): StackFil
 }
 
 /** Adds the file and line to an error about an object that the managers refuse. */
-export function locatedRefusal(stack: string, { file, located }: LoadedStack, error: unknown): unknown {
+export function locatedRefusal(
+  stack: string,
+  { file, located }: LoadedStack,
+  error: unknown,
+  below: Path = [],
+): unknown {
   const { refused, holder } = detailsOf(error);
   if (refused === undefined) return error;
   const { kind, name, reason } = refused;
@@ -221,7 +226,7 @@ export function locatedRefusal(stack: string, { file, located }: LoadedStack, er
       ),
   );
   const advice = holder?.startsWith(`${stack}_`) ? ': if that has left the file, --prune removes it' : '';
-  return key === undefined ? error : located(new PathError([section, key], `: ${reason}${advice}`, error));
+  return key === undefined ? error : located(new PathError([section, key, ...below], `: ${reason}${advice}`, error));
 }
 
 /** Files that are read with one directory and one set of variables. */

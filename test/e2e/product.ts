@@ -73,6 +73,18 @@ export class Product {
     this.save();
   }
 
+  /** Connects it to the stack `postgres`, as the page of `stacks/postgres` says. */
+  usePostgresStack(): void {
+    this.compose.networks = { postgres_clients: { external: true } };
+    this.compose.secrets.postgres_db_password = { external: true };
+    for (const key of ['api', 'worker', 'migrate'])
+      Object.assign(this.compose.services[key], {
+        environment: { DB_HOST: 'postgres_primary' },
+        networks: ['default', 'postgres_clients'],
+        secrets: [{ source: 'postgres_db_password', target: 'db_password' }],
+      });
+  }
+
   save(): void {
     const variables = Object.entries(this.env).map(([name, value]) => `${name}=${value}\n`);
     this.#write({ 'compose.yaml': stringify(this.compose), '.env': variables.join('') });

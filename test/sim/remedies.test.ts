@@ -7,6 +7,7 @@ import { isTrial } from '../../src/model/data-path.ts';
 import { outlineProblem } from '../../src/model/outline.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
 import { stepText } from '../../src/model/problem.ts';
+import { createRequest, generateKey } from '../../src/pki/certificate.ts';
 import { problemCodes } from '../../src/problems/codes.ts';
 import { bootClone, cloneHost } from './clone.ts';
 import { Scene } from './scene.ts';
@@ -112,6 +113,16 @@ const ofManagers: Record<string, Row> = {
       return [code, { provoke, prints: 'tscluster notify test' }];
     }),
   ),
+  'access-expiring': {
+    async provoke(scene) {
+      const request = { name: 'ci', readOnly: false, csrPem: createRequest(generateKey()) };
+      scene.world.run(scene.world.leader().process.manager.backend.call('access.create', request));
+      await scene.world.pass(1_000);
+      expect(scene.found('access-expiring')).toBeUndefined();
+      scene.amend = (facts) => ({ ...facts, now: facts.now + 340 * 24 * hourMs });
+    },
+    prints: 'm1# tscluster access rm ci',
+  },
   'root-expiring': {
     provoke: (scene) => void (scene.amend = (facts) => ({ ...facts, now: facts.now + 7_200 * 24 * hourMs })),
     prints: 'm1# tscluster ca --rotate',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
-import { createApi } from '../../src/api/index.ts';
+import { createApi, createLimitedApi } from '../../src/api/index.ts';
 import { FakeNode } from '../../src/api/testing/fake-node.ts';
 import { type CommandResult, runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import type { Clock } from '../../src/lib/clock.ts';
@@ -19,8 +19,11 @@ export class Shell {
   /** The working directory, for stack files. */
   readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
   readonly #world: World;
+  readonly #accessId: string | undefined;
 
-  constructor(world: World) {
+  /** With `accessId`, it sees and changes what that limited access does. */
+  constructor(world: World, accessId?: string) {
+    this.#accessId = accessId;
     this.#world = world;
     onTestFinished(() => rmSync(this.dir, { recursive: true, force: true }));
   }
@@ -47,7 +50,8 @@ export class Shell {
       info: () => ({ ...fake.info(), nodeId: name, hostname: name }),
       resolveImage: (reference: string) => fake.resolveImage(reference),
     };
-    const app = createApi({ node, clock: process.clock, log: silentLog, version: '0.0.0' });
+    const api = { node, clock: process.clock, log: silentLog, version: '0.0.0' };
+    const app = this.#accessId === undefined ? createApi(api) : createLimitedApi(api, this.#accessId);
     app.server.on('request', (_, response) => {
       waits.add(response);
       response.on('close', () => waits.delete(response));

@@ -1,96 +1,23 @@
 /** Over real connections on this machine: who gets in, what each may do, and when it ends. */
 
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
-import { Agent, request } from 'node:https';
+import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { changedRoot, rotationEnded } from '../../manager/ca/rotation.ts';
 import type { RootCa } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { apiIdentity } from '../../node/daemon/api-identity.ts';
-import { createRequest, generateKey, issueNodeCertificate } from '../../pki/certificate.ts';
 import { createAuthority } from '../../pki/root.ts';
 import { createInternalRoot } from '../../pki/site.ts';
 import type { TlsIdentity } from '../../rpc/credentials.ts';
 import { runContainer } from '../testing/container.ts';
 import { selfId, TestApi } from '../testing/fake-node.ts';
+import { World } from '../testing/remote.ts';
 import { apiHosts, apiLabel } from './addresses.ts';
-import { RemoteListener } from './listener.ts';
 import { rights } from './rights.ts';
 
 const secretText = 'hunter2-hunter2';
 const registryAuth = Buffer.from('{"username":"u","password":"registry-password"}').toString('base64');
-
-class World {
-  readonly api: TestApi;
-  readonly root = createAuthority(Date.now());
-  readonly listener: RemoteListener;
-  readonly agents = new Map<string, Agent>();
-  port = 0;
-  names: () => readonly string[] = () => ['127.0.0.1'];
-
-  constructor(api: TestApi) {
-    this.api = api;
-    const { node, app } = api;
-    const identity = apiIdentity({ node, clock: node.clock, names: () => this.names() });
-    this.listener = new RemoteListener({ app, node, clock: node.clock, identity });
-  }
-
-  static async make(): Promise<World> {
-    const api = await TestApi.make(Date.now());
-    const world = new World(api);
-    await api.node.store.transact((tx) => {
-      const cluster = tx.cluster() ?? expect.fail();
-      tx.update('cluster', { ...cluster, rootCa: { ...cluster.rootCa, ...world.root } });
-    });
-    await api.app.ready();
-    world.port = await world.listener.listen('127.0.0.1', 0);
-    return world;
-  }
-
-  /** What `tscluster access create` does. */
-  async give(Name: string, ReadOnly: boolean): Promise<TlsIdentity> {
-    const keyPem = generateKey();
-    const body = { Name, ReadOnly, SigningRequest: createRequest(keyPem) };
-    const answer = await this.api.post('/tscluster/access/create', body);
-    expect(answer).toMatchObject({ status: 201, body: { Hosts: ['tcp://10.0.0.1:2376'] } });
-    return { caPem: String(answer.body['CA']), certPem: String(answer.body['Certificate']), keyPem };
-  }
-
-  node(role: 'worker' | 'manager', authority = this.root): TlsIdentity {
-    const keyPem = generateKey();
-    const common = { csrPem: createRequest(keyPem), clusterId: 'cluster', nodeId: selfId, now: Date.now() };
-    const certPem = issueNodeCertificate(authority, { ...common, role, lifeMs: 3600_000 });
-    return { caPem: this.root.certPem, certPem, keyPem };
-  }
-
-  /** Resolves with the head of the answer. */
-  async open(who: Partial<TlsIdentity>, route: string, payload?: object): Promise<IncomingMessage> {
-    const [method = '', path = ''] = route.split(' ');
-    const key = who.certPem ?? '';
-    const options = { ca: who.caPem ?? this.root.certPem, cert: who.certPem, key: who.keyPem, keepAlive: true };
-    const agent = this.agents.get(key) ?? new Agent(options);
-    this.agents.set(key, agent);
-    const asked = request({ host: '127.0.0.1', port: this.port, method, path, agent });
-    asked.end(payload === undefined ? undefined : JSON.stringify(payload));
-    const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-    return answer;
-  }
-
-  async ask(who: Partial<TlsIdentity>, route: string, payload?: object): Promise<{ status: number; text: string }> {
-    const answer = await this.open(who, route, payload);
-    const chunks: Buffer[] = [];
-    for await (const chunk of answer) chunks.push(chunk as Buffer);
-    return { status: answer.statusCode ?? 0, text: Buffer.concat(chunks).toString() };
-  }
-
-  async close(): Promise<void> {
-    this.listener.close();
-    for (const agent of this.agents.values()) agent.destroy();
-    await this.api.app.close();
-  }
-}
 
 let world: World;
 afterEach(() => world.close());
@@ -182,7 +109,7 @@ describe('rights', () => {
           : { Name: 'other', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } };
       const answer = await world.ask(reader, `${method} ${path}${query}`, method === 'POST' ? payload : undefined);
       const refusals: Readonly<Record<string, number>> = { '/volumes/:id': 404, '/containers/:id/kill': 409 };
-      const expected = [right === 'full' ? 403 : (refusals[url] ?? 200)];
+      const expected = [['full', 'stack'].includes(right) ? 403 : (refusals[url] ?? 200)];
       expect([route, answer.status, answer.text]).toEqual([route, ...expected, answer.text]);
       for (const text of [...hidden, registryAuth, 'registry-password']) expect(answer.text).not.toContain(text);
     }

@@ -1,7 +1,8 @@
 /**
  * The API for other machines, over TLS. It accepts only the certificates that the store lists, and
- * passes their connections to the HTTP server of the unix socket. TLS checks the certificate before
- * any HTTP is read, and the number of unfinished handshakes is bounded.
+ * passes their connections to the HTTP server of the unix socket, or to that of a limited access.
+ * TLS checks the certificate before any HTTP is read, and the number of unfinished handshakes is
+ * bounded.
  */
 import { constants } from 'node:crypto';
 import { createServer as createTcpServer, type Server, type Socket } from 'node:net';
@@ -9,13 +10,16 @@ import { createServer as createTlsServer, type TLSSocket, type Server as TlsServ
 import type { FastifyInstance } from 'fastify';
 import { type Clock, timerAt } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { type Access, isNarrower, noStacks, stateOf } from '../../model/access.ts';
 import type { ManagerBackend, NodeBackend } from '../../model/messages/control.ts';
-import type { Access } from '../../model/objects.ts';
+import type { ChangeEvent } from '../../model/view.ts';
 import type { TlsIdentity } from '../../rpc/credentials.ts';
-import { introduce, stateOf } from './rights.ts';
+import { LimitedApis, limitedApisMax } from './limited-apis.ts';
+import { introduce } from './rights.ts';
 
 export interface RemoteListenerOptions {
   readonly app: FastifyInstance;
+  readonly createLimited: (accessId: string) => FastifyInstance;
   readonly node: NodeBackend;
   readonly clock: Clock;
   /**
@@ -44,6 +48,7 @@ export class RemoteListener {
   /** By the other end's address and port. */
   readonly #unidentified = new Map<string, Socket>();
   readonly #open = new Map<TLSSocket, Access>();
+  readonly #limited: LimitedApis;
   #identity: TlsIdentity | undefined;
   #manager: ManagerBackend | undefined;
   #unsubscribe = () => {};
@@ -51,6 +56,7 @@ export class RemoteListener {
 
   constructor(options: RemoteListenerOptions) {
     this.#options = options;
+    this.#limited = new LimitedApis(options.createLimited);
     this.#tls = createTlsServer(
       { requestCert: true, rejectUnauthorized: true, handshakeTimeout: handshakeLimitMs, ALPNProtocols: ['http/1.1'] },
       (socket) => this.#admit(socket),
@@ -77,6 +83,7 @@ export class RemoteListener {
   close(): void {
     this.#unsubscribe();
     this.#tcp.close();
+    this.#limited.close(() => true);
     for (const socket of [...this.#unidentified.values(), ...this.#open.keys()]) socket.destroy();
   }
 
@@ -123,8 +130,11 @@ export class RemoteListener {
     const manager = this.#options.node.manager();
     const fingerprint = socket.getPeerX509Certificate()?.fingerprint256;
     const access = [...(manager?.view.list('access') ?? [])].find((one) => one.fingerprint === fingerprint);
-    if (manager === undefined || access === undefined || !this.#isValid(manager, access)) return refuse(socket);
+    if (manager === undefined || access === undefined || !this.#isValid(manager, access.id))
+      return refuse(socket, '401 Unauthorized', noAccess);
     this.#follow(manager);
+    const app = this.#findApi(access);
+    if (app === undefined) return refuse(socket, '503 Service Unavailable', tooManyLimited);
     this.#unidentified.delete(peerOf(socket));
     this.#open.set(socket, access);
     const cancel = timerAt(this.#options.clock, access.expiresAt, () => socket.destroy());
@@ -133,17 +143,26 @@ export class RemoteListener {
       this.#open.delete(socket);
     });
     introduce(socket, access);
-    this.#options.app.server.emit('connection', socket);
+    socket.on('error', () => socket.destroy());
+    void app.ready().then(
+      () => socket.destroyed || app.server.emit('connection', socket),
+      () => socket.destroy(),
+    );
   }
 
-  #isValid({ view }: ManagerBackend, { id }: Access): boolean {
+  #findApi({ id, limit }: Access): FastifyInstance | undefined {
+    if (limit === undefined) return this.#options.app;
+    return this.#limited.open(id, new Set(Array.from(this.#open.values(), (access) => access.id)));
+  }
+
+  #isValid({ view }: ManagerBackend, id: string): boolean {
     const access = view.get('access', id);
     return access !== undefined && stateOf(access, view.cluster(), this.#options.clock.now()) === 'valid';
   }
 
   /**
-   * Streams of logs and events run for days. They end when their access ends, or when this node
-   * stops being a manager.
+   * Streams of logs and events run for days. They end when their access ends or is narrowed, or when
+   * this node stops being a manager.
    */
   #follow(manager: ManagerBackend): void {
     if (manager === this.#manager) return;
@@ -151,7 +170,7 @@ export class RemoteListener {
     this.#manager = manager;
     const unsubscribe = manager.onCommit((events) => {
       if (!events.some(({ table }) => table === 'access' || table === 'cluster')) return;
-      this.#end((access) => !this.#isValid(manager, access));
+      this.#end((id) => !this.#isValid(manager, id) || events.some((event) => narrows(event, id)));
     });
     const onEnd = () => this.#end(() => true);
     manager.ended.addEventListener('abort', onEnd, { once: true });
@@ -161,9 +180,14 @@ export class RemoteListener {
     };
   }
 
-  #end(isOver: (access: Access) => boolean): void {
-    for (const [socket, access] of this.#open) if (isOver(access)) socket.destroy();
+  #end(isOver: (accessId: string) => boolean): void {
+    for (const [socket, access] of this.#open) if (isOver(access.id)) socket.destroy();
+    this.#limited.close(isOver);
   }
+}
+
+function narrows({ table, before, after }: ChangeEvent, accessId: string): boolean {
+  return table === 'access' && after?.id === accessId && isNarrower(after.limit ?? noStacks, before?.limit ?? noStacks);
 }
 
 /**
@@ -178,19 +202,18 @@ function peerOf(socket: Socket): string {
   return `${socket.remoteAddress} ${socket.remotePort}`;
 }
 
-const refusal = Buffer.from(
-  `${JSON.stringify({ message: 'this certificate gives no access to the API: the access was removed, or it never was one (see "tscluster access create")' })}\n`,
-);
-const refusalHead =
-  'HTTP/1.1 401 Unauthorized\r\nContent-Type: application/json\r\nConnection: close\r\n' +
-  `Content-Length: ${refusal.length}\r\n\r\n`;
+const noAccess =
+  'this certificate gives no access to the API: the access was removed, or it never was one (see "tscluster access create")';
+const tooManyLimited = `${limitedApisMax} other limited accesses are connected to this manager: try again later`;
 
 /**
  * Answers any request with the reason and reads none. The connection counts as unidentified until
  * it is closed.
  */
-function refuse(socket: TLSSocket): void {
+function refuse(socket: TLSSocket, status: string, message: string): void {
+  const body = `${JSON.stringify({ message })}\n`;
+  const head = `HTTP/1.1 ${status}\r\nContent-Type: application/json\r\nConnection: close\r\n`;
   socket.on('error', () => socket.destroy());
   socket.setTimeout(handshakeLimitMs, () => socket.destroy());
-  socket.once('data', () => socket.end(Buffer.concat([Buffer.from(refusalHead), refusal])));
+  socket.once('data', () => socket.end(`${head}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`));
 }

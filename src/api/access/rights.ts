@@ -8,73 +8,78 @@ import { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
 import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { type Access, stateOf } from '../../model/access.ts';
 import type { Control } from '../../model/messages/control.ts';
 import { userHeader, userPattern } from '../../model/messages/event.ts';
-import type { Access, Cluster } from '../../model/objects.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 
 /**
- * Every route, and whether read-only access may use it. Read-only access changes nothing and sees
- * no join tokens, keys or secrets. A route without an entry cannot be created. Read routes that
- * need full access say why.
+ * Who may use a route besides full access: `read`-only access, access that is limited to a `stack`,
+ * `any` of the two, or neither.
  */
-export const rights: Readonly<Record<string, 'read' | 'full'>> = {
-  'GET /_ping': 'read',
+type Right = 'any' | 'read' | 'stack' | 'full';
+
+/**
+ * Every route: one without an entry cannot be created. Read-only access changes nothing and sees no
+ * join tokens, keys or secrets. Reading routes that it may not use say why.
+ */
+export const rights: Readonly<Record<string, Right>> = {
+  'GET /_ping': 'any',
   'POST /auth': 'full', // sends this host to any address
-  'GET /configs': 'read',
-  'GET /configs/:id': 'read',
-  'POST /configs/create': 'full',
-  'POST /configs/:id/update': 'full',
-  'DELETE /configs/:id': 'full',
-  'GET /containers/json': 'read',
-  'GET /containers/:id/json': 'read',
+  'GET /configs': 'any',
+  'GET /configs/:id': 'any',
+  'POST /configs/create': 'stack',
+  'POST /configs/:id/update': 'stack',
+  'DELETE /configs/:id': 'stack',
+  'GET /containers/json': 'any',
+  'GET /containers/:id/json': 'any',
   'GET /containers/:id/archive': 'full', // shows secrets
   'PUT /containers/:id/archive': 'full',
   'POST /containers/:id/attach': 'read',
-  'POST /containers/:id/exec': 'full',
+  'POST /containers/:id/exec': 'stack',
   'POST /containers/:id/kill': 'read', // leaves `docker attach`, and ends nothing else
-  'GET /containers/:id/logs': 'read',
+  'GET /containers/:id/logs': 'any',
   'POST /containers/:id/resize': 'read',
   'GET /containers/:id/stats': 'read',
   'GET /containers/:id/top': 'full', // shows command lines
   'POST /containers/:id/wait': 'read',
-  'GET /distribution/*': 'full', // sends this host to any address
+  'GET /distribution/*': 'stack', // sends this host to any address
   'GET /events': 'read',
-  'GET /exec/:id/json': 'full', // shows command lines
-  'POST /exec/:id/resize': 'full',
-  'POST /exec/:id/start': 'full',
+  'GET /exec/:id/json': 'stack', // shows command lines
+  'POST /exec/:id/resize': 'stack',
+  'POST /exec/:id/start': 'stack',
   'GET /images/json': 'read',
   'GET /images/*': 'read',
   'GET /tscluster/images': 'read',
-  'GET /tscluster/cluster-images': 'read',
+  'GET /tscluster/cluster-images': 'any',
   'DELETE /images/*': 'full',
   'POST /images/prune': 'full',
-  'GET /info': 'read',
-  'GET /networks': 'read',
-  'GET /networks/:id': 'read',
-  'POST /networks/create': 'full',
+  'GET /info': 'any',
+  'GET /networks': 'any',
+  'GET /networks/:id': 'any',
+  'POST /networks/create': 'stack',
   'POST /networks/prune': 'full',
-  'DELETE /networks/:id': 'full',
-  'GET /nodes': 'read',
-  'GET /nodes/:id': 'read',
+  'DELETE /networks/:id': 'stack',
+  'GET /nodes': 'any',
+  'GET /nodes/:id': 'any',
   'POST /nodes/:id/update': 'full',
   'DELETE /nodes/:id': 'full',
   'GET /plugins': 'read',
-  'GET /tscluster/routes': 'read',
+  'GET /tscluster/routes': 'any',
   'GET /tscluster/routes/ca': 'read',
   'GET /tscluster/routes/logs': 'read',
-  'GET /secrets': 'read',
-  'GET /secrets/:id': 'read',
-  'POST /secrets/create': 'full',
-  'POST /secrets/:id/update': 'full',
-  'POST /tscluster/secrets/:id/restore': 'full',
-  'DELETE /secrets/:id': 'full',
-  'GET /services': 'read',
-  'GET /services/:id': 'read',
-  'GET /services/:id/logs': 'read',
-  'POST /services/create': 'full',
-  'POST /services/:id/update': 'full',
-  'DELETE /services/:id': 'full',
+  'GET /secrets': 'any',
+  'GET /secrets/:id': 'any',
+  'POST /secrets/create': 'stack',
+  'POST /secrets/:id/update': 'stack',
+  'POST /tscluster/secrets/:id/restore': 'stack',
+  'DELETE /secrets/:id': 'stack',
+  'GET /services': 'any',
+  'GET /services/:id': 'any',
+  'GET /services/:id/logs': 'any',
+  'POST /services/create': 'stack',
+  'POST /services/:id/update': 'stack',
+  'DELETE /services/:id': 'stack',
   'GET /swarm': 'full', // join tokens
   'GET /swarm/unlockkey': 'full',
   'POST /swarm/init': 'full',
@@ -83,17 +88,19 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /swarm/unlock': 'full',
   'POST /swarm/update': 'full',
   'GET /system/df': 'read',
-  'GET /tasks': 'read',
-  'GET /tasks/:id': 'read',
-  'GET /tasks/:id/logs': 'read',
-  'GET /tscluster/services/:id/logs': 'read',
-  'GET /tscluster/tasks/:id/logs': 'read',
+  'GET /tasks': 'any',
+  'GET /tasks/:id': 'any',
+  'GET /tasks/:id/logs': 'any',
+  'GET /tscluster/services/:id/logs': 'any',
+  'GET /tscluster/tasks/:id/logs': 'any',
   'GET /tscluster/access': 'full', // names what a thief would want
   'POST /tscluster/access/create': 'full',
+  'POST /tscluster/access/create-limited': 'full',
+  'POST /tscluster/access/:id/update': 'full',
   'DELETE /tscluster/access/:id': 'full',
   'POST /tscluster/containers/:id/forward': 'full',
   'GET /tscluster/backup': 'full',
-  'GET /tscluster/backups': 'full', // starts restic, and asks the repository
+  'GET /tscluster/backups': 'stack', // starts restic, and asks the repository
   'GET /tscluster/backups/jobs/:id': 'full', // only full access begins one
   'POST /tscluster/backups/check': 'full',
   'POST /tscluster/backups/restore': 'full',
@@ -103,13 +110,14 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/data-path': 'full',
   'GET /tscluster/doctor': 'full', // starts programs on every node
   'POST /tscluster/halt': 'full',
-  'GET /tscluster/health': 'read',
+  'GET /tscluster/health': 'any',
   'GET /tscluster/members': 'read',
   'POST /tscluster/nodes/:id/dry-run': 'read',
   'POST /tscluster/nodes/:id/readmit': 'full',
-  'POST /tscluster/plan/paths': 'full', // shows which files the hosts have
+  'POST /tscluster/plan/access': 'stack',
+  'POST /tscluster/plan/paths': 'stack', // shows which files the hosts have
   'POST /tscluster/notify/test': 'full',
-  'POST /tscluster/plan/check': 'full', // shows whether guessed data is that of a secret
+  'POST /tscluster/plan/check': 'stack', // shows whether guessed data is that of a secret
   'GET /tscluster/problems': 'read',
   'GET /tscluster/recovery': 'full', // asks all managers
   'POST /tscluster/rehearsal': 'full',
@@ -118,42 +126,42 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/rebalance': 'read',
   'POST /tscluster/rebalance': 'full',
   'POST /tscluster/rebalance/dry-run': 'read',
-  'POST /tscluster/services/dry-run': 'read',
-  'GET /tscluster/kinds': 'read',
-  'POST /tscluster/services/:id/runs': 'full',
-  'GET /tscluster/services/:id/explain': 'read',
-  'GET /tscluster/services/:id/history': 'read',
-  'POST /tscluster/services/:id/rollback': 'full',
-  'POST /tscluster/services/:id/one-off': 'full',
-  'POST /tscluster/services/:id/restart': 'full',
-  'POST /tscluster/services/:id/start': 'full',
-  'POST /tscluster/services/:id/stop': 'full',
-  'POST /tscluster/stacks/:id/restart': 'full',
-  'POST /tscluster/stacks/:id/start': 'full',
-  'POST /tscluster/stacks/:id/stop': 'full',
-  'GET /tscluster/tasks/:id/explain': 'read',
+  'POST /tscluster/services/dry-run': 'any',
+  'GET /tscluster/kinds': 'any',
+  'POST /tscluster/services/:id/runs': 'stack',
+  'GET /tscluster/services/:id/explain': 'any',
+  'GET /tscluster/services/:id/history': 'any',
+  'POST /tscluster/services/:id/rollback': 'stack',
+  'POST /tscluster/services/:id/one-off': 'stack',
+  'POST /tscluster/services/:id/restart': 'stack',
+  'POST /tscluster/services/:id/start': 'stack',
+  'POST /tscluster/services/:id/stop': 'stack',
+  'POST /tscluster/stacks/:id/restart': 'stack',
+  'POST /tscluster/stacks/:id/start': 'stack',
+  'POST /tscluster/stacks/:id/stop': 'stack',
+  'GET /tscluster/tasks/:id/explain': 'any',
   'POST /tscluster/tasks/:id/move': 'full',
   'GET /tscluster/usage': 'read',
-  'GET /v2': 'full', // images may have passwords built in
-  'GET /v2/*': 'full',
-  'POST /v2/*': 'full',
-  'PATCH /v2/*': 'full',
-  'PUT /v2/*': 'full',
-  'DELETE /v2/*': 'full',
+  'GET /v2': 'stack', // images may have passwords built in
+  'GET /v2/*': 'stack',
+  'POST /v2/*': 'stack',
+  'PATCH /v2/*': 'stack',
+  'PUT /v2/*': 'stack',
+  'DELETE /v2/*': 'stack',
   'GET /tscluster/volumes/moves': 'read',
   'GET /tscluster/volumes/:id/archive': 'full', // shows all data, and pauses tasks
   'PUT /tscluster/volumes/:id/archive': 'full',
   'POST /tscluster/volumes/:id/move': 'full',
-  'GET /version': 'read',
-  'GET /volumes': 'read',
-  'GET /volumes/:id': 'read',
+  'GET /version': 'any',
+  'GET /volumes': 'any',
+  'GET /volumes/:id': 'any',
   'POST /volumes/create': 'full',
   'POST /volumes/prune': 'full',
-  'DELETE /volumes/:id': 'full',
+  'DELETE /volumes/:id': 'stack',
 };
 
 /** HEAD is answered as GET is. */
-function rightFor(method: string, url = ''): 'read' | 'full' | undefined {
+function rightFor(method: string, url = ''): Right | undefined {
   const route = `${method === 'HEAD' ? 'GET' : method} ${url}`;
   return Object.hasOwn(rights, route) ? rights[route] : undefined;
 }
@@ -169,7 +177,7 @@ export function assertDecided({
   for (const one of [method].flat()) {
     assert(
       rightFor(one, url) !== undefined,
-      `${one} ${url}: say in src/api/access/rights.ts whether read-only access may use it`,
+      `${one} ${url}: say in src/api/access/rights.ts whether read-only and limited access may use it`,
     );
   }
 }
@@ -193,8 +201,15 @@ export function authorize(context: ApiContext, request: FastifyRequest): void {
   if (access === undefined || stateOf(access, view.cluster(), context.clock.now()) !== 'valid') {
     throw new ClusterError('unauthenticated', 'this access to the cluster was removed or has expired');
   }
-  if (!access.readOnly || request.is404 || rightFor(request.method, request.routeOptions.url) === 'read') return;
-  const message = `access "${access.name}" is read-only: it does not allow ${request.method} ${request.routeOptions.url}`;
+  const right = request.is404 ? 'any' : rightFor(request.method, request.routeOptions.url);
+  const route = `${request.method} ${request.routeOptions.url}`;
+  if (access.limit !== undefined) {
+    if (context.limited?.accessId === access.id && (right === 'any' || right === 'stack')) return;
+    const message = `access "${access.name}" is limited to stacks. Only full access may use ${route}`;
+    throw new ClusterError('permission_denied', message);
+  }
+  if (!access.readOnly || right === 'any' || right === 'read') return;
+  const message = `access "${access.name}" is read-only: it does not allow ${route}`;
   throw new ClusterError('permission_denied', message);
 }
 
@@ -218,14 +233,8 @@ export function controlOf(context: ApiContext, request: FastifyRequest): Control
   return { call: (method, fields) => backend.call(method, { ...fields, by }) };
 }
 
-export function isReadOnly({ node }: ApiContext, { raw }: FastifyRequest): boolean {
+export function isReadOnly({ node, limited }: ApiContext, { raw }: FastifyRequest): boolean {
+  if (limited !== undefined) return false;
   const id = callers.get(raw.socket);
   return id !== undefined && node.manager()?.view.get('access', id)?.readOnly !== false;
-}
-
-/** `rotated`: the cluster has a new root, which did not sign its certificate. */
-export function stateOf(access: Access, cluster: Cluster | undefined, now: number): 'valid' | 'expired' | 'rotated' {
-  if (now >= access.expiresAt) return 'expired';
-  const roots = [cluster?.rootCa.certPem, cluster?.rootCa.rotation?.certPem];
-  return roots.includes(access.caPem) ? 'valid' : 'rotated';
 }

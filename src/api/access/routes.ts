@@ -1,18 +1,39 @@
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyReply } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { ApiAccess, CreatedAccess, NewAccess } from '../../model/messages/api-types.ts';
-import type { Access } from '../../model/objects.ts';
-import { boolean, object, string } from '../../model/rules/types.ts';
+import { type Access, type Limit, limitKind, stateOf } from '../../model/access.ts';
+import { assertWritable } from '../../model/kinds.ts';
+import type {
+  AccessChange,
+  ApiAccess,
+  ApiLimit,
+  CreatedAccess,
+  NewAccess,
+  NewLimitedAccess,
+} from '../../model/messages/api-types.ts';
+import type { ControlResponse } from '../../model/messages/control.ts';
+import { boolean, list, object, string } from '../../model/rules/types.ts';
 import { decodeBody } from '../body.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { pathId } from '../query.ts';
 import { apiHosts } from './addresses.ts';
-import { controlOf, stateOf } from './rights.ts';
+import { controlOf } from './rights.ts';
 
 const createBody = object<NewAccess>(
   { Name: string, ReadOnly: boolean, SigningRequest: string },
   { zero: { Name: '', ReadOnly: false, SigningRequest: '' } },
+);
+const limitRows = { Stacks: list(string), Allow: list(string) };
+const nothing: ApiLimit = { Stacks: [], Allow: [] };
+const limitedBody = object<NewLimitedAccess>(
+  { Name: string, SigningRequest: string, ...limitRows },
+  { zero: { Name: '', SigningRequest: '', ...nothing } },
+);
+const limitBody = object<ApiLimit>(limitRows, { zero: nothing });
+const changeBody = object<AccessChange>(
+  { Add: limitBody, Remove: limitBody },
+  { zero: { Add: nothing, Remove: nothing } },
 );
 
 export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -24,16 +45,37 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, [...view.list('access')].map(convert));
   });
 
-  app.post('/tscluster/access/create', async (request, reply) => {
-    const control = controlOf(context, request);
-    const { Name: name, ReadOnly: readOnly, SigningRequest: csrPem } = decodeBody(request.body, createBody);
+  const create = async (reply: FastifyReply, call: () => Promise<ControlResponse<'access.create'>>) => {
     const hosts = apiHosts(freshView(context), context.node.info());
     if (hosts.length === 0) {
       const advice = 'restart the daemon of one with --api-addr 0.0.0.0:2376, or with TSCLUSTER_API_ADDR in daemon.env';
       throw new ClusterError('failed_precondition', `no manager serves the API to other machines: ${advice}`);
     }
-    const { id, certPem, caPem } = await control.call('access.create', { name, readOnly, csrPem });
-    return respond.json(reply, { ID: id, Certificate: certPem, CA: caPem, Hosts: hosts } satisfies CreatedAccess, 201);
+    const { id, certPem, caPem, warnings = [] } = await call();
+    const created: CreatedAccess = { ID: id, Certificate: certPem, CA: caPem, Hosts: hosts };
+    return respond.json(reply, { ...created, ...nonEmpty({ Warnings: warnings }) }, 201);
+  };
+
+  app.post('/tscluster/access/create', async (request, reply) => {
+    const control = controlOf(context, request);
+    const { Name: name, ReadOnly: readOnly, SigningRequest: csrPem } = decodeBody(request.body, createBody);
+    return create(reply, () => control.call('access.create', { name, readOnly, csrPem }));
+  });
+
+  // A path of its own: an older manager ignores further fields, and would give full access.
+  app.post('/tscluster/access/create-limited', async (request, reply) => {
+    const control = controlOf(context, request);
+    const { Name: name, SigningRequest: csrPem, ...limit } = decodeBody(request.body, limitedBody);
+    // An older leader would only say that it does not know the method.
+    assertWritable(freshView(context), limitKind);
+    return create(reply, () => control.call('access.createLimited', { name, limit: toLimit(limit), csrPem }));
+  });
+
+  app.post('/tscluster/access/:id/update', async (request, reply) => {
+    const control = controlOf(context, request);
+    const { Add, Remove } = decodeBody(request.body, changeBody);
+    const change = { id: pathId(request), add: toLimit(Add), remove: toLimit(Remove) };
+    return respond.json(reply, { Warnings: (await control.call('access.update', change)).warnings });
   });
 
   app.delete('/tscluster/access/:id', async (request, reply) => {
@@ -42,13 +84,19 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-function convertAccess({ id, name, readOnly, meta, expiresAt }: Access, state: string): ApiAccess {
+function toLimit({ Stacks, Allow }: ApiLimit): Limit {
+  return { stacks: [...new Set(Stacks)], grants: [...new Set(Allow)] };
+}
+
+function convertAccess({ id, name, readOnly, limit, maker, meta, expiresAt }: Access, state: string): ApiAccess {
   return {
     ID: id,
     Name: name,
-    ReadOnly: readOnly,
+    ReadOnly: readOnly && limit === undefined,
     State: state,
     CreatedAt: time(meta.createdAt),
     ExpiresAt: time(expiresAt),
+    ...(limit && { Limit: { Stacks: limit.stacks, Allow: limit.grants } }),
+    ...(maker && { MadeBy: maker.by, Ancestors: maker.ancestors }),
   };
 }

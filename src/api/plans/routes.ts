@@ -2,6 +2,7 @@ import type { FastifyInstance } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { assertWritable, kindsReadBy } from '../../model/kinds.ts';
 import { kindsOfLabels } from '../../model/label-kinds.ts';
+import type { AccessCheck } from '../../model/messages/control.ts';
 import { replyLimitMs } from '../../model/messages/node-request.ts';
 import type { NodePaths, PathsRequest } from '../../model/messages/paths.ts';
 import { pathsMax } from '../../model/messages/paths.ts';
@@ -9,6 +10,7 @@ import type { Node } from '../../model/objects.ts';
 import { packedKind } from '../../model/packed-files.ts';
 import { list, object, string } from '../../model/rules/types.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { checkStack, filterBindable } from '../access/limited.ts';
 import { askNodes } from '../ask-nodes.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
@@ -17,6 +19,7 @@ import { planBody } from '../schemas.ts';
 /** All files of a stack. A message between managers has at most 16 MiB. */
 const planBytesMax = 12 * 1024 * 1024;
 
+const accessBody = object<AccessCheck>({ Plan: planBody, Built: list(string) }, { zero: { Plan: {}, Built: [] } });
 const pathsBody = object<PathsRequest>({ Paths: list(string) }, { zero: { Paths: [] } });
 
 /** Our CLI checks a stack before it deploys. Docker's clients send one request after the other. */
@@ -30,11 +33,16 @@ export function planRoutes(app: FastifyInstance, context: ApiContext): void {
     return context.respond.json(reply, result);
   });
 
+  app.post('/tscluster/plan/access', { bodyLimit: planBytesMax }, (request, reply) => {
+    const { Plan, Built } = decodeBody(request.body, accessBody);
+    return context.respond.json(reply, checkStack(context, Plan, Built));
+  });
+
   app.post('/tscluster/plan/paths', async (request, reply) => {
     const { Paths } = decodeBody(request.body, pathsBody);
     if (Paths.length > pathsMax || !Paths.every((path) => /^\/[^\0]*$/.test(path)))
       throw invalid(`give at most ${pathsMax} paths, each of them absolute`);
-    return context.respond.json(reply, await findPaths(context, Paths));
+    return context.respond.json(reply, await findPaths(context, filterBindable(context, Paths)));
   });
 }
 

@@ -8,6 +8,7 @@ import type { JoinBody } from '../../model/messages/api-types.ts';
 import type { AddressRequest, EntryRequest, RaftMemberInfo } from '../../model/messages/control.ts';
 import { hasReceiver, notifyKind } from '../../model/notify.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
+import { warnOfClosingSettings } from '../../tasks/limits/closure.ts';
 import { controlOf } from '../access/rights.ts';
 import { prepareBackups } from '../backups/routes.ts';
 import { decodeBody } from '../body.ts';
@@ -71,7 +72,10 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const spec = mergeClusterSpec(requireCluster(context).spec, { ...given, CAConfig: caConfig });
     // Checked here, because an older leader would accept the labels and ignore them.
     if (hasReceiver(spec.Labels)) assertWritable(manager(context).view, notifyKind);
-    const Warnings = await prepareBackups(context, spec.Labels);
+    const Warnings = [
+      ...(await prepareBackups(context, spec.Labels)),
+      ...warnOfClosingSettings(manager(context).view, spec.Labels, context.clock.now()),
+    ];
     await control.call('cluster.update', {
       version,
       spec,

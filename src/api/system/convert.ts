@@ -42,10 +42,12 @@ export function convertVersion(info: NodeInfo, version: string) {
 
 export function convertInfo(context: ApiContext, info: NodeInfo, backend: ManagerBackend | undefined) {
   const { running, stopped } = info.containers;
-  const warnings = infoProblems(info, backend, context.clock.now()).map(({ text }) => text);
+  // They may be about any stack.
+  const warnings = context.limited ? [] : infoProblems(info, backend, context.clock.now()).map(({ text }) => text);
   const { defaultRuntime = 'runc' } = info.runtime;
   return {
     ID: info.nodeId,
+    ...(context.limited && { LimitedAccess: true }),
     Containers: running + stopped,
     ContainersRunning: running,
     ContainersPaused: 0,

@@ -4,10 +4,15 @@ import type { Command } from 'commander';
 import { createRequest, generateKey } from '../../pki/certificate.ts';
 import type { Context } from '../context.ts';
 import { contextArchive } from '../docker-context.ts';
+import { CliError } from '../failure.ts';
+import { collect } from '../options.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { fileError } from '../read-data.ts';
 
 interface Options {
   readonly readOnly?: true;
+  readonly stack?: readonly string[];
+  readonly allow?: readonly string[];
 }
 
 export function define(command: Command, ctx: Context): void {
@@ -15,13 +20,21 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] NAME')
     .argument('<name>')
     .option(
+      '--allow <grant>',
+      'Let those stacks use a domain, port, network, secret, route-secret, config, volume, bind, hostname or image (KIND=VALUE)',
+      collect,
+    )
+    .option(
       '--read-only',
       'Allow no changes, and hide secrets, keys and join tokens; configs, logs and environment variables stay visible',
     )
-    .action((name: string, options: Options) => createAccess(ctx, name, options.readOnly === true));
+    .option('--stack <name>', 'Limit it to this stack, or to those that match ("pr-*")', collect)
+    .action((name: string, options: Options) => createAccess(ctx, name, options));
 }
 
-async function createAccess(ctx: Context, name: string, readOnly: boolean): Promise<void> {
+async function createAccess(ctx: Context, name: string, { readOnly, stack, allow = [] }: Options): Promise<void> {
+  if (stack === undefined && allow.length > 0) throw new CliError('Error: --allow needs --stack');
+  if (stack !== undefined && readOnly) throw new CliError('Error: give either --stack or --read-only');
   const client = await ctx.client();
   const file = `${name}.tar`;
   const path = resolve(ctx.cwd, file);
@@ -31,8 +44,12 @@ async function createAccess(ctx: Context, name: string, readOnly: boolean): Prom
   let others: readonly string[];
   try {
     const key = generateKey();
-    const body = { Name: name, ReadOnly: readOnly, SigningRequest: createRequest(key) };
-    const { Hosts, CA: ca, Certificate: cert } = await client.access.create(body);
+    const body = { Name: name, SigningRequest: createRequest(key) };
+    const created = await (stack === undefined
+      ? client.access.create({ ...body, ReadOnly: readOnly === true })
+      : client.access.createLimited({ ...body, Stacks: stack, Allow: allow }));
+    const { Hosts, CA: ca, Certificate: cert } = created;
+    printWarnings(ctx, created);
     others = Hosts.slice(1);
     await archive.writeFile(contextArchive(name, Hosts.join(','), { ca, cert, key }));
   } catch (error) {
@@ -45,7 +62,8 @@ async function createAccess(ctx: Context, name: string, readOnly: boolean): Prom
     others.length === 0
       ? ''
       : `The file also opens ${others.join(' and ')}. Unlike Docker's client, tscluster goes there if the first manager fails.\n`;
-  ctx.stdout.write(`Anyone who has ${file} has access to this cluster${readOnly ? ', read-only' : ''}. On another machine:
+  const scope = stack === undefined ? '' : `, limited to ${stack.join(' and ')}`;
+  ctx.stdout.write(`Anyone who has ${file} has access to this cluster${readOnly ? ', read-only' : scope}. On another machine:
 
     tscluster --context ./${file} service ls
 

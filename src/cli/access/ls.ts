@@ -28,9 +28,12 @@ function columns(now: number): Column<ApiAccess>[] {
   });
   return [
     column('Name', ({ Name }) => Name),
-    column('Rights', ({ ReadOnly }) => (ReadOnly ? 'read-only' : 'full')),
+    column('Rights', ({ ReadOnly, Limit }) => (Limit ? 'limited' : ReadOnly ? 'read-only' : 'full')),
     column('State', ({ State }) => State),
     column('Created', ({ CreatedAt }) => ago(CreatedAt, now)),
     column('Expires', ({ ExpiresAt }) => ExpiresAt.slice(0, 10)),
+    column('Maker', ({ MadeBy }) => MadeBy ?? 'unknown'),
+    column('Stacks', ({ Limit }) => Limit?.Stacks.join(',') ?? ''),
+    column('Allowed', ({ Limit }) => Limit?.Allow.join(',') ?? ''),
   ];
 }

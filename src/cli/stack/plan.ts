@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { pinImage, withDefaultTag } from '../../client/image.ts';
-import type { ApiService, Client, Filters } from '../../client/index.ts';
+import type { ApiInfo, ApiService, Client, Filters } from '../../client/index.ts';
 import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
 import { imageIn, withImage } from '../../model/image-pin.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
@@ -32,6 +32,7 @@ import { progressOf } from '../service/converge.ts';
 import { registryAuth } from '../service/registry-auth.ts';
 import { type CommitChange, findCommitChange } from './commits.ts';
 import { type Choice, cachePushedImages, chooseBuilds, type ListPushed } from './earlier-builds.ts';
+import { checkGrants } from './grants.ts';
 import { settleHostnames } from './hostnames.ts';
 import { addFileOption, type FileOptions } from './load.ts';
 import { askRegistry, chooseBuildOrRegistry } from './registry-builds.ts';
@@ -85,7 +86,9 @@ export async function planDeploy(
     client.checkPlan(request).catch((error: unknown) => {
       throw locatedRefusal(stack, loaded, error);
     });
-  const cautions = await checkManager(client);
+  const info = await client.info();
+  const cautions = checkManager(info);
+  if (info.LimitedAccess === true) await checkGrants(client, { stack, loaded, plan }, options.build === true);
   for (const { spec } of plan.services) await client.services.checkLabels(spec);
   const ofStack = { label: [`${stackLabel}=${stack}`] };
   const [external, services, known] = await Promise.all([
@@ -223,8 +226,7 @@ const rehearsalNotice: Notice = {
 };
 
 /** Refuses a node that is no manager, and returns the warnings about its cluster. */
-async function checkManager(client: Client): Promise<readonly Notice[]> {
-  const { Swarm } = await client.info();
+function checkManager({ Swarm }: ApiInfo): readonly Notice[] {
   if (Swarm.ControlAvailable) return Swarm.Cluster?.TsCluster?.RehearsalOf === undefined ? [] : [rehearsalNotice];
   throw new CliError(
     'Error: this node is not a manager of a cluster. Use "tscluster init" or "tscluster join", or run this command on a manager.',

@@ -75,7 +75,7 @@ function listVolumeNames(spec: ServiceSpec, slot: number): readonly string[] {
 
 /** Keeps the volumes whose files are nowhere, if the cluster has a repository. */
 async function filterAbsent(client: Client, added: readonly AddedVolume[]): Promise<readonly AddedVolume[]> {
-  if (backupSettings.backupTo.read((await client.swarm.inspect()).Spec.Labels) === '') return [];
+  if (backupSettings.backupTo.read((await client.info()).Swarm.Cluster?.Spec?.Labels) === '') return [];
   const present = ((await client.volumes.list()).Volumes ?? []).filter(
     ({ Status, Driver, Options }) =>
       (Status?.Nodes ?? []).length > 0 || Driver !== 'local' || Object.keys(Options ?? {}).length > 0,

@@ -1,14 +1,33 @@
-/** Grants and revokes access to the API from other machines. */
-import { ClusterError } from '../../lib/errors.ts';
+/** Grants, changes and revokes access to the API from other machines. */
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
+import { quote } from '../../lib/text.ts';
+import { type Access, checkLimit, type Limit, type Maker, owns, ownsName, ownsRepository } from '../../model/access.ts';
+import { imageIn } from '../../model/image-pin.ts';
+import type { ControlRequest, ControlResponse } from '../../model/messages/control.ts';
+import { shownImageName } from '../../model/values/image-reference.ts';
 import { checkFileName } from '../../model/values/names.ts';
-import type { Handler } from './context.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { pushedImage } from '../../tasks/cluster-images.ts';
+import { explainClosure } from '../../tasks/limits/closure.ts';
+import type { ControlApiOptions, Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 
 const accessesMax = 1_000;
 
-export const createAccess: Handler<'access.create'> = async ({ store, random, signAccess }, request) => {
-  const { name, readOnly, csrPem } = request;
+export const createAccess: Handler<'access.create'> = (options, request) => create(options, request, undefined);
+
+export const createLimitedAccess: Handler<'access.createLimited'> = async (options, request) => {
+  checkLimit(request.limit);
+  return create(options, { ...request, readOnly: true }, request.limit);
+};
+
+async function create(
+  { store, random, signAccess }: ControlApiOptions,
+  { name, readOnly, csrPem, by }: ControlRequest<'access.create'>,
+  limit: Limit | undefined,
+): Promise<ControlResponse<'access.create'>> {
   checkFileName(name);
   const id = newId(random);
   return store.transact((tx) => {
@@ -20,17 +39,66 @@ export const createAccess: Handler<'access.create'> = async ({ store, random, si
     if (tx.count('access') >= accessesMax) {
       throw new ClusterError('failed_precondition', `too many access certificates (${accessesMax}): remove some first`);
     }
+    if (limit !== undefined) checkPrefixes(tx, limit, limit);
     const { certPem, ...known } = signAccess(cluster, { id, csrPem });
-    tx.create('access', { id, name, readOnly, ...known });
-    return { id, certPem, caPem: known.caPem };
+    tx.create('access', { id, name, readOnly, ...defined({ limit, maker: findMaker(tx, by) }), ...known });
+    const warnings = limit && explainClosure(tx, { id, name, limit }, tx.now);
+    return { id, certPem, caPem: known.caPem, ...defined({ warnings }) };
   });
-};
+}
+
+/** Goes by `by`, which managers of earlier releases send too. */
+function findMaker(view: ClusterView, by: string | undefined): Maker | undefined {
+  if (by === undefined) return undefined;
+  if (!by.startsWith('access:')) return { by, ancestors: [] };
+  const parent = [...view.list('access')].find(({ name }) => by === `access:${name}`);
+  if (parent === undefined) throw new ClusterError('unauthenticated', 'this access to the cluster was removed');
+  return { by, ancestors: [...(parent.maker?.ancestors ?? []).filter((id) => view.get('access', id)), parent.id] };
+}
+
+/** Refuses `added` stacks whose names would also cover the volumes or images of others. */
+function checkPrefixes(view: ClusterView, limit: Limit, added: Limit): void {
+  const refuse = (what: string) =>
+    new ClusterError(
+      'failed_precondition',
+      `${what} is not part of ${added.stacks.join(' or ')}, but begins with that name, so the access would cover it: deploy one of the two under another name`,
+    );
+  for (const { spec } of view.list('service')) {
+    if (owns(limit, spec)) continue;
+    if (ownsName(added, spec.Name)) throw refuse(`service ${spec.Name}`);
+    const { repository } = shownImageName(imageIn(spec));
+    if (ownsRepository(added, repository) && pushedImage(view, imageIn(spec)) === undefined)
+      throw refuse(`the image ${repository} of service ${spec.Name}`);
+  }
+}
+
+export const updateAccess: Handler<'access.update'> = ({ store }, { id, add, remove }) =>
+  store.transact((tx) => {
+    const access = lookupAccess(tx, id);
+    const { name, limit: before } = access;
+    if (before === undefined)
+      throw invalid(`access ${name} is not limited to stacks: remove it, and create it again with --stack`);
+    const change = (key: keyof Limit): readonly string[] => {
+      const absent = remove[key].find((entry) => !before[key].includes(entry));
+      if (absent !== undefined)
+        throw invalid(`access ${name} does not have ${quote(absent)}: see "tscluster access ls"`);
+      return [...new Set([...before[key].filter((entry) => !remove[key].includes(entry)), ...add[key]])];
+    };
+    const next = { ...access, limit: { stacks: change('stacks'), grants: change('grants') } };
+    checkLimit(next.limit);
+    checkPrefixes(tx, next.limit, add);
+    tx.update('access', next);
+    return { warnings: explainClosure(tx, next, tx.now) };
+  });
 
 export const removeAccess: Handler<'access.remove'> = async ({ store }, request) => {
-  await store.transact((tx) => {
-    const found = [...tx.list('access')].find(({ id, name }) => id === request.id || name === request.id);
-    if (found === undefined) throw new ClusterError('not_found', `access ${request.id} not found`);
-    tx.remove('access', found.id);
-  });
+  await store.transact((tx) => tx.remove('access', lookupAccess(tx, request.id).id));
   return {};
 };
+
+/** A name wins only if it is no id, because whoever creates an access chooses its name. */
+function lookupAccess(view: ClusterView, reference: string): Access {
+  const found = view.get('access', reference) ?? [...view.list('access')].find(({ name }) => name === reference);
+  if (found === undefined) throw new ClusterError('not_found', `access ${reference} not found`);
+  return found;
+}

@@ -11,13 +11,14 @@ import type { Control, ControlMethod, ControlRequest, ControlResponse } from '..
 import type { TableName } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { attributed } from '../store/attributed.ts';
-import { createAccess, removeAccess } from './access.ts';
+import { createAccess, createLimitedAccess, removeAccess, updateAccess } from './access.ts';
 import { beginBackupWork, openRepository, resumeBackups, showBackupJob } from './backups.ts';
 import { showUnlockKey, testNotify, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { changeDataPath } from './data-path.ts';
 import { dryRunService } from './dry-run.ts';
 import { listImages, pruneImages } from './images.ts';
+import { admitLimited } from './limited.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './node.ts';
 import { runOneOff } from './one-off.ts';
@@ -90,6 +91,8 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'cluster.unlockKey': showUnlockKey,
   'cluster.testNotify': testNotify,
   'access.create': createAccess,
+  'access.createLimited': createLimitedAccess,
+  'access.update': updateAccess,
   'access.remove': removeAccess,
   'node.openStream': openStream,
   'container.record': ({ store }, { by, record }) => store.transact(() => ({}), { by, record }),
@@ -101,11 +104,10 @@ export function createControlApi(options: ControlApiOptions): Control {
       if (!Object.hasOwn(handlers, method)) throw new ClusterError('unimplemented', `unknown method ${String(method)}`);
       const handler: Handler<M> = handlers[method];
       try {
-        const { by } = request;
-        return await handler(
-          by === undefined ? options : { ...options, store: attributed(options.store, by) },
-          request,
-        );
+        const { by, limitedTo } = request;
+        const own = by === undefined ? options.store : attributed(options.store, by);
+        const store = limitedTo === undefined ? own : await admitLimited(own, limitedTo, method, request);
+        return await handler(store === options.store ? options : { ...options, store }, request);
       } catch (error) {
         if (isDone(options.store.view, method, request)) return { id: request.id, warnings: [] } as ControlResponse<M>;
         throw error;

@@ -1,6 +1,7 @@
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, toClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
+import { admitNewAliases } from '../../model/aliases.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
 import { keepingReplicas, whatDecides } from '../../model/autoscale.ts';
 import { safeUpdateConfig } from '../../model/data-folders.ts';
@@ -20,6 +21,7 @@ import { logWarnings } from '../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../model/values/ports.ts';
 import { chooseRollbackOrder } from '../../scheduler/index.ts';
 import { olderNodeWarnings } from '../../tasks/cluster-images.ts';
+import { warnOfClosingSpec } from '../../tasks/limits/closure.ts';
 import { orderNotice } from '../../tasks/migration.ts';
 import { findWayBack, type WayBack } from '../../tasks/trial.ts';
 import { isDriverKnown, listOwnDrivers } from '../../tasks/volumes.ts';
@@ -61,7 +63,8 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     checkImmutable(service, given);
     checkSpec(given);
     const spec = resolveReferences(tx, keepingReplicas(given, service.spec), service.id, request.step !== undefined);
-    const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
+    const login = auth ?? keptAuth(service, spec, request.registryAuthFrom);
+    const draft = admitNewAliases(respecced(service, spec, tx.now, login), service);
     const isRevised = draft.revision !== service.revision;
     if (isRevised) keepRevision(tx, service);
     tx.update(
@@ -221,6 +224,7 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
     ...(isStopped(tx.serviceByName(spec.Name) ?? {})
       ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
       : []),
+    ...warnOfClosingSpec(tx, spec, tx.now),
     ...shortages(tx, spec),
     ...routeWarnings(tx, spec),
     ...olderNodeWarnings(tx, TaskTemplate.ContainerSpec.Image),

@@ -160,7 +160,12 @@ export class ManagerImages implements ClusterImages {
     return this.#uploads.end(id);
   }
 
-  async putManifest(name: ManifestName, { body }: ManifestBytes, by: string): Promise<PushedManifest> {
+  async putManifest(
+    name: ManifestName,
+    { body }: ManifestBytes,
+    by: string,
+    limitedTo?: string,
+  ): Promise<PushedManifest> {
     const { blobs, call, nodeId } = this.#options;
     const reference = referenceOf(name);
     const digest = `sha256:${createHash('sha256').update(body).digest('hex')}`;
@@ -180,7 +185,10 @@ export class ManagerImages implements ClusterImages {
       const { summary: image } = await contentsOf(blobs, digest);
       const names = reference.tag === undefined ? [] : [familiarName(reference)];
       const repository = familiarRepository(reference);
-      await call('image.record', defined({ image, repository, names, nodeId, by, standsFor: name.standsFor }));
+      await call(
+        'image.record',
+        defined({ image, repository, names, nodeId, by, limitedTo, standsFor: name.standsFor }),
+      );
     });
     const warning = await this.#awaitMajority(digest);
     this.#uploads.handOver(parts.keys());

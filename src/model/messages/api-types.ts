@@ -363,6 +363,8 @@ export interface ApiDataPath {
 }
 
 export interface ApiInfo {
+  /** A tscluster extension: the caller's access is limited to stacks. */
+  readonly LimitedAccess?: boolean;
   readonly ID?: string;
   readonly Name?: string;
   readonly ServerVersion?: string;
@@ -453,6 +455,31 @@ export interface ApiAccess {
   readonly State: string;
   readonly CreatedAt: string;
   readonly ExpiresAt: string;
+  readonly Limit?: ApiLimit;
+  /** As the actor of an event. Absent: unknown. */
+  readonly MadeBy?: string;
+  /** Ids of the accesses that it descends from. */
+  readonly Ancestors?: readonly string[];
+}
+
+export interface ApiLimit {
+  readonly Stacks: readonly string[];
+  readonly Allow: readonly string[];
+}
+
+export interface NewLimitedAccess extends ApiLimit, Omit<NewAccess, 'ReadOnly'> {}
+
+export interface AccessChange {
+  readonly Add: ApiLimit;
+  readonly Remove: ApiLimit;
+}
+
+/** What a limited access may not deploy of one object. `Key`: of a stack file, or empty. */
+export interface AccessRefusal {
+  readonly Kind: string;
+  readonly Name: string;
+  readonly Key: string;
+  readonly Reason: string;
 }
 
 export interface NewAccess {
@@ -468,6 +495,7 @@ export interface CreatedAccess {
   readonly CA: string;
   /** `tcp://` of each manager that serves the API, the one that was asked first. */
   readonly Hosts: readonly string[];
+  readonly Warnings?: readonly string[];
 }
 
 export interface ApiRecovery {

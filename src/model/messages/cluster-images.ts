@@ -75,9 +75,9 @@ export interface ClusterImages {
   /**
    * Records the image, moves the tag to it, and waits up to 20 s until a majority of the managers
    * holds it. A manifest without a real platform is only stored, for an index that will list it.
-   * `by`: see `Origin`.
+   * `by` and `limitedTo`: see `ControlRequest`.
    */
-  putManifest(name: ManifestName, manifest: ManifestBytes, by: string): Promise<PushedManifest>;
+  putManifest(name: ManifestName, manifest: ManifestBytes, by: string, limitedTo?: string): Promise<PushedManifest>;
   /** Undefined: this manager lacks it. */
   getManifest(name: ManifestName): Promise<(ManifestBytes & { readonly digest: string }) | undefined>;
 }

@@ -5,6 +5,7 @@
  */
 
 import type { Histogram } from '../../lib/histogram.ts';
+import type { Limit } from '../access.ts';
 import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { DataPathMode } from '../data-path.ts';
@@ -205,8 +206,14 @@ export interface ControlMethods {
   /** Issues a client certificate for `csrPem` that grants remote API access. */
   'access.create': {
     request: { name: string; readOnly: boolean; csrPem: string };
-    response: { id: string; certPem: string; caPem: string };
+    response: { id: string; certPem: string; caPem: string; warnings?: readonly string[] };
   };
+  /** A method of its own, because an older leader ignores further fields. */
+  'access.createLimited': {
+    request: { name: string; limit: Limit; csrPem: string };
+    response: ControlMethods['access.create']['response'];
+  };
+  'access.update': { request: { id: string; add: Limit; remove: Limit }; response: { warnings: readonly string[] } };
   /** By name or id. */
   'access.remove': { request: { id: string }; response: Record<string, never> };
   /**
@@ -255,6 +262,12 @@ export interface PlanRequest {
   readonly services?: readonly PlannedService[];
 }
 
+/** A whole stack, for a limited access. `Built`: the services whose images it will push. */
+export interface AccessCheck {
+  readonly Plan: PlanRequest;
+  readonly Built: readonly string[];
+}
+
 /** Empty from an older leader. */
 export interface PlanResult {
   /** Ids of the secrets and configs that the plan gives other content. */
@@ -277,8 +290,11 @@ export interface PlannedService {
 }
 
 export type ControlMethod = keyof ControlMethods;
-/** `by`: the caller, see `Origin`. */
-export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'] & { readonly by?: string };
+/** `by`: the caller, see `Origin`. `limitedTo`: the id of its access, if that is limited to stacks. */
+export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'] & {
+  readonly by?: string;
+  readonly limitedTo?: string;
+};
 export type ControlResponse<M extends ControlMethod> = ControlMethods[M]['response'];
 
 export interface Control {

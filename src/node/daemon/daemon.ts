@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
 import { arch, cpus, release, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
-import { apiLabel, assertUnused, createApi, listen, RemoteListener } from '../../api/index.ts';
+import { apiLabel, assertUnused, createApi, createLimitedApi, listen, RemoteListener } from '../../api/index.ts';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { defined } from '../../lib/defined.ts';
@@ -167,7 +167,9 @@ async function serve(options: DaemonOptions, { node, api, meter, network, parts,
   const optional = { isMember: node.info().state !== 'inactive', clock: realClock, log };
   if (options.apiAddr !== undefined) {
     const identity = apiIdentity({ node, clock: realClock, names: () => apiNames(options) });
-    const remote = () => new RemoteListener({ app: api, node, clock: realClock, identity });
+    const createLimited = (id: string) =>
+      createLimitedApi({ node, clock: realClock, log: log.part('api'), version }, id);
+    const remote = () => new RemoteListener({ app: api, createLimited, node, clock: realClock, identity });
     parts.add(await listenOptionally(options.apiAddr, remote, optional));
   }
   if (options.metricsAddr !== undefined) {

@@ -3,8 +3,8 @@
 import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import { isOneOff } from '../../../src/model/one-off.ts';
-import { createRequest, generateKey } from '../../../src/pki/certificate.ts';
 import { HostBlobs } from '../blobs.ts';
+import { changeAccess } from './access.ts';
 import type { HostCommands } from './hosts.ts';
 import { builds, pushBuild } from './objects.ts';
 import type { Terminal } from './terminal.ts';
@@ -75,10 +75,7 @@ export class UpkeepCommands {
   }
 
   changeAccess(): Promise<unknown> {
-    const [access] = this.#terminal.view?.list('access') ?? [];
-    if (access !== undefined) return this.#terminal.call('end an access', 'access.remove', { id: access.id });
-    const request = { name: 'ci', readOnly: false, csrPem: createRequest(generateKey()) };
-    return this.#terminal.call('grant an access', 'access.create', request);
+    return changeAccess(this.#terminal);
   }
 
   readmit(): Promise<unknown> {

@@ -1,6 +1,7 @@
 /** Converts store objects into the records sent to nodes. Unallocated objects have none. Pure. */
 
 import { defined } from '../../../lib/defined.ts';
+import { listAliases } from '../../../model/aliases.ts';
 import { clusterNetworkOf } from '../../../model/cluster-labels.ts';
 import { dataPathOf } from '../../../model/data-path.ts';
 import {
@@ -90,16 +91,15 @@ export function isExposed({ ports, routedPorts }: ServiceRecord): boolean {
 }
 
 /** The networks of its spec, and those on which it still has virtual IPs. */
-function serviceNetworks({ spec, endpoint }: Service): readonly ServiceNetwork[] {
+function serviceNetworks(service: Service): readonly ServiceNetwork[] {
+  const { spec, endpoint } = service;
   const vips = endpoint?.vips ?? [];
   const desired = networksOf(spec.TaskTemplate);
   const left = vips.map((vip) => vip.networkId).filter((networkId) => !desired.includes(networkId));
   return [...new Set([...desired, ...left])].map((networkId) => ({
     networkId,
     addresses: vips.find((vip) => vip.networkId === networkId)?.addresses ?? [],
-    aliases: (spec.TaskTemplate.Networks ?? []).flatMap(({ Target, Aliases = [] }) =>
-      Target === networkId ? Aliases : [],
-    ),
+    aliases: listAliases(service, networkId),
   }));
 }
 

@@ -1,0 +1,46 @@
+/** The checks of a limited access on the routes that write nothing, which the guard never sees. */
+import { ClusterError } from '../../lib/errors.ts';
+import { isLimited, type LimitedAccess } from '../../model/access.ts';
+import type { AccessRefusal } from '../../model/messages/api-types.ts';
+import type { PlanRequest } from '../../model/messages/control.ts';
+import type { Task } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { checkOpen, toServiceSpec } from '../../tasks/limits/closure.ts';
+import { describeRefusal, listServiceNeeds, needGrant } from '../../tasks/limits/needs.ts';
+import { listRefusals } from '../../tasks/limits/plan.ts';
+import { type ApiContext, freshView } from '../context.ts';
+
+/** Returns the access with the whole store. Undefined: this API serves no limited access. */
+function findLimited(context: ApiContext): { readonly access: LimitedAccess; readonly view: ClusterView } | undefined {
+  if (context.limited === undefined) return undefined;
+  const view = freshView({ ...context, node: context.limited.wholeNode });
+  const access = view.get('access', context.limited.accessId);
+  if (!isLimited(access)) throw new ClusterError('unauthenticated', 'this access to the cluster was removed');
+  return { access, view };
+}
+
+/** Refuses a command in a container that has more rights, or may share a volume with such a one. */
+export function checkEntry(context: ApiContext, task: Task, isPrivileged: boolean): void {
+  const { access, view } = findLimited(context) ?? {};
+  if (access === undefined || view === undefined) return;
+  const needs = isPrivileged
+    ? [{ what: '--privileged', key: '' }]
+    : listServiceNeeds(view, access.limit, toServiceSpec(task));
+  if (needs.length > 0) throw new ClusterError('permission_denied', describeRefusal(access, needs));
+  checkOpen(view, access, context.clock.now());
+}
+
+/** Keeps the paths of the hosts that the caller may bind. */
+export function filterBindable(context: ApiContext, paths: readonly string[]): readonly string[] {
+  const limit = findLimited(context)?.access.limit;
+  return paths.filter((path) => limit === undefined || needGrant(limit, `bind=${path}:ro`).length === 0);
+}
+
+/** Lists what the caller may not deploy. Errors: `permission_denied` if only its closure is in the way. */
+export function checkStack(context: ApiContext, plan: PlanRequest, built: readonly string[]): readonly AccessRefusal[] {
+  const { access, view } = findLimited(context) ?? {};
+  if (access === undefined || view === undefined) return [];
+  const refusals = listRefusals(view, access, plan, built);
+  if (refusals.length === 0) checkOpen(view, access, context.clock.now());
+  return refusals;
+}

@@ -1,0 +1,125 @@
+/**
+ * The methods that a limited access may call. The guard judges their writes. The checks here come
+ * first, because a handler's own errors would tell of other stacks.
+ */
+import { ClusterError } from '../../lib/errors.ts';
+import { hasStack, type LimitedAccess, ownsName } from '../../model/access.ts';
+import { lookup, type NamedTables } from '../../model/lookup.ts';
+import type { ControlMethod, ControlRequest, PlanRequest } from '../../model/messages/control.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { checkOpen } from '../../tasks/limits/closure.ts';
+import { needImage } from '../../tasks/limits/needs.ts';
+import { listRefusals } from '../../tasks/limits/plan.ts';
+import { limitView } from '../../tasks/limits/view.ts';
+import { guardStore, refuseNeeds, requireLimited } from '../store/guard.ts';
+import type { Store } from '../store/port.ts';
+
+interface Caller {
+  readonly access: LimitedAccess;
+  readonly view: ClusterView;
+  readonly now: number;
+}
+
+/** `guarded`: it needs no check but the guard. */
+type Verdict<M extends ControlMethod> = 'never' | 'guarded' | ((caller: Caller, request: ControlRequest<M>) => void);
+
+/** A new method does not compile without its row. */
+export const methodVerdicts: { readonly [M in ControlMethod]: Verdict<M> } = {
+  'service.create': (caller, { spec }) => checkPlanned(caller, { services: [{ spec }] }),
+  'service.update': (caller, request) =>
+    request.rollback ? checkSeen(caller, 'service', request.id) : checkPlanned(caller, { services: [request] }),
+  'service.dryRun': (caller, request) => checkPlanned(caller, { services: [request] }),
+  'service.rollback': requireSeen('service'),
+  'service.startRun': requireSeen('service'),
+  'service.scaling': requireSeen('service'),
+  'service.remove': requireSeen('service'),
+  'service.oneOff': (caller, { service }) => checkSeen(caller, service.includes('.') ? 'task' : 'service', service),
+  'service.act'(caller, { of, id }) {
+    if (of === 'service') checkSeen(caller, 'service', id);
+    else if (!hasStack(caller.access.limit, id)) throw new ClusterError('not_found', `nothing found in stack: ${id}`);
+  },
+  'secret.create': 'guarded',
+  'secret.update': requireSeen('secret'),
+  'secret.restore': requireSeen('secret'),
+  'secret.remove': requireSeen('secret'),
+  'config.create': 'guarded',
+  'config.update': requireSeen('config'),
+  'config.remove': requireSeen('config'),
+  'network.create': (caller, { spec }) => checkPlanned(caller, { networks: [spec] }),
+  'network.remove': requireSeen('network'),
+  'plan.check': checkPlanned,
+  'image.record': ({ access }, { repository }) => refuseNeeds(access, needImage(access.limit, repository)),
+  'container.record': 'guarded',
+  'volume.list': 'guarded', // the API leaves out those of others
+  'volume.remove'({ access, view, now }, { name }) {
+    if (!ownsName(access.limit, name)) refuseNeeds(access, [{ what: `"volume rm" on ${name}`, key: '' }]);
+    checkOpen(view, access, now);
+  },
+  'task.move': 'never',
+  'task.rebalance': 'never',
+  'volume.hold': 'never',
+  'volume.release': 'never',
+  'volume.adopt': 'never',
+  'volume.create': 'never',
+  'volume.move': 'never',
+  'backups.begin': 'never',
+  'backups.job': 'never',
+  'backups.resume': 'never',
+  'backups.open': 'never',
+  'image.report': 'never',
+  'image.remove': 'never',
+  'image.list': 'never',
+  'image.prune': 'never',
+  'node.update': 'never',
+  'node.dryRun': 'never',
+  'node.readmit': 'never',
+  'node.remove': 'never',
+  'node.openStream': 'never',
+  'cluster.update': 'never',
+  'cluster.dataPath': 'never',
+  'cluster.unlockKey': 'never',
+  'cluster.testNotify': 'never',
+  'access.create': 'never',
+  'access.createLimited': 'never',
+  'access.update': 'never',
+  'access.remove': 'never',
+};
+
+/** Checks the call of a limited access, and returns the store for its handler. */
+export async function admitLimited<M extends ControlMethod>(
+  store: Store,
+  accessId: string,
+  method: M,
+  request: ControlRequest<M>,
+): Promise<Store> {
+  const verdict: Verdict<M> = methodVerdicts[method];
+  await store.transact((tx) => {
+    const access = requireLimited(tx, accessId);
+    if (typeof verdict === 'function') verdict({ access, view: tx, now: tx.now }, request);
+    else if (verdict !== 'guarded') refuseNeeds(access, [{ what: method, key: '' }]);
+  });
+  // It deletes the files before it writes, so its name had to decide.
+  return method === 'volume.remove' ? store : guardStore(store, accessId);
+}
+
+function requireSeen(table: keyof NamedTables): (caller: Caller, request: { readonly id: string }) => void {
+  return (caller, { id }) => checkSeen(caller, table, id);
+}
+
+/** Errors: `not_found`. The beginning of one object's id may be the name of another. */
+function checkSeen({ view, access }: Caller, table: keyof NamedTables, reference: string): void {
+  if (lookup(limitView(view, access.id), table, reference).id !== lookup(view, table, reference).id)
+    throw new ClusterError('not_found', `${table} ${reference} not found`);
+}
+
+function checkPlanned(caller: Caller, plan: PlanRequest): void {
+  const { services = [], removedServices = [], restoredSecrets = [] } = plan;
+  for (const id of [...removedServices, ...services.flatMap((one) => one.id ?? [])]) checkSeen(caller, 'service', id);
+  for (const { Before } of restoredSecrets) checkSeen(caller, 'secret', Before);
+  const refusals = listRefusals(caller.view, caller.access, plan);
+  if (refusals[0] === undefined) return;
+  const { Kind: kind, Name: name } = refusals[0];
+  const reason = refusals.flatMap((one) => (one.Kind === kind && one.Name === name ? one.Reason : [])).join('\n');
+  const details = { refused: { kind, name, reason } };
+  throw new ClusterError('permission_denied', `${kind} ${name}: ${reason}`, { details });
+}

@@ -1,0 +1,152 @@
+/** The state of an access, and what one that is limited to stacks owns (`design/access.md`). Pure. */
+import { invalid } from '../lib/errors.ts';
+import { quote } from '../lib/text.ts';
+import type { Cluster } from './cluster.ts';
+import { originOf } from './one-off.ts';
+import { stackLabel } from './service-labels.ts';
+import type { Labels } from './spec.ts';
+import type { StoreObject } from './store-object.ts';
+
+/**
+ * Lets one certificate use the API from other machines. A certificate without such an entry has no
+ * access.
+ */
+export interface Access extends StoreObject {
+  readonly name: string;
+  /** `src/api/access/rights.ts` lists the routes that are excluded. */
+  readonly readOnly: boolean;
+  /** With it `readOnly` is true, in case a release that knows no limits ever reads the entry. */
+  readonly limit?: Limit;
+  /** Absent: unknown, because a leader of an earlier release created it. */
+  readonly maker?: Maker;
+  /** SHA-256 of the certificate. */
+  readonly fingerprint: string;
+  /** The root that signed it. Access ends when that root is replaced. */
+  readonly caPem: string;
+  /** Ms since the epoch. */
+  readonly expiresAt: number;
+}
+
+export interface Maker {
+  /** See `Origin`. */
+  readonly by: string;
+  /** Ids of the access that made it and of those before, so that removing one hides no other. */
+  readonly ancestors: readonly string[];
+}
+
+export interface Limit {
+  /** Names. A `*` stands for letters, digits and dashes. */
+  readonly stacks: readonly string[];
+  /** `KIND=VALUE`. Only a domain may have a `*`. */
+  readonly grants: readonly string[];
+}
+
+export interface LimitedAccess extends Pick<Access, 'id' | 'name'> {
+  readonly limit: Limit;
+}
+
+export interface Named {
+  readonly Name: string;
+  readonly Labels: Labels;
+}
+
+export const limitKind = 'access limited to stacks';
+export const noStacks: Limit = { stacks: [], grants: [] };
+
+const entriesMax = 100;
+const objectName = /^[a-zA-Z\d][\w.-]*$/;
+const grantForms: ReadonlyMap<string, RegExp> = new Map([
+  ['domain', /^(?=.)[a-z\d.-]*\*?[a-z\d.-]*$/],
+  ['port', /^([1-9]\d{0,4}|any)(\/udp)?$/],
+  ['network', objectName],
+  ['secret', objectName],
+  ['route-secret', objectName],
+  ['config', objectName],
+  ['volume', /^[a-zA-Z\d][\w.-]*(:ro)?$/],
+  ['bind', /^\/[^:*{\p{C}]*(:ro)?$/u],
+  ['hostname', objectName],
+  ['image', /^([\w.-]+:\d+\/)?[\w./-]+$/],
+]);
+
+/** `rotated`: the cluster has a new root, which did not sign its certificate. */
+export function stateOf(access: Access, cluster: Cluster | undefined, now: number): 'valid' | 'expired' | 'rotated' {
+  if (now >= access.expiresAt) return 'expired';
+  const roots = [cluster?.rootCa.certPem, cluster?.rootCa.rotation?.certPem];
+  return roots.includes(access.caPem) ? 'valid' : 'rotated';
+}
+
+export function isLimited(access: Access | undefined): access is Access & LimitedAccess {
+  return access?.limit !== undefined;
+}
+
+/** Errors: `invalid`. */
+export function checkLimit({ stacks, grants }: Limit): void {
+  if (stacks.length === 0) throw invalid('a limited access needs at least one stack');
+  if (stacks.length + grants.length > entriesMax)
+    throw invalid(`an access has at most ${entriesMax} stacks and grants: create a second one`);
+  const stack = stacks.find((name) => name.startsWith('*') || !isStackName(name.replace('*', 'a')));
+  if (stack !== undefined)
+    throw invalid(
+      `access cannot be limited to the stack ${quote(stack)}: use up to 27 lower-case letters, digits and single dashes, with at most one * after the first`,
+    );
+  const grant = grants.find((one) => !isGrantable(one));
+  if (grant !== undefined)
+    throw invalid(
+      `${quote(grant)} cannot be granted: write KIND=VALUE with one exact value of ${[...grantForms.keys()].join(', ')}. All else, and the network host, needs full access`,
+    );
+}
+
+/** Whether the names of its relative mounts begin with it unchanged (`stack/mounts/sources.ts`). */
+export function isStackName(name: string): boolean {
+  return name.length <= 27 && /^[a-z\d]+(-[a-z\d]+)*$/.test(name);
+}
+
+/** Whether an access may have this grant. Other templates would let the spec choose the value. */
+export function isGrantable(grant: string): boolean {
+  if (grant.length > 300 || grant === 'network=host') return false;
+  const [, kind = '', value = ''] = /^([^=]*)=(.*)$/.exec(grant) ?? [];
+  return grantForms.get(kind)?.test(value.replaceAll(/\{\{ *\.(Task\.Slot|Node\.Hostname) *\}\}/g, 'a')) === true;
+}
+
+export function isGranted({ grants }: Limit, wanted: string): boolean {
+  return grants.some((grant) => grant === wanted || `${grant}:ro` === wanted || matches(grant, wanted));
+}
+
+export function isNarrower(next: Limit, before: Limit): boolean {
+  return (['stacks', 'grants'] as const).some((key) => before[key].some((entry) => !next[key].includes(entry)));
+}
+
+export function hasStack({ stacks }: Limit, stack: string | undefined): boolean {
+  return stack !== undefined && isStackName(stack) && stacks.some((pattern) => matches(pattern, stack));
+}
+
+function matches(pattern: string, text: string): boolean {
+  const [head = '', tail] = pattern.split('*');
+  if (tail === undefined) return pattern === text;
+  const middle = text.slice(head.length, text.length - tail.length);
+  return `${head}${middle}${tail}` === text && /^[a-z\d-]+$/.test(middle);
+}
+
+function readPrefix(name: string): string | undefined {
+  return /^([^_.]+)[_.]/.exec(name)?.[1];
+}
+
+/** Whether the name begins with `STACK_` or `STACK.`. That alone decides for a volume. */
+export function ownsName(limit: Limit, name: string): boolean {
+  return hasStack(limit, readPrefix(name));
+}
+
+/** `repository` in its short form. */
+export function ownsRepository(limit: Limit, repository: string): boolean {
+  return hasStack(limit, /^([^/]+)\//.exec(repository)?.[1]);
+}
+
+/** Finds the stack on which name and label agree. Clients choose both, and each decides something. */
+export function findStack({ Name, Labels }: Named): string | undefined {
+  const stack = Labels[stackLabel] ?? originOf(Labels)?.serviceLabels[stackLabel];
+  return stack === readPrefix(Name) ? stack : undefined;
+}
+
+export function owns(limit: Limit, spec: Named): boolean {
+  return hasStack(limit, findStack(spec));
+}

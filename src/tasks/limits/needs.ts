@@ -1,0 +1,194 @@
+/** What a spec needs beyond the stacks and grants of a limited access. Pure. */
+import { isRecord } from '../../lib/record.ts';
+import { printable, shellArgument } from '../../lib/text.ts';
+import {
+  findStack,
+  hasStack,
+  isGrantable,
+  isGranted,
+  isStackName,
+  type Limit,
+  type LimitedAccess,
+  type Named,
+  owns,
+  ownsName,
+  ownsRepository,
+} from '../../model/access.ts';
+import { find } from '../../model/lookup.ts';
+import { isPseudoNetwork } from '../../model/network.ts';
+import { oneOffLabel } from '../../model/one-off.ts';
+import { routesOf } from '../../model/routing.ts';
+import { ownLabels, stackLabel } from '../../model/service-labels.ts';
+import type { Labels, Mount, ServiceSpec } from '../../model/spec.ts';
+import { shownImageName } from '../../model/values/image-reference.ts';
+import type { ClusterView } from '../../model/view.ts';
+import {
+  fileVerdicts,
+  labelVerdicts,
+  networkVerdicts,
+  type Row,
+  routeVerdicts,
+  serviceVerdicts,
+  type Verdicts,
+} from './verdicts.ts';
+
+export interface Need {
+  /** For people. */
+  readonly what: string;
+  /** The key of a stack file that asks for it. Empty: unknown. */
+  readonly key: string;
+  /** The option of `access update` that allows it. Absent: only full access may. */
+  readonly option?: string;
+}
+
+const freeGrants: readonly string[] = ['bind=/etc/localtime:ro', 'bind=/etc/timezone:ro'];
+
+const labelRows: Verdicts = new Map<string, Row>([
+  // The rule book refuses it from any client.
+  [oneOffLabel, { verdict: 'free', key: '' }],
+  ...Object.entries(labelVerdicts).map(([row, verdict]) => {
+    const { name, stackKey = 'deploy' } = ownLabels[row as keyof typeof ownLabels];
+    return [name, { verdict, key: stackKey }] as const;
+  }),
+]);
+const routeRows: Verdicts = new Map(
+  Object.entries(routeVerdicts).map(([name, verdict]) => [name, { verdict, key: 'x-routes' }]),
+);
+
+/** Returns the need for a grant, or none if the access has it. */
+export function needGrant(limit: Limit, grant: string, key = ''): readonly Need[] {
+  if (!isGrantable(grant)) return [{ what: grant, key }];
+  if (freeGrants.includes(grant) || isGranted(limit, grant)) return [];
+  return [{ what: grant, key, option: `--allow-add ${shellArgument(grant)}` }];
+}
+
+/** Returns the need to own the object, or none if the access does. */
+export function needOwnership(limit: Limit, spec: Named): readonly Need[] {
+  if (owns(limit, spec)) return [];
+  const stack = findStack(spec);
+  return stack !== undefined && isStackName(stack)
+    ? [{ what: `the stack ${stack}`, key: '', option: `--stack-add ${stack}` }]
+    : [{ what: `${spec.Name}, whose name and label ${stackLabel} do not both name one of its stacks`, key: 'name' }];
+}
+
+/** Returns the need to push under this name, which then hides a registry's image from all stacks. */
+export function needImage(limit: Limit, name: string): readonly Need[] {
+  const { repository } = shownImageName(name);
+  return ownsRepository(limit, repository) ? [] : needGrant(limit, `image=${repository}`, 'image');
+}
+
+export function listObjectNeeds(limit: Limit, kind: 'network' | 'secret' | 'config', spec: Named): readonly Need[] {
+  return [...needOwnership(limit, spec), ...listUnfree(kind === 'network' ? networkVerdicts : fileVerdicts, spec)];
+}
+
+/** Lists what the service reaches, whoever owns it. References may be ids or, in a plan, names. */
+export function listServiceNeeds(view: ClusterView, limit: Limit, spec: ServiceSpec): readonly Need[] {
+  const { Mounts = [], Labels } = spec.TaskTemplate.ContainerSpec;
+  const settings = Object.entries(spec.Labels).filter(([name]) => name.startsWith('tscluster.'));
+  // A dependant turns a job into a migration, and decides when a service stops.
+  const dependencies = ownLabels.dependsOn.read(spec.Labels).filter(({ name }) => !ownsName(limit, name));
+  return [
+    ...listUnfree(serviceVerdicts, spec),
+    ...listUnfree(labelRows, Object.fromEntries(settings)),
+    ...needStackLabel(limit, Labels, 'labels'),
+    ...dependencies.map(({ name }) => ({ what: `a dependency on ${name}`, key: 'depends_on' })),
+    ...listNetworkNeeds(view, limit, spec),
+    ...listFiles(view, spec).flatMap(({ kind, file, key }) =>
+      owns(limit, file) ? [] : needGrant(limit, `${kind}=${file.Name}`, key),
+    ),
+    ...Mounts.flatMap((mount) => listMountNeeds(limit, mount)),
+    ...(spec.EndpointSpec?.Ports ?? []).flatMap(({ PublishedPort, Protocol }) =>
+      needGrant(
+        limit,
+        `port=${PublishedPort || 'any'}${Protocol && Protocol !== 'tcp' ? `/${Protocol}` : ''}`,
+        'ports',
+      ),
+    ),
+    ...listUnfree(routeRows, routesOf(spec)),
+    ...routesOf(spec).flatMap(({ host }) => needGrant(limit, `domain=${host}`, 'x-routes')),
+  ];
+}
+
+interface FileUse {
+  /** To serve a site with a wildcard's key is not to read that key. */
+  readonly kind: 'secret' | 'config' | 'route-secret';
+  readonly file: Named;
+  readonly key: string;
+}
+
+/** Lists the secrets and configs of a spec that exist. No write may name any other. */
+export function listFiles(view: ClusterView, spec: ServiceSpec): readonly FileUse[] {
+  const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
+  const use = (kind: FileUse['kind'], key: string, found: { readonly spec: Named } | undefined) =>
+    found === undefined ? [] : [{ kind, key, file: found.spec }];
+  return [
+    ...Secrets.flatMap(({ SecretID, SecretName }) =>
+      use('secret', 'secrets', view.get('secret', SecretID) ?? view.secretByName(SecretName)),
+    ),
+    ...Configs.flatMap(({ ConfigID, ConfigName }) =>
+      use('config', 'configs', view.get('config', ConfigID) ?? view.configByName(ConfigName)),
+    ),
+    ...routesOf(spec)
+      .flatMap(({ auth, certificate }) => [auth ?? [], certificate ?? []].flat())
+      .flatMap((name) => use('route-secret', 'x-routes', view.secretByName(name))),
+  ];
+}
+
+function listNetworkNeeds(view: ClusterView, limit: Limit, { TaskTemplate }: ServiceSpec): readonly Need[] {
+  const targets = (TaskTemplate.Networks ?? []).map(({ Target }) => Target);
+  const shared = targets
+    .flatMap((target) => (isPseudoNetwork(target) ? [] : (find(view, 'network', target) ?? [])))
+    .filter(({ spec }) => !owns(limit, spec));
+  const { Hostname } = TaskTemplate.ContainerSpec;
+  return [
+    ...(targets.includes('host') ? [{ what: 'the network host', key: 'network_mode' }] : []),
+    ...shared.flatMap(({ spec }) => needGrant(limit, `network=${spec.Name}`, 'networks')),
+    // It is a DNS name on all networks of the task.
+    ...(Hostname && shared.length > 0 ? needGrant(limit, `hostname=${Hostname}`, 'hostname') : []),
+  ];
+}
+
+/** A template can only add to the stack's prefix, and nodes refuse a volume's name with a slash. */
+function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptions }: Mount): readonly Need[] {
+  const labels = needStackLabel(limit, VolumeOptions?.Labels, 'volumes');
+  if (Source === '' || (Type === 'volume' && ownsName(limit, Source))) return labels;
+  // It would pass for the read-only grant of another path.
+  if (Source.includes(':')) return [{ what: `the mount of ${Source}`, key: 'volumes' }];
+  return [...labels, ...needGrant(limit, `${Type || 'bind'}=${Source}${ReadOnly ? ':ro' : ''}`, 'volumes')];
+}
+
+/** Commands on another stack would find a container or a volume by this label. */
+function needStackLabel(limit: Limit, labels: Labels | undefined, key: string): readonly Need[] {
+  const stack = labels?.[stackLabel];
+  return stack === undefined || hasStack(limit, stack) ? [] : [{ what: `the label ${stackLabel}=${stack}`, key }];
+}
+
+/** Lists the options in `value` that are set, and that no row allows. */
+function listUnfree(rows: Verdicts, value: unknown, path = ''): readonly Need[] {
+  const { verdict, key = '' } = rows.get(path) ?? {};
+  if (!value || verdict === 'free' || verdict === 'judged') return [];
+  if (Array.isArray(value)) return value.flatMap((item) => listUnfree(rows, item, path));
+  if (isRecord(value) && verdict === undefined)
+    return Object.entries(value).flatMap(([name, item]) => listUnfree(rows, item, path ? `${path}.${name}` : name));
+  // The values of a map may be passwords.
+  const texts = isRecord(value) ? Object.keys(value) : [typeof value === 'string' ? value : JSON.stringify(value)];
+  return texts
+    .filter((text) => !(verdict instanceof RegExp && verdict.test(text)))
+    .map((text) => ({ what: `${path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '')}=${text}`, key }));
+}
+
+export function nameNeeds(needs: readonly Need[]): string {
+  return printable([...new Set(needs.map(({ what }) => what))].join(', '));
+}
+
+/** Says how to allow all of these, or which of them cannot be allowed. */
+export function adviseOnNeeds({ name }: LimitedAccess, needs: readonly Need[]): string {
+  const never = needs.filter(({ option }) => option === undefined);
+  if (never.length > 0) return `Only full access may${never.length < needs.length ? ` use ${nameNeeds(never)}` : ''}`;
+  const options = [...new Set(needs.map(({ option }) => option))].join(' ');
+  return `To allow it, run with full access: tscluster access update ${name} ${options}`;
+}
+
+export function describeRefusal(access: LimitedAccess, needs: readonly Need[]): string {
+  return `access "${access.name}" may not use ${nameNeeds(needs)}. ${adviseOnNeeds(access, needs)}`;
+}

@@ -1,0 +1,530 @@
+/** Access limited to stacks, through TLS, the real API, the leader's handlers and the command line. */
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { LimitedApis, limitedApisMax } from '../../src/api/access/limited-apis.ts';
+import { rights } from '../../src/api/access/rights.ts';
+import { configSpec, networkSpec, secretSpec } from '../../src/api/schemas.ts';
+import { selfId } from '../../src/api/testing/fake-node.ts';
+import { World } from '../../src/api/testing/remote.ts';
+import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { createClient } from '../../src/client/index.ts';
+import { realClock } from '../../src/lib/real.ts';
+import { methodVerdicts } from '../../src/manager/controlapi/limited.ts';
+import { serviceRecord } from '../../src/manager/dispatcher/network/records.ts';
+import { guardStore } from '../../src/manager/store/guard.ts';
+import { MemoryStore } from '../../src/manager/store/store.ts';
+import { limitKind } from '../../src/model/access.ts';
+import { entryKinds, readableKinds } from '../../src/model/kinds.ts';
+import { tableNames } from '../../src/model/objects.ts';
+import { serviceRules } from '../../src/model/rules/service.ts';
+import { ownLabels, stackLabel } from '../../src/model/service-labels.ts';
+import { createRequest, generateKey } from '../../src/pki/certificate.ts';
+import { fileVerdicts, labelVerdicts, networkVerdicts, serviceVerdicts } from '../../src/tasks/limits/verdicts.ts';
+import { projectDir } from '../e2e/hosts.ts';
+import { Product } from '../e2e/product.ts';
+
+const mark = 'planted-mark';
+const [own, foreign] = [{ [stackLabel]: 'shop' }, { [stackLabel]: 'bank' }];
+const File = { Name: 'f' };
+let world: World;
+let dir: string;
+let admin;
+let ci;
+
+const view = () => world.api.node.store.view;
+const findAccess = (name: string) => [...view().list('access')].find((one) => one.name === name);
+const callAsCi = (method, request) =>
+  world.api.node.manager().call(method, { ...request, limitedTo: findAccess('ci').id });
+const guarded = () => guardStore(world.api.node.store, findAccess('ci').id);
+const denied = { kind: 'permission_denied' };
+const write = (name: string, text: string) => writeFileSync(join(dir, name), text);
+
+function cli(who, line: string) {
+  const endpoint = {
+    host: `tcp://127.0.0.1:${world.port}`,
+    tls: { ca: who.caPem, cert: who.certPem, key: who.keyPem },
+  };
+  const env = { TSCLUSTER_HOST: `unix://${dir}/unused`, PATH: dir, ADMIN_PASSWORD: 'a', DB_PASSWORD: 'b' };
+  const words = line
+    .replace(/^tscluster /, '')
+    .replaceAll("'", '')
+    .split(' ');
+  return runCommand(words, { cwd: dir, env, clock: realClock, createClient: async () => createClient(endpoint) });
+}
+
+async function ok(who, line: string): Promise<string> {
+  const { code, stdout, stderr } = await cli(who, line);
+  expect(code, `${line}: ${stderr}`).toBe(0);
+  return stdout + stderr;
+}
+
+async function fails(who, line: string): Promise<string> {
+  const { version } = view();
+  const { code, stderr } = await cli(who, line);
+  expect([code, view().version], `${line}: ${stderr}`).toEqual([1, version]);
+  return stderr;
+}
+
+async function followAdvice(text: string): Promise<void> {
+  for (const line of text.match(/tscluster access update .*/g)) await ok(admin, line);
+}
+
+function makeSpec({ Name = 'shop_new', labels = {}, task = {}, Ports = [], ...container } = {}) {
+  const TaskTemplate = { ...task, ContainerSpec: { Image: 'app', ...container } };
+  return {
+    Name,
+    Labels: { ...own, ...labels },
+    Mode: { Replicated: { Replicas: 1 } },
+    EndpointSpec: { Ports },
+    TaskTemplate,
+  };
+}
+
+const mount = (Type: string, Source: string, more = {}) => ({ Mounts: [{ Type, Source, Target: '/m', ...more }] });
+const label = (name: string, value: string) => ({ labels: { [`tscluster.${name}`]: value } });
+const attach = (Target: string, Aliases = []) => ({ task: { Networks: [{ Target, Aliases }] } });
+const share = (device: string) => ({
+  VolumeOptions: { DriverConfig: { Options: { type: 'none', o: 'bind', device } } },
+});
+const bankSecret = { Secrets: [{ File, SecretID: 'secretid', SecretName: 'bank_it' }] };
+const bankConfig = { Configs: [{ File, ConfigID: 'configid', ConfigName: 'bank_it' }] };
+
+function update(who, changes: object) {
+  const route = `POST /services/shop_it/update?version=${view().serviceByName('shop_it').meta.version}`;
+  return world.ask(who, route, makeSpec({ Name: 'shop_it', ...changes }));
+}
+
+/** Two stacks, in which one object of each kind is called `it`. Those of `bank` carry the mark. */
+async function setUp(): Promise<void> {
+  world = await World.make();
+  dir = mkdtempSync(join(tmpdir(), 'tsc-access-'));
+  const { api } = world;
+  const marked = { Name: 'bank_it', Labels: { ...foreign, mark } };
+  await api.node.store.transact((tx) => {
+    for (const table of ['secret', 'config']) {
+      tx.create(table, { id: `${table}id`, spec: { ...marked, Data: btoa(`me:${mark}`) } });
+      tx.create(table, { id: `own${table}`, spec: { Name: 'shop_it', Labels: own, Data: btoa('http://chat.test/') } });
+    }
+    tx.create('volume', { id: 'bank_it', spec: marked });
+    tx.create('volume', { id: 'shop_it', spec: { Name: 'shop_it', Labels: {} } });
+  });
+  await api.node.addNetwork('networkid', { spec: { ...marked, Driver: 'overlay' } });
+  await api.post('/networks/create', { Name: 'shop_it', Labels: own, Driver: 'overlay' });
+  const labels = { ...marked.Labels, 'tscluster.routes': `${mark}.test:80,tls=internal` };
+  const uses = { ...bankSecret, ...attach('bank_it', [mark]), ...mount('volume', 'bank_share', share(`/${mark}`)) };
+  await api.node.addTask(
+    'banktask',
+    await api.service(makeSpec({ Name: 'bank_it', labels, Env: [`A=${mark}`], ...uses })),
+  );
+  await api.node.addTask('shoptask', await api.service(makeSpec({ Name: 'shop_it' })));
+  admin = await world.give('admin', false);
+  ci = await world.give('ci', false, {
+    Stacks: ['shop', 'pr-*'],
+    Allow: ['domain=shop.test', 'domain=*.pr.test', 'bind=/srv:ro'],
+  });
+}
+
+async function tearDown(): Promise<void> {
+  await world.close();
+  rmSync(dir, { recursive: true });
+}
+
+test('every option, label and control method has a verdict', () => {
+  const listPaths = ({ options = {} }, path = []) =>
+    Object.keys(options).length === 0
+      ? [path.join('.')]
+      : Object.entries(options).flatMap(([key, type]) => listPaths(type, [...path, key]));
+  expect(new Set(serviceVerdicts.keys())).toEqual(new Set(listPaths(serviceRules)));
+  expect(new Set(networkVerdicts.keys())).toEqual(new Set(listPaths(networkSpec)));
+  expect(new Set(fileVerdicts.keys())).toEqual(new Set([...listPaths(secretSpec), ...listPaths(configSpec)]));
+  expect(new Set(Object.keys(labelVerdicts))).toEqual(new Set(Object.keys(ownLabels)));
+  const methods = readFileSync(join(projectDir, 'src/model/messages/control.ts'), 'utf8').match(
+    /(?<=^ {2}')\w+\.\w+(?=': )/gm,
+  );
+  expect(new Set(Object.keys(methodVerdicts))).toEqual(new Set(methods));
+});
+
+describe('a way to a host or to another stack', () => {
+  beforeAll(setUp);
+  afterAll(tearDown);
+
+  /** The guard must refuse it by itself too, without the check that comes before the handler. */
+  async function refuseSpec(changes: object): Promise<string> {
+    const [spec, { version }] = [makeSpec(changes), view()];
+    await expect(guarded().transact((tx) => tx.create('service', { id: 'new', spec }))).rejects.toMatchObject(denied);
+    expect((await world.ask(ci, 'POST /tscluster/plan/check', { services: [{ spec }] })).status).toBe(403);
+    const { status, text } = await world.ask(ci, 'POST /services/create', spec);
+    expect([status, view().version, text.includes(mark)], text).toEqual([403, version, false]);
+    return JSON.parse(text).message;
+  }
+
+  async function acceptSpec(changes: object): Promise<void> {
+    const { status, text } = await world.ask(ci, 'POST /services/create', makeSpec(changes));
+    expect(status, text).toBe(201);
+    expect((await world.ask(ci, `DELETE /services/${JSON.parse(text).ID}`)).status).toBe(200);
+  }
+
+  test.each([
+    ['bind=/run/tscluster', mount('bind', '/run/tscluster')],
+    ['bind=/etc/localtime', mount('bind', '/etc/localtime')],
+    ['bind=/srv', mount('bind', '/srv')],
+    ['bind=/srv/../etc:ro', mount('bind', '/srv/../etc', { ReadOnly: true })],
+    ['volume=bank_it', mount('volume', 'bank_it')],
+    ['volume=shop{{.Task.Slot}}_a', mount('volume', 'shop{{.Task.Slot}}_a')],
+    ...['bank_it', 'networkid', 'netw'].map((reference) => ['network=bank_it', attach(reference)]),
+    ['network=bank_it hostname=db', { ...attach('bank_it'), Hostname: 'db' }],
+    ['secret=bank_it', bankSecret],
+    ['config=bank_it', bankConfig],
+    ['port=22', { Ports: [{ TargetPort: 1, PublishedPort: 22 }] }],
+    ['port=any/udp', { Ports: [{ TargetPort: 1, Protocol: 'udp', PublishMode: 'host' }] }],
+    ['domain=bank.test', label('routes', 'bank.test/login:80,tls=off')],
+    ['domain=a.b.pr.test', label('routes', 'a.b.pr.test:80,tls=off')],
+    ['route-secret=bank_it', label('routes', 'shop.test:80,tls=internal,auth=bank_it')],
+  ])('needs the grant %s, which the printed command gives', async (grants, changes) => {
+    await followAdvice(await refuseSpec(changes));
+    await acceptSpec(changes);
+    await ok(admin, `access update ci --allow-rm ${grants.replace(' ', ' --allow-rm ')}`);
+    world.agents.delete(ci.certPem);
+  });
+
+  test.each([
+    mount('volume', 'shop_a', share('/')),
+    mount('volume', 'bank_share', share('/other')),
+    mount('volume', 'shop_a', { VolumeOptions: { DriverConfig: { Name: 'plugin' } } }),
+    mount('volume', 'shop_a', { VolumeOptions: { Labels: foreign } }),
+    mount('volume', '{{index .Service.Labels "a"}}'),
+    mount('bind', '/srv:ro'),
+    mount('bind', '/srv', { ReadOnly: true, BindOptions: { Propagation: 'rshared' } }),
+    mount('bind', '/srv', { ReadOnly: true, BindOptions: { ReadOnlyNonRecursive: true } }),
+    label('privileged', 'true'),
+    label('devices', '/dev/sda'),
+    label('device-cgroup-rules', 'b 8:* rwm'),
+    label('pid', 'host'),
+    label('ipc', 'host'),
+    label('security-opt', 'no-new-privileges,seccomp=unconfined'),
+    label('runtime', 'other'),
+    label('unknown', 'a'),
+    label('depends-on', 'bank_it=service_completed_successfully'),
+    { CapabilityAdd: ['CHOWN', 'sys_admin'] },
+    { CapabilityAdd: ['ALL'] },
+    { Privileges: { Seccomp: { Mode: 'unconfined' } } },
+    { Privileges: { AppArmor: { Mode: 'disabled' } } },
+    { Sysctls: { 'kernel.core_pattern': '' } },
+    { Ulimits: [{ Name: 'rtprio', Soft: 99, Hard: 99 }] },
+    { OomScoreAdj: -1000 },
+    {
+      task: {
+        Resources: { Reservations: { GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }] } },
+      },
+    },
+    { task: { LogDriver: { Name: 'syslog' } } },
+    attach('host'),
+    { Name: 'bank_new' },
+    { Name: 'shop_a_b', labels: { [stackLabel]: 'shop_a' } },
+    { labels: foreign },
+    { Labels: foreign },
+  ])('is only for full access: %j', async (changes) => {
+    expect(await refuseSpec(changes)).toContain('Only full access may');
+  });
+
+  test.each([
+    mount('bind', '/etc/localtime', { ReadOnly: true }),
+    mount('volume', 'shop_a-{{.Task.Slot}}'),
+    mount('volume', ''),
+    mount('tmpfs', ''),
+    label('privileged', 'false'),
+    { ...attach('shop_it', ['db']), Hostname: 'db' },
+    { CapabilityDrop: ['ALL'], CapabilityAdd: ['chown'], OomScoreAdj: 5, Privileges: { NoNewPrivileges: true } },
+    { Name: 'pr-7_web', labels: { [stackLabel]: 'pr-7', 'tscluster.routes': '7.pr.test:80,tls=off' } },
+  ])('is not seen in %j', acceptSpec);
+
+  test.each([
+    { Driver: 'macvlan', Options: { parent: 'eth0' } },
+    { IPAM: { Config: [{ Subnet: '192.0.2.0/24' }] } },
+    { Options: { 'com.docker.network.driver.overlay.vxlanid_list': '5000' } },
+    { Name: 'bank_new' },
+  ])('is refused in a network: %j', async (changes) => {
+    const spec = { Name: 'shop_new', Labels: own, Driver: 'overlay', ...changes };
+    await expect(guarded().transact((tx) => tx.create('network', { id: 'new', spec }))).rejects.toMatchObject(denied);
+    expect((await world.ask(ci, 'POST /networks/create', spec)).status).toBe(403);
+  });
+
+  test('the guard refuses unknown options, and writes to all that is not its own', async () => {
+    const draft = { id: 'new', spec: makeSpec({ Future: { Option: true } }) };
+    await expect(guarded().transact((tx) => tx.create('service', draft))).rejects.toThrow('Future.Option=true');
+    for (const table of tableNames)
+      for (const object of [...view().list(table)].filter(({ spec }) => spec?.Name !== 'shop_it')) {
+        const taken = { ...object, spec: { ...object.spec, Name: 'shop_taken', Labels: own } };
+        await expect(guarded().transact((tx) => tx.update(table, taken))).rejects.toMatchObject(denied);
+        await expect(guarded().transact((tx) => tx.remove(table, object.id))).rejects.toMatchObject(denied);
+      }
+    for (const [method, verdict] of Object.entries(methodVerdicts))
+      if (verdict === 'never') await expect(callAsCi(method, {})).rejects.toMatchObject(denied);
+  });
+
+  test('no route changes a foreign stack, or shows its marks or a token', async () => {
+    const { node } = world.api;
+    node.logLines = [{ taskId: 'banktask', stream: 'stdout', time: '', text: mark }];
+    node.images = { list: async () => [{ repository: mark, names: [`${mark}:1`], neededBy: ['bank_it'] }] };
+    node.backups = { list: async () => [{ Volumes: [{ Name: 'bank_it', Node: mark }] }] };
+    const { version } = view();
+    const hidden = new RegExp(
+      [mark, btoa(`me:${mark}`), 'worker-0', 'manager-0', 'PRIVATE KEY', 'did you mean bank'].join('|'),
+    );
+    const ids = ['bank', 'bank_it', 'bank_it.1', 'banktask', 'it', view().serviceByName('bank_it').id, selfId];
+    const body = { ...makeSpec({ Name: 'bank_it', labels: foreign }), Data: 'YQ==', Cmd: ['ls'] };
+    for (const [route, right] of Object.entries(rights)) {
+      const isAllowed = ['any', 'stack'].includes(right);
+      const mine = /^GET(?!.*logs)/.test(route) ? ['shop_it', 'shoptask'] : [];
+      for (const id of isAllowed && route.includes(':id') ? [...ids, ...mine] : ['shop_it']) {
+        const asked = `${route.replace(':id', id)}?stdout=1&status=1&verbose=1&all=1&version=1&to=1`;
+        const { status, text } = await world.ask(ci, asked, route.startsWith('POST') ? body : undefined);
+        expect(text, asked).not.toMatch(hidden);
+        expect(isAllowed ? status < 500 : status === 403, `${asked}: ${text}`).toBe(true);
+      }
+    }
+    expect([view().version, node.logQueries]).toEqual([version, []]);
+    for (const path of ['services', 'tasks', 'secrets', 'configs', 'networks', 'volumes', 'tscluster/routes'])
+      expect((await world.ask(admin, `GET /${path}`)).text).toContain(mark);
+  });
+
+  test('archives, copies, forwards, backups, moves, prunes, logins, events and the log of routes need more', () => {
+    const pattern = /archive|forward|backup$|backups\/|move|prune|auth|events|routes\/logs|swarm|tscluster\/access/;
+    const found = Object.entries(rights).flatMap(([route, right]) => (pattern.test(route) ? right : []));
+    expect(new Set(found)).toEqual(new Set(['read', 'full']));
+  });
+
+  test('it pushes only under its own names, and pulls nothing', async () => {
+    const id = `sha256:${'b'.repeat(64)}`;
+    const image = { id, platforms: [], totalBytes: 1 };
+    const push = (repository, more = {}) =>
+      callAsCi('image.record', { image, repository, names: [`${repository}:1`], nodeId: selfId, ...more });
+    await push('shop/web');
+    for (const name of ['nginx', 'shop', 'bank/web', 'shop.test/web'])
+      await expect(push(name)).rejects.toThrow(`--allow-add image=${name}`);
+    for (const more of [{ names: ['nginx:1'] }, { standsFor: { name: 'registry.test/a:1', digest: '' } }])
+      await expect(push('shop/web', more)).rejects.toMatchObject(denied);
+    await ok(admin, 'access update ci --allow-add image=tool');
+    await push('tool');
+    const putManifest = vi.fn(async () => ({ digest: id }));
+    world.api.node.images = { putManifest, blobSize: async () => 1 };
+    expect((await world.ask(ci, `GET /v2/shop/web/blobs/${id}`)).status).toBe(403);
+    expect((await world.ask(ci, 'GET /v2/shop/web/manifests/1')).status).toBe(404);
+    await world.ask(ci, 'PUT /v2/shop/web/manifests/1', {});
+    expect(putManifest.mock.lastCall.slice(2)).toEqual(['access:ci', findAccess('ci').id]);
+  });
+
+  test('nodes are asked only about paths that it may bind, and delete only its volumes', async () => {
+    const { node } = world.api;
+    const send = vi.fn(() => expect.fail('the node does not answer'));
+    node.openStream = async () => ({ send, close() {} });
+    await world.ask(ci, 'POST /tscluster/plan/paths', { Paths: ['/root', '/srv', '/srv/a'] });
+    expect(send.mock.lastCall[0]).toMatchObject({ paths: ['/srv'] });
+    const asked = vi.spyOn(node.volumes, 'get');
+    expect(await fails(ci, 'volume rm --force bank_it')).toContain('Only full access');
+    expect(asked).not.toHaveBeenCalled();
+    await ok(ci, 'volume rm --force shop_it');
+  });
+
+  test('a granted secret cannot be changed, guessed or tried as a repository', async () => {
+    await ok(admin, 'access update ci --allow-add route-secret=bank_it');
+    const { node } = world.api;
+    const guess = async (text: string) => {
+      const spec = { Name: 'bank_it', Labels: foreign, Data: btoa(text) };
+      const route = `POST /secrets/bank_it/update?roll=1&version=${view().secretByName('bank_it').meta.version}`;
+      return [await world.ask(ci, 'POST /tscluster/plan/check', { secrets: [spec] }), await world.ask(ci, route, spec)];
+    };
+    const wrong = await guess('me:wrong');
+    expect(wrong).toMatchObject([{ status: 403 }, { status: 403 }]);
+    expect(await guess(`me:${mark}`)).toEqual(wrong);
+    await refuseSpec(bankSecret);
+    const cluster = view().cluster();
+    await node.store.transact((tx) =>
+      tx.update('cluster', { ...cluster, spec: { ...cluster.spec, Labels: { 'tscluster.backup-to': 'bank_it' } } }),
+    );
+    node.backups = { prepare: vi.fn() };
+    expect(await guess('RESTIC_REPOSITORY=/a')).toMatchObject([{ status: 403 }, { status: 403 }]);
+    expect(node.backups.prepare).not.toHaveBeenCalled();
+  });
+});
+
+describe('a limited access', () => {
+  beforeEach(setUp);
+  afterEach(tearDown);
+  const deploy = 'stack deploy --resolve-image never';
+
+  test('deploys, compares, rolls back and removes the product beside stacks/postgres', async () => {
+    const images = (keys: string[]) =>
+      JSON.stringify({ services: Object.fromEntries(keys.map((key) => [key, { image: 'app' }])) });
+    write('postgres.json', images(['primary', 'pg', 'etcd', 'backup', 'archive']));
+    await ok(admin, `${deploy} -c ${projectDir}/stacks/postgres/compose.yaml -c postgres.json postgres`);
+    expect(await ok(admin, 'access create database --stack postgres')).not.toContain('WARNING');
+    await ok(admin, 'access rm database');
+    const product = new Product(undefined, { buildsIn: dir });
+    product.usePostgresStack();
+    product.compose.services.worker.volumes = ['./app:/conf:ro', '/etc/localtime:/etc/localtime:ro'];
+    await product.release('v1');
+    await followAdvice(await fails(ci, `${deploy} --build shop`));
+    expect(findAccess('ci').limit.grants).toEqual(
+      expect.arrayContaining(['network=postgres_clients', 'secret=postgres_db_password']),
+    );
+    for (const service of Object.values(product.compose.services)) service.image = 'app';
+    product.save();
+    await ok(ci, `${deploy} shop`);
+    await ok(ci, 'stack diff --resolve-image never shop');
+    write('api_key.txt', 'second');
+    await ok(ci, `${deploy} shop`);
+    await ok(ci, 'stack rollback -d shop');
+    expect(await ok(ci, 'service history shop_web')).toContain('access:ci');
+    expect(await ok(ci, 'stack ls --format {{.Name}}')).toMatch(/^shop\n/);
+    await ok(ci, 'stack rm shop');
+    expect(await ok(ci, 'service ls -q')).toBe('');
+  });
+
+  test('hears of every refusal before the build, with its line', async () => {
+    write(
+      'compose.yaml',
+      'services:\n  web:\n    build: .\n    image: nginx\n    privileged: true\n    ports: ["81:80"]\n',
+    );
+    const said = await fails(ci, 'stack deploy --build shop');
+    expect(said).toMatch(/compose.yaml:4: .* tscluster access update ci --allow-add image=nginx$/m);
+    expect(said).toMatch(/compose.yaml:5: .* Only full access may$/m);
+    expect(said).toMatch(/compose.yaml:6: .* --allow-add port=81$/m);
+    expect(await fails(ci, 'stack deploy --build other')).toMatch(/compose.yaml:\d: .* --stack-add other$/m);
+  });
+
+  test('adds no alias on a shared network, and loses none', async () => {
+    await ok(admin, 'access update ci --allow-add network=bank_it');
+    const listAliases = (name = 'shop_it') => serviceRecord(view().serviceByName(name)).networks[0].aliases;
+    await update(admin, attach('bank_it', ['old']));
+    expect((await update(ci, attach('bank_it', ['old', 'db']))).status).toBe(200);
+    await update(ci, attach('bank_it', ['old', 'db', 'more']));
+    expect(listAliases()).toEqual(['old']);
+    await update(admin, attach('bank_it', ['old', 'db', 'given']));
+    await update(ci, {});
+    await ok(ci, 'service rollback -d shop_it');
+    expect(listAliases()).toEqual(['old', 'given']);
+    await world.ask(ci, 'POST /services/create', makeSpec(attach('bank_it', ['db'])));
+    expect(listAliases('shop_new')).toEqual([]);
+  });
+
+  test('is closed by a service or a task beyond its grants, and cannot roll back to one', async () => {
+    const { node } = world.api;
+    const exec = (task: string, more = {}) => world.ask(ci, `POST /containers/${task}/exec`, { Cmd: ['ls'], ...more });
+    expect((await exec('shoptask', { Privileged: true })).status).toBe(403);
+    expect(await update(admin, mount('bind', '/'))).toMatchObject({
+      status: 200,
+      text: expect.stringMatching(/ci.{2} can change nothing/),
+    });
+    expect(await ok(admin, 'access create next --stack shop')).toContain('access update next --allow-add bind=/\n');
+    write('data', 'x');
+    for (const line of ['service restart -d shop_it', 'secret update shop_it data', 'volume rm --force shop_it'])
+      expect(await fails(ci, line)).toContain('while service shop_it has bind=/');
+    expect((await world.ask(ci, 'POST /tscluster/services/shop_it/one-off', {})).status).toBe(403);
+    const { id, specVersion } = view().serviceByName('shop_it');
+    await node.addTask('oldtask', id, { slot: 2, specVersion });
+    await update(admin, {});
+    expect((await exec('oldtask')).text).toContain('may not use bind=/');
+    expect((await exec('shoptask')).text).toContain('while a task of shop_it has bind=/');
+    await node.store.transact((tx) => tx.remove('task', 'oldtask'));
+    expect(await fails(ci, 'service rollback -d shop_it')).toContain('may not use bind=/');
+    await ok(ci, 'service update -d --update-failure-action rollback --env-add A=1 shop_it');
+    expect((await world.ask(ci, 'POST /tscluster/services/shop_it/one-off', { User: '7', Env: ['A=2'] })).status).toBe(
+      201,
+    );
+  });
+
+  test('is closed by what uses its stacks from outside, of which full access is told', async () => {
+    for (const flags of [
+      'out shop/web',
+      'out --secret shop_it a',
+      'out --config shop_it a',
+      'out --mount src=shop_a,dst=/a a',
+      'shop_api_web a',
+    ]) {
+      expect(await ok(admin, `service create -d --no-resolve-image --name ${flags}`)).toContain(
+        'access "ci" can change nothing',
+      );
+      expect(await fails(ci, 'service restart -d shop_it')).toContain('outside its stacks');
+      if (/^shop_|shop\//.test(flags))
+        expect(await fails(admin, 'access create next --stack shop')).toContain('would cover it');
+      await ok(admin, `service rm ${flags.split(' ')[0]}`);
+    }
+    await ok(admin, 'access create bank --stack bank');
+    expect((await update(ci, { Image: 'bank/web' })).text).toContain('that would close access');
+    expect(await ok(admin, 'update --notify shop_it')).toContain('access "ci" can change nothing');
+    expect(await fails(ci, 'service restart -d shop_it')).toContain('the setting --notify');
+  });
+
+  test('gets only what can be granted, and is listed with it', async () => {
+    for (const grant of ['network=host', 'tscluster.privileged=true', 'bind=/srv/*', 'bind=srv', 'port=', 'secret'])
+      for (const line of ['create next --stack shop --allow', 'update ci --allow-add'])
+        expect(await fails(admin, `access ${line} ${grant}`)).toContain('cannot be granted');
+    for (const flags of ['--stack *', '--stack a_b', '--stack a--b', '--allow port=1', '--stack a --read-only'])
+      await fails(admin, `access create next ${flags}`);
+    for (const words of ['ci', 'admin --stack-add a', 'ci --allow-rm port=1', 'ci --stack-rm shop --stack-rm pr-*'])
+      await fails(admin, `access update ${words}`);
+    expect(await ok(admin, 'access ls')).toMatch(/^ci +limited .* socket@host-1 +shop,pr-\* +domain=shop.test,/m);
+  });
+
+  test('loses its connections when it is narrowed or removed, and its name gives nothing', async () => {
+    const { id } = findAccess('ci');
+    world.api.node.followsForEver = true;
+    for (const line of ['access update ci --allow-rm port=1', 'access rm ci']) {
+      const logs = (await world.open(ci, 'GET /services/shop_it/logs?stdout=1&follow=1')).resume();
+      const broken = once(logs, 'error');
+      await ok(admin, 'access update ci --allow-add port=1');
+      expect(logs.destroyed).toBe(false);
+      await ok(admin, line);
+      await broken;
+    }
+    await world.give('ci', false);
+    const late = world.api.node.manager().call('service.remove', { id: 'shop_it', by: 'access:ci', limitedTo: id });
+    await expect(late).rejects.toMatchObject({ kind: 'unauthenticated' });
+  });
+
+  test('is refused beside an older manager, and keeps such a one from its state', async ({ onTestFinished }) => {
+    const { node } = world.api;
+    expect(findAccess('ci').readOnly).toBe(true);
+    const matches = entryKinds.get(limitKind);
+    entryKinds.delete(limitKind);
+    onTestFinished(() => void entryKinds.set(limitKind, matches));
+    const older = new MemoryStore({ proposer: null, now: Date.now });
+    await expect(older.restore(node.store.snapshot())).rejects.toThrow(limitKind);
+    const description = { ...view().get('node', selfId).description, hostname: 'old', reads: readableKinds() };
+    await node.addNode('old', { role: 'manager', description });
+    expect(await fails(admin, 'access create next --stack shop')).toContain('upgrade tscluster on old');
+    await ok(admin, 'access create next');
+  });
+
+  test('access rm names all descendants, also past a removed one, and those of an unknown maker', async () => {
+    const create = (name: string, by?: string) =>
+      world.api.node
+        .manager()
+        .call('access.create', { name, by, readOnly: false, csrPem: createRequest(generateKey()) });
+    await ok(admin, 'access create leaked');
+    await create('child', 'access:leaked');
+    await create('grandchild', 'access:child');
+    await create('early');
+    await world.api.delete('/tscluster/access/child');
+    await create('last', 'access:grandchild');
+    expect(await ok(admin, 'access rm leaked')).toMatch(
+      /descend from leaked.* rm grandchild last\n.*unknown.* rm early\n$/,
+    );
+    await expect(create('late', 'access:leaked')).rejects.toMatchObject({ kind: 'unauthenticated' });
+    expect(await ok(admin, 'access rm ci')).toBe('ci\n');
+  });
+});
+
+test('the instances of the API are bounded, and only one without connections gives way', () => {
+  const apis = new LimitedApis(() => ({ close: vi.fn(async () => {}) }));
+  const connected = new Set(Array.from({ length: limitedApisMax }, (_, at) => String(at)));
+  const open = [...connected].map((id) => apis.open(id, connected));
+  expect(apis.open('more', connected)).toBeUndefined();
+  connected.delete('3');
+  expect(apis.open('more', connected)).toBeDefined();
+  expect(open.filter(({ close }) => close.mock.calls.length > 0)).toEqual([open[3]]);
+});
