@@ -114,7 +114,7 @@ for (const setup of setups)
 
     describe('settings', () => settings(setup));
     describe('a run', runs);
-    describe('a run that meets a fault', faults);
+    describe('a run that meets a fault', () => faults(setup));
     describe('a restore', restores);
   });
 
@@ -246,8 +246,14 @@ const furtherKills = [
   ['prune', 'restic'],
 ] as const;
 
-function faults() {
-  test.each(isAll ? [...kills, ...furtherKills] : kills)('at the %s, the %s is killed', async (step, victim) => {
+/** Only what a killed restic leaves behind depends on its version and on the storage. */
+function listKills(setup: Setup) {
+  if (setup !== setups[0]) return [['upload', 'restic']] as const;
+  return isAll ? [...kills, ...furtherKills] : kills;
+}
+
+function faults(setup: Setup) {
+  test.each(listKills(setup))('at the %s, the %s is killed', async (step, victim) => {
     const leader = await leaderOf(site.hosts, asked);
     asked = host((leader.index % 3) + 1);
     const before = await ok('backups ls -q data');
@@ -282,7 +288,7 @@ function faults() {
     expect(await site.byHand('restic unlock; restic check')).toMatchObject({ code: 0 });
   });
 
-  if (isAll)
+  if (isAll && setup === setups[0])
     test('a full disk fails the volumes that do not fit, and no task', async () => {
       const drafts = folder(host(4), '.imports');
       mkdirSync(drafts, { recursive: true });
