@@ -76,6 +76,10 @@ describe('the system call filter', () => {
     },
   );
 
+  test.each(['arm', 'arm64'])('on %s, newer calls look unimplemented under runc too', (arch) => {
+    expect(defaultSeccomp({ ...context, arch, isRunc: true }).defaultErrnoRet).toBe(38);
+  });
+
   test('old kernels keep ptrace closed', () => {
     expect(allowed(defaultSeccomp({ ...context, kernel: '4.7.9' }), 'ptrace')).toBe(false);
     expect(allowed(defaultSeccomp({ ...context, kernel: '4.8' }), 'ptrace')).toBe(true);
