@@ -5,12 +5,12 @@
 
 import { assert } from '../lib/assert.ts';
 import { BoundedCache } from '../lib/bounded-cache.ts';
+import { hashOf } from '../lib/hash.ts';
 import { isUnfit } from '../model/node.ts';
 import type { Node, Task } from '../model/objects.ts';
 import type { GenericResource, Resources } from '../model/spec.ts';
 import { fixedHostPortsOf } from '../model/values/ports.ts';
 import { isWanted } from '../tasks/task.ts';
-import { hashOf } from './hash.ts';
 
 /**
  * After `faultyAfterFailures` failures of a service version within this time, the node comes last

@@ -5,13 +5,13 @@
  * the tasks that are left: as a mere score, they would win wherever their branch is the emptiest.
  */
 
+import { hashOf, mixed } from '../lib/hash.ts';
 import type { Task } from '../model/objects.ts';
 import type { GenericResource } from '../model/spec.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { Filter, FilterName } from './filters.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
-import { hashOf, mixed } from './hash.ts';
 import { Heap } from './heap.ts';
 import type { NodeInfo } from './node-info.ts';
 import { faultyAfterFailures, groupKey, tenthsOf } from './node-info.ts';

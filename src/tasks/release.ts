@@ -1,5 +1,5 @@
 /** Tells the releases of a service apart, so that a proxy keeps each visitor on one. Pure. */
-import { createHash } from 'node:crypto';
+import { hashOf } from '../lib/hash.ts';
 import type { TaskSpec } from '../model/spec.ts';
 
 /** Specs are immutable. */
@@ -10,7 +10,7 @@ const known = new WeakMap<TaskSpec, string>();
  * result. It is short, because all nodes get it, and variables may hold passwords.
  */
 export function identifyRelease(spec: TaskSpec): string {
-  const release = known.get(spec) ?? createHash('sha256').update(describeContent(spec)).digest('hex').slice(0, 6);
+  const release = known.get(spec) ?? (hashOf(describeContent(spec)) >>> 8).toString(16);
   known.set(spec, release);
   return release;
 }

@@ -45,7 +45,7 @@ export class SiteCommands {
     if (service === undefined) return;
     const { id, meta, spec } = service;
     const deploy = () => this.#update(service, this.#release(spec, terminal.pick(releases)));
-    await terminal.pick([
+    await terminal.pick<() => unknown>([
       ...Array.from({ length: 5 }, () => deploy),
       () => terminal.call(`roll ${name} back`, 'service.update', { id, version: meta.version, spec, rollback: true }),
       () => this.#update(service, { ...spec, Mode: { Replicated: { Replicas: terminal.between(1, 3) } } }),
