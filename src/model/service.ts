@@ -221,6 +221,8 @@ export interface UpdateStatus {
   /** Of a rollback without a `RollbackConfig`, as chosen when it began. */
   readonly order?: UpdateOrder;
   readonly skip?: Skip;
+  /** The first message of an automatic rollback, which may end before any client has looked. */
+  readonly cause?: string;
 }
 
 /** `failed`: a slot has not succeeded, and its restart policy allows no further attempt. */

@@ -152,7 +152,8 @@ export interface Rollback extends Pick<UpdateStatus, 'order' | 'skip'> {
 /** As SwarmKit does it (manager/controlapi/service.go, manager/orchestrator/update/updater.go). */
 export function rolledBack(service: Service, rollback: Rollback, now: number): Draft {
   const { spec, startedAt, by, order, skip } = rollback;
-  const status = { startedAt, message: withSkip(rollback.message, rollback), ...defined({ order, skip }) };
+  const message = withSkip(rollback.message, rollback);
+  const status = { startedAt, message, ...defined({ order, skip }), ...(by === 'failure' && { cause: message }) };
   const {
     meta: _,
     previousSpec: __,

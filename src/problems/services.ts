@@ -144,7 +144,7 @@ function* ofRelease({ now, service }: ServiceFacts): Iterable<Found> {
   }
   // A rollback that a user asked for keeps the spec that it left, and is no news.
   if (state === 'rollback_completed' && previousSpec === undefined && now - completedAt < rollbackShownMs) {
-    const text = `the last update of ${spec.Name} failed and was rolled back, so the release before it runs`;
+    const text = `the last update of ${spec.Name} failed and was rolled back, so an earlier release runs`;
     yield { code: 'rolled-back', check: 'services', text, remedy: serviceCommands(service, 'explain') };
   }
 }

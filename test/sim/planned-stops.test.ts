@@ -24,7 +24,7 @@ async function openSite(first: string, settings = {}, firstKeys = {}) {
     downMs: 0,
     /** For how long a backend has refused while another listened. */
     patchyMs: 0,
-    deploy(image: string, flags = '', { deploy = {}, ...keys } = {}) {
+    deploy(image: string, flags = '', { deploy = {}, others = {}, ...keys } = {}) {
       const placement = { constraints: ['node.role==worker', 'node.labels.off!=true'] };
       const common = { 'x-routes': ['a.test:80,tls=off'], 'x-progress-deadline': '25s', ...firstKeys };
       const web = {
@@ -33,7 +33,7 @@ async function openSite(first: string, settings = {}, firstKeys = {}) {
         ...keys,
         deploy: { update_config: startFirst, placement, ...settings, ...deploy },
       };
-      const file = { services: { web }, ...(web.volumes && { volumes: { data: {} } }) };
+      const file = { services: { web, ...others }, ...(web.volumes && { volumes: { data: {} } }) };
       writeFileSync(join(shell.dir, 'compose.yaml'), JSON.stringify(file));
       return shell.run(`stack deploy --resolve-image never ${flags} shop`);
     },
@@ -85,6 +85,7 @@ describe('a rollback skips the releases that have never served', () => {
     const { code, stdout, stderr } = await site.deploy(second, '--wait');
     expect(code).toBe(1);
     expect(stdout + stderr).toContain('returns to revision 1, because no task of revision 2 has served');
+    expect(stderr).toContain('service rolled back: update rolled back due to failure');
     expect(stderr).not.toContain('stack rollback');
     await site.shell.ok('stack rollback shop');
     await site.reach('rollback_completed', ...Array(replicas).fill('good'));
@@ -104,6 +105,16 @@ describe('a rollback skips the releases that have never served', () => {
     expect(site.service.spec.Labels['tscluster.routes']).toBe(keys['x-routes'][0]);
     await site.shell.ok('service rollback -d --to 3 shop_web');
     await site.reach('rollback_started', 'deaf:1');
+  });
+
+  test('and warns if another service of the stack returns to such a release', async () => {
+    const site = await openSite('good');
+    for (const [at, image] of ['good', 'deaf:1', 'deaf:2'].entries())
+      await site.begin(image, 10_000, { others: { worker: { image: `worker:${at}` } } });
+    expect(await site.shell.run('stack rollback -d shop')).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('never served for shop_web, but not for shop_worker'),
+    });
   });
 
   test('but not one that began to serve after it was overtaken', async () => {

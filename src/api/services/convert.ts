@@ -43,6 +43,7 @@ export function convertService(service: Service, ingressPool: string) {
         Deployed: service.deployed,
         TakenBack: findTakenBack(service),
         RolledBackFrom: service.rolledBackFrom,
+        RollbackCause: updateStatus?.cause,
       }),
     }),
   };

@@ -163,13 +163,14 @@ export class Outcome {
     return this.#closedPorts.note(subject, tasks, now);
   }
 
-  #noteRollback({ UpdateStatus: status, PreviousSpec }: ApiService, isOther: boolean): string[] {
+  #noteRollback({ UpdateStatus: status, PreviousSpec, TsCluster }: ApiService, isOther: boolean): string[] {
     if (this.#rollback !== undefined || !status?.State?.startsWith('rollback')) return [];
     const earlier = this.target.before?.UpdateStatus;
     if (earlier?.State?.startsWith('rollback') && earlier.StartedAt === status.StartedAt) return [];
     // Only a rollback that a user asked for keeps the spec that it left.
     if (PreviousSpec !== undefined && !isOther) return [];
-    this.#rollback = `service rolled back${status.State === 'rollback_started' ? `: ${status.Message}` : ''}`;
+    const cause = status.State === 'rollback_started' ? status.Message : TsCluster?.RollbackCause;
+    this.#rollback = `service rolled back${cause === undefined ? '' : `: ${cause}`}`;
     this.#mostDone = -1;
     return [`rollback: ${status.Message ?? ''}`];
   }

@@ -44,7 +44,11 @@ export async function rollBackFailedDeploy(ctx: Context, deploy: FailedDeploy, o
   const decline = (why: string): void => void ctx.stderr.write(`Not rolling back: ${printable(why)}\n`);
   const command = `"tscluster stack rollback ${stack}"`;
   if (!listWrites(planned).some(({ name }) => failed.includes(name))) {
-    decline('the wait was cut short, or what has failed is no update or migration of this deploy');
+    decline(
+      failed.length === 0
+        ? 'the wait was cut short before anything had failed'
+        : 'what has failed is no update or migration of this deploy',
+    );
     return printWayBack(ctx, stack, deploy.targets);
   }
   const services = await (await ctx.client()).services.list({ label: [`${stackLabel}=${stack}`] });

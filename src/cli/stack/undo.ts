@@ -1,6 +1,7 @@
 /** Takes a deploy back: its plan, and its writes. */
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
+import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import { appendCommit } from '../../live/update-text.ts';
 import { keepingReplicas } from '../../model/autoscale.ts';
@@ -17,7 +18,7 @@ import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { getWidth } from '../output/screen.ts';
 import { ago } from '../output/time.ts';
-import { printServiceWarning } from '../output/warnings.ts';
+import { printServiceWarning, printWarnings } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { type WaitOptions, waitForServices } from '../service/progress.ts';
 import { during } from './apply.ts';
@@ -84,7 +85,7 @@ export async function planRollback(
   const cannot = (text: string) => ctx.stderr.write(`Not undone: ${text}\n`);
   for (const name of last.Removed) cannot(`${name} was removed: deploy the earlier file to get it back`);
   const networks = await client.networks.list();
-  const operations: ServiceOperation[] = [];
+  const operations: Return[] = [];
   for (const service of services) {
     const { Name } = service.Spec;
     const record = service.TsCluster?.Deployed;
@@ -97,15 +98,24 @@ export async function planRollback(
       cannot(`what the job ${Name} has done; its earlier version does not run again`);
     else operations.push(await wayBack(client, service, networks));
   }
+  printWarnings(ctx, { Warnings: warnOfMixedReleases(operations) });
   const secrets = await restorable(client, last.RouteSecrets ?? [], cannot);
   return { operations: inOrder(operations), secrets };
 }
 
-async function wayBack(
-  client: Client,
-  existing: ApiService,
-  networks: readonly ApiNetwork[],
-): Promise<ServiceOperation> {
+type Return = ServiceOperation & { readonly skips: boolean };
+
+/** The others have worked in the skipped release, so only the user knows whether they may stay. */
+function warnOfMixedReleases(returns: readonly Return[]): readonly string[] {
+  const listNames = (skips: boolean) => returns.filter((one) => one.skips === skips).map(({ name }) => name);
+  const [further, others] = [listNames(true), listNames(false)];
+  if (further.length === 0 || others.length === 0) return [];
+  return [
+    `the rollback skips a release that never served for ${listed(further)}, but not for ${listed(others)}, so they may run different releases. To go further back, choose from "tscluster service history ${others[0]}", and run "tscluster service rollback --to REVISION ${others[0]}"`,
+  ];
+}
+
+async function wayBack(client: Client, existing: ApiService, networks: readonly ApiNetwork[]): Promise<Return> {
   const { ID, Spec, TsCluster: { Deployed: record } = {} } = existing;
   const history = await client.services.history(ID);
   const before = history.find(({ Revision }) => Revision === record?.Before?.Revision);
@@ -122,7 +132,12 @@ async function wayBack(
     keepingReplicas({ ...earlier.Spec, Mode: modeBefore(record, Spec.Mode) }, Spec),
     networks,
   );
-  return { ...operation, existing, note: appendCommit(`as in revision ${earlier.Revision}`, earlier.Commit) };
+  return {
+    ...operation,
+    existing,
+    skips: earlier !== before,
+    note: appendCommit(`as in revision ${earlier.Revision}`, earlier.Commit),
+  };
 }
 
 async function undo(

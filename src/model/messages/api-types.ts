@@ -69,6 +69,8 @@ export interface ApiService extends ApiObject {
     readonly Deployed?: Deployed;
     readonly TakenBack?: TakenBack;
     readonly RolledBackFrom?: readonly UndoneImage[];
+    /** Why the last update rolled back by itself. */
+    readonly RollbackCause?: string;
   };
 }
 
