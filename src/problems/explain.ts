@@ -47,7 +47,7 @@ const nodesMax = 200;
 
 export function explainService(view: ClusterView, service: Service, now: number): ServiceExplanation {
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
-  const current = currentSlots(view, service).flatMap((slot) => currentTask(slot.tasks) ?? []);
+  const current = currentSlots(view, service).flatMap(({ tasks }) => listExplained(tasks));
   const troubled = current.filter((task) => !isFine(view, task));
   const fine = current.filter((task) => isFine(view, task));
   const shown = [...troubled, ...fine].slice(0, tasksMax);
@@ -78,6 +78,13 @@ export function explainService(view: ClusterView, service: Service, now: number)
       : { LastFailure: explain(failed, { view, index, now, withNodes: false, withOutput: true }) }),
     ...(isGlobal(service) ? emptyNodes(service, current, { view, index, now }) : {}),
   };
+}
+
+/** A stand-in is its slot's newest task, but the update waits for the one beside it. */
+function listExplained(tasks: readonly Task[]): readonly Task[] {
+  const current = currentTask(tasks);
+  if (current === undefined) return [];
+  return current.isStandIn === true && isWanted(current) ? tasks.filter(isWanted) : [current];
 }
 
 /** Nodes without a task of a global service; those that its constraints rule out come last. */

@@ -22,7 +22,7 @@ async function deploy(code = 0): Promise<void> {
 /** Returns what the migration and the worker have recorded meanwhile. No row or task may be lost. */
 async function observe(work: () => Promise<unknown>): Promise<readonly string[]> {
   const before = await product.readJournal();
-  const visits = await visitDuring([hosts.host(1).address], () => work().then(() => product.awaitOpening()));
+  const visits = await visitDuring([hosts.host(1).address], work);
   expect(visits.acknowledged).not.toEqual([]);
   acknowledged.push(...visits.acknowledged);
   expect(await product.findMissing(acknowledged)).toEqual([]);

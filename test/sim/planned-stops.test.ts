@@ -261,6 +261,7 @@ describe.each([[{}], [{ volumes: ['data:/uploads'] }]])('while a release with %j
     old.host.executor.exit(old.id, 1);
     await site.reach('updating', ...['good', image].sort());
     await site.world.pass(2_000);
+    expect(await site.shell.ok('service explain shop_web')).toContain('port 80 is closed');
     site.downMs = 0;
     await site.reach(state, last);
     expect(site.downMs).toBe(0);

@@ -106,6 +106,14 @@ export async function warnAfterRollback(ctx: Context, specs: readonly Routed[]):
   printWarnings(ctx, { Warnings: closed.map(advise) });
 }
 
+/** Waits a while for the routes of services that have started, and warns of those still closed. */
+export async function awaitOpenRoutes(ctx: Context, specs: readonly Routed[], endsAt: number): Promise<void> {
+  const names = specs.filter((spec) => routesOf(spec).length > 0).map(({ Name }) => Name);
+  if (names.length === 0) return;
+  const closed = await closedRoutes(ctx, names, endsAt, (route) => patienceFor(route, specs));
+  printWarnings(ctx, { Warnings: closed.map(closedText) });
+}
+
 function patienceFor({ Service }: ApiRoute, specs: readonly Routed[]): number {
   return Math.min(returnWaitMs, ownLabels.progressDeadline.read(specs.find(({ Name }) => Name === Service)?.Labels));
 }

@@ -5,6 +5,7 @@ import type { Verb } from '../../model/stopped.ts';
 import { groupDependants } from '../../stack/stop-order.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
+import { awaitOpenRoutes } from '../route/announce.ts';
 import { timeLimit } from '../waiting.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
 
@@ -35,7 +36,11 @@ export function verbCommand(verb: Verb, of: 'service' | 'stack') {
         const targets = earlier
           .filter(({ Spec }) => changed.includes(Spec.Name) && !groups.some((group) => group.includes(Spec.Name)))
           .map((before) => ({ ref: before.Spec.Name, before }));
-        if (options.detach !== true) await waitForServices(ctx, targets, { ...options, named: changed.length > 1 });
+        if (options.detach === true) return;
+        const isDone = await waitForServices(ctx, targets, { ...options, named: changed.length > 1 });
+        // No update waits for the ports of a service that was stopped.
+        const started = targets.flatMap(({ before }) => (before.Stopped && verb !== 'stop' ? before.Spec : []));
+        if (isDone) await awaitOpenRoutes(ctx, started, options.limit.endsAt);
       });
   };
   return { define };
