@@ -43,11 +43,11 @@ export async function noteMovingSlots(
   if (slots.length === 0) return [];
   const client = await ctx.client();
   const names = new Set(slots.map((slot) => parseSlot(slot).service));
-  const services = (await client.services.list()).filter(
+  // This is only a hint, so a failure to get it must not end the wait.
+  const services = (await client.services.list().catch(() => [])).filter(
     ({ Spec }) => names.has(Spec.Name) && routesOf(Spec).length > 0,
   );
   if (services.length === 0) return [];
-  // A service may have been removed just now, which must not end the wait.
   const tasks = await client.tasks.list({ service: services.map(({ ID }) => ID) }).catch(() => []);
   return tasks.flatMap((task) => {
     const slot = `${services.find(({ ID }) => ID === task.ServiceID)?.Spec.Name}.${task.Slot}`;
