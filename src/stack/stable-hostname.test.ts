@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { addStableHostname } from './stable-hostname.ts';
+import { addStableHostname, sharesDataFolder } from './stable-hostname.ts';
 
 const mount = (Target: string, more = {}) => ({ Mounts: [{ Type: 'volume', Source: 'data', Target, ...more }] });
 
@@ -36,4 +36,9 @@ test.each([{}, named, several])('later deploys keep it: %j', (keys) => {
 
 test('another program loses a hostname that its file no longer has', () => {
   expect(choose(mount('/var/lib/mysql'), { Hostname: 'my-queue' })).toBeUndefined();
+});
+
+test('only the same source is the same data folder', () => {
+  const others = [{}, mount('/var/lib/rabbitmq', { Source: 'other' }), { Mounts: [] }];
+  expect(others.map((keys) => sharesDataFolder(makeSpec(), makeSpec(keys)))).toEqual([true, false, false]);
 });

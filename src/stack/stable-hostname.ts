@@ -47,6 +47,17 @@ export function addStableHostname(key: string, spec: ServiceSpec, existing: Serv
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
 }
 
+/** Tells whether both mount the same volume or path at a database's folder. */
+export function sharesDataFolder(one: ServiceSpec, other: ServiceSpec): boolean {
+  const source = findDataSource(one);
+  return source !== undefined && source === findDataSource(other);
+}
+
+function findDataSource({ TaskTemplate }: ServiceSpec): string | undefined {
+  const target = dataFolderOf(TaskTemplate)?.target;
+  return TaskTemplate.ContainerSpec.Mounts?.find(({ Target }) => Target === target)?.Source;
+}
+
 function mayRecordHostname({ TaskTemplate }: ServiceSpec): boolean {
   return ['RabbitMQ', 'MongoDB'].includes(dataFolderOf(TaskTemplate)?.database ?? '');
 }

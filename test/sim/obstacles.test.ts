@@ -392,6 +392,19 @@ test('a new RabbitMQ gets a hostname without a warning, and keeps it until the f
   expect(hostnames).toEqual(['queue', 'queue', 'own']);
 });
 
+test('a renamed RabbitMQ is told the hostname that has its data', async () => {
+  const project = await Project.make();
+  const volumes = ['./queue:/var/lib/rabbitmq'];
+  project.set('queue', { volumes });
+  await project.deployed();
+  delete project.file.services['queue'];
+  project.set('broker', { volumes });
+  const { stderr } = await project.attempt('--prune --dry-run');
+  expect(stderr).toMatch(/app_broker: .* app_queue .* write hostname: "queue"/);
+  project.set('broker', { hostname: 'queue' });
+  expect(await project.attempt('--prune')).toMatchObject({ code: 0, stderr: expect.not.stringContaining('hostname') });
+});
+
 test('an update says at once that a replica fits nowhere, its way on works, and a rollback needs none', async () => {
   const project = await Project.make();
   const { shell } = project;
