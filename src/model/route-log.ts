@@ -35,14 +35,14 @@ export interface RouteLogQuery {
 }
 
 export interface RouteLog {
-  /** In the order of their ends. */
+  /** In the order of their starts; up to 0.4.0, of their ends. */
   readonly requests: readonly LoggedRequest[];
   readonly cursor: string;
   /** Some requests since `after` are missing. */
   readonly hasGap: boolean;
   /** Without `after`: the proxy may lack requests from before this time. */
   readonly wholeSince?: number;
-  /** Too many match. Those that ended before this time are left out. */
+  /** Too many match. Those that are left out began before this time. */
   readonly cutAt?: number;
   /** The proxy could not read all of its files in time. */
   readonly isUnfinished?: true;

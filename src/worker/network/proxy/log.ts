@@ -47,8 +47,7 @@ export function logOf(ring: string, query: RouteLogQuery, stored?: StoredRequest
   const seen = lines.findLastIndex((line) => line.startsWith(`${after} `));
   const recent = lines.slice(seen + 1).flatMap(parseRequest);
   const all = [...(stored?.requests ?? []), ...recent.filter((request) => matchesQuery(request, query))];
-  const distinct = new Map(all.map(({ id, ...request }) => [`${id} ${request.at}`, request]));
-  const requests = [...distinct.values()].sort((a, b) => getEnd(a) - getEnd(b));
+  const requests = keepNewest(all).map(({ id: _, ...request }) => request);
   const leftOut = requests.at(-loggedRequestsMax - 1);
   const isOverrun = seen < 0 && lines[0]?.split('.')[0] === after.split('.')[0];
   const log = { requests: requests.slice(-loggedRequestsMax), cursor: lines.at(-1)?.split(' ')[0] ?? '' };
@@ -58,9 +57,18 @@ export function logOf(ring: string, query: RouteLogQuery, stored?: StoredRequest
     hasGap: false,
     wholeSince:
       stored && Math.min(stored.wholeSince, recent[0] === undefined || hasDropped(ring) ? Infinity : getEnd(recent[0])),
-    cutAt: leftOut && getEnd(leftOut) + 1,
+    cutAt: leftOut && leftOut.at + 1,
     isUnfinished: stored?.isUnfinished,
   });
+}
+
+/**
+ * Keeps the requests that began last, each once, and one more than fit into an answer. It goes by
+ * their starts because `until` does, which leads to the next page.
+ */
+export function keepNewest(requests: readonly NumberedRequest[]): readonly NumberedRequest[] {
+  const distinct = new Map(requests.map((request) => [`${request.id} ${request.at}`, request]));
+  return [...distinct.values()].sort((a, b) => a.at - b.at).slice(-loggedRequestsMax - 1);
 }
 
 /** Tells whether HAProxy says in these lines that it has dropped some, rather than wait. */

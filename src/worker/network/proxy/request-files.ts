@@ -14,7 +14,7 @@ import { readBackwards } from '../../logs/cursor.ts';
 import { requestGroups } from '../../logs/past/budget.ts';
 import type { PastFolder } from '../../logs/past/folder.ts';
 import { isMissing } from '../../system/files.ts';
-import { getEnd, type NumberedRequest, type StoredRequests } from './log.ts';
+import { getEnd, keepNewest, type NumberedRequest, type StoredRequests } from './log.ts';
 
 const { failed, slow, ordinary } = requestGroups;
 const slowFromMs = 1_000;
@@ -24,6 +24,8 @@ const fileMax = { bytes: 4 * 1024 * 1024, ms: 3600_000, share: 1 / 16 };
 const waitingCharsMax = 8 * 1024 * 1024;
 /** By how much a request may be stored out of its order, or after its end. */
 export const disorderMs = 60_000;
+/** By how much the lines of two processes overlap, while one hands over to the other. */
+const overlapMs = 1_000;
 
 interface Lines {
   readonly firstEnd: number;
@@ -69,14 +71,16 @@ export class RequestFiles {
   async search(query: RouteLogQuery): Promise<StoredRequests> {
     const folder = this.#folder;
     const groups = listGroupsFor(query);
-    const requests: NumberedRequest[] = [];
+    let requests: readonly NumberedRequest[] = [];
     const late = new AbortController();
     const read = async (): Promise<void> => {
       await this.flush();
       for (const group of groups) {
-        const enough = requests.length + loggedRequestsMax;
-        for await (const texts of this.#readGroup(group, query))
-          if (late.signal.aborted || requests.push(...selectRequests(texts, query)) > enough) break;
+        for await (const texts of this.#readGroup(group, query)) {
+          const found = selectRequests(texts, query);
+          if (found.length > 0) requests = keepNewest([...found, ...requests]);
+          if (late.signal.aborted || hasReadEnough(requests, texts)) break;
+        }
       }
     };
     const createError = (): Error => new ClusterError('deadline', 'reading requests');
@@ -121,6 +125,16 @@ export class RequestFiles {
 function listGroupsFor({ status, slowerThanMs = 0 }: RouteLogQuery): readonly string[] {
   if (status?.startsWith('5')) return [failed];
   return [...(status === undefined ? [failed] : []), slow, ...(slowerThanMs < slowFromMs ? [ordinary] : [])];
+}
+
+/**
+ * Tells whether no line before `texts` can be among the newest. Lines are in the order of their
+ * ends, so a full answer alone does not show that.
+ */
+function hasReadEnough(newest: readonly NumberedRequest[], texts: readonly string[]): boolean {
+  const leftOut = newest.at(-loggedRequestsMax - 1);
+  if (leftOut === undefined) return false;
+  return selectRequests(texts.slice(0, 1), {}).some((request) => getEnd(request) + overlapMs < leftOut.at);
 }
 
 function selectRequests(texts: readonly string[], query: RouteLogQuery): readonly NumberedRequest[] {
