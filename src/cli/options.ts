@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from 'commander';
 import type { Filters } from '../client/index.ts';
 import { messageOf } from '../lib/errors.ts';
-import { parseDuration } from '../model/values/duration.ts';
+import { convertDays, parseDuration } from '../model/values/duration.ts';
 import { parseBytes, parseCpus, parseUint } from '../stack/values.ts';
 
 type Reader<T> = (text: string) => T;
@@ -28,6 +28,8 @@ export const duration = reader((text) => {
   if (nanos < 0) throw new InvalidArgumentError('duration cannot be negative');
   return nanos;
 });
+
+export const durationWithDays = (text: string): number => duration(convertDays(text));
 
 export const integer = reader((text) => {
   const value = Number(text);

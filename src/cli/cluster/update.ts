@@ -14,7 +14,7 @@ import type { ClusterSpec, Labels } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { collect, collectList, duration, uint } from '../options.ts';
+import { collect, collectList, duration, durationWithDays, uint } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { logDriver } from '../service/policies.ts';
 import { changeCluster } from './change.ts';
@@ -65,8 +65,8 @@ export function define(command: Command, ctx: Context): void {
     .option('--log-opt <option>', 'Options of that log driver', collect)
     .option(
       '--log-retention <duration>',
-      'How long nodes keep requests and the logs of earlier tasks (initially and at most 168h, 0s = not at all)',
-      duration,
+      'How long nodes keep requests and the logs of earlier tasks on disk (initially and at most 7d, 0s = not at all)',
+      durationWithDays,
     )
     .option(
       '--rebalance <mode>',

@@ -11,7 +11,7 @@ export interface Target {
 }
 
 interface LineQuery extends LogOptions {
-  /** With this and `since`, dropped tasks are read too. It hears what is missing. */
+  /** With this and `since` or `until`, dropped tasks are read too. It hears what is missing. */
   readonly warn?: (text: string) => void;
   /**
    * Takes a terminal's bytes where they have no frames, so that times cannot be taken out again.
@@ -28,7 +28,7 @@ export async function* readLines(
   const signal = AbortSignal.any([ended]);
   const detailed = { ...query, timestamps: true, details: true };
   const parse = createParser();
-  if (query.since !== undefined && warn !== undefined) {
+  if ((query.since ?? query.until) !== undefined && warn !== undefined) {
     try {
       for await (const frames of client.logsWithPast(kind, id, { ...detailed, warn }, signal)) yield frames.map(parse);
       return;

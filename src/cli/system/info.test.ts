@@ -22,6 +22,7 @@ const values: Readonly<Record<string, string>> = {
   '--failover-brake': '10s',
   '--log-driver': 'journald',
   '--log-opt': 'max-size=1m',
+  '--log-retention': '48h0m0s',
   '--node-grace': '1m0s',
   '--notify': 'chat',
   '--notify-ping': 'monitor',
@@ -67,6 +68,14 @@ test('every flag of update has a value to try', () => {
 test.each(flags)('info shows what update %s has changed, and no other setting', async (flag) => {
   expect(await daemon.run(['update', `${flag}=${values[flag]}`])).toMatchObject({ code: 0 });
   expect(await changedSettings()).toBe(`  ${flag}: ${values[flag]}\n`);
+});
+
+test.each([
+  ['2d', '48h0m0s'],
+  ['1d12h', '36h0m0s'],
+])('the retention of logs takes days: %s', async (given, shown) => {
+  await daemon.run(['update', '--log-retention', given]);
+  expect(await changedSettings()).toBe(`  --log-retention: ${shown}\n`);
 });
 
 test('a setting that is back at its default is not shown, but the data path always is', async () => {

@@ -30,6 +30,12 @@ export function parseDuration(text: string): number {
   return nanos;
 }
 
+/** Writes leading days as hours, since Go's durations have none. Other text stays as it is. */
+export function convertDays(text: string): string {
+  const converted = text.replace(/^(\d+(?:\.\d+)?)d/, (_, days: string) => `${Number(days) * 24}h`);
+  return read(converted) === undefined ? text : converted;
+}
+
 /** Returns milliseconds, or undefined for an invalid or negative duration. */
 export function durationMs(text: string): number | undefined {
   const nanos = read(text);
