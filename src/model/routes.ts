@@ -123,7 +123,10 @@ export function routeOfFields(pairs: readonly (readonly [string, string])[]): Ro
   const allowed = new Set<string>();
   const headers: ReturnType<typeof parseHeader>[] = [];
   for (const [key, value] of pairs) {
-    if (!Object.hasOwn(fields, key)) throw invalid(`unknown key ${quote(key)}: use ${routeKeys.join(', ')}`);
+    if (!Object.hasOwn(fields, key)) {
+      const hint = headers.length > 0 ? "; write a comma in a header's value as %2C" : '';
+      throw invalid(`unknown key ${quote(key)}: use ${routeKeys.join(', ')}${hint}`);
+    }
     if (read.has(key)) throw invalid(`${key} is given twice`);
     const field = within(key, () => fields[key as keyof typeof fields](value));
     if (key === 'allow') allowed.add(String(field));

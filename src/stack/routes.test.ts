@@ -49,6 +49,7 @@ test.each([
   ['b.test:0', '"0" is not a number from 1 to 65535'],
   ['b.test', '"b.test": use HOST[/PATH]:PORT'],
   ['https://b.test:80', 'use HOST[/PATH]:PORT'],
+  ['b.test:80,header=Cache-Control:public,max-age=5', 'as %2C'],
   ['b.test:80,constructor=x', 'unknown key "constructor"'],
   ['{ host: b.test, port: 80, strp: true }', 'strp is not allowed: did you mean strip?'],
   ['{ host: b.test }', 'port or a redirect'],
@@ -115,6 +116,7 @@ test.each([
   ['has a line break', String.raw`X-Robots-Tag: "a\r\nb: c"`],
   ['is too long', `X-Robots-Tag: ${'ü'.repeat(1_501)}`],
   ['has no value', 'X-Robots-Tag:'],
+  ['to remove it', 'X-Powered-By: false'],
 ])('a header is refused with its own line: %s', (reason, line) => {
   expect(() => labelOf(withHeader(line))).toThrow(new RegExp(`stack.yml:9: .*${reason}`));
 });

@@ -28,7 +28,8 @@ export function routeOfEntry(entry: unknown): Route {
 /** Checks one header by itself, so that its error has its own line. */
 export function checkHeaderEntry(name: string, value: unknown): void {
   readHeaders([[name, typeof value === 'string' ? value : '']]);
-  if (value === null) throw invalid('the header has no value: give one, or write "" to remove it from answers');
+  if (value === null || value === false)
+    throw invalid('the header has no value: give one, or write "" to remove it from answers');
 }
 
 /** An entry whose variables are not replaced yet stands for itself. */
