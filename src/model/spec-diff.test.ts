@@ -77,3 +77,11 @@ test.each<(word: string) => ServiceSpec>([
   expect(changes).toHaveLength(1);
   expect(JSON.stringify(changes)).not.toContain('hush');
 });
+
+test.each([
+  ['a:80 b:80,sticky=true', 'b:80 -> b:80,sticky=true'],
+  ['a:80 b:80 c:80', '(none) -> c:80'],
+  ['b:80 a:80', 'a:80 b:80 -> b:80 a:80'],
+])('a change of routes names only those that differ: %s', (New, text) => {
+  expect(changeText({ Field: 'x-routes', Old: 'a:80 b:80', New })).toBe(`x-routes: ${text}`);
+});

@@ -43,9 +43,25 @@ export function diffLabels(before: Labels, after: Labels): readonly FieldChange[
   return compare(pairs('labels', before), pairs('labels', after));
 }
 
-/** Digests are shortened. */
-export function changeText({ Field, Old = '(none)', New = '(none)' }: FieldChange): string {
+/** Digests are shortened, and routes that stay are left out. */
+export function changeText(change: FieldChange): string {
+  const isRoutes = change.Field === ownLabels.routes.stackKey;
+  const { Field, Old = '(none)', New = '(none)' } = isRoutes ? omitKeptRoutes(change) : change;
   return `${Field}: ${Old} -> ${New}`.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]{52}/g, '$1');
+}
+
+function omitKeptRoutes(change: FieldChange): FieldChange {
+  const subtract = (label = '', other = ''): string | undefined => {
+    const kept = new Set(other.split(/\s+/));
+    return (
+      label
+        .split(/\s+/)
+        .filter((route) => !kept.has(route))
+        .join(' ') || undefined
+    );
+  };
+  const [Old, New] = [subtract(change.Old, change.New), subtract(change.New, change.Old)];
+  return (Old ?? New) === undefined ? change : defined({ Field: change.Field, Old, New });
 }
 
 interface Setting {

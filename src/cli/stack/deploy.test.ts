@@ -322,6 +322,12 @@ describe('a route is not open or taken in silence', () => {
     expect(await deploy(file(`x:80,${guard}`, 'x/api:81'))).toMatchObject({ code: 0, stderr });
   });
 
+  test('a plan names what a new route does to its answers', async () => {
+    const { diff } = await cluster();
+    const { stdout } = await diff({ services: { web: at('x:80,header=Server:,compress=true,sticky=true') } });
+    expect(stdout).toContain('route: x to port 80, with headers, compress and sticky\n');
+  });
+
   test("a plan warns when it takes a path of another stack's host", async () => {
     const { deploy, run } = await cluster();
     await deploy({ services: { web: at('x:80') } });

@@ -72,9 +72,10 @@ export function summaryOf(
 }
 
 function describeRoute(route: Route): string {
-  const protections = listProtections(route).join(' and ');
+  const answerRules = (['headers', 'compress', 'sticky'] as const).filter((key) => route[key]);
+  const keys = [...listProtections(route), ...answerRules].join(', ').replace(/, (?=\w+$)/, ' and ');
   const target = route.redirect === undefined ? `to port ${route.port}` : `redirects to ${route.redirect}`;
-  return `${routeAddress(route)} ${target}${protections && `, with ${protections}`}`;
+  return `${routeAddress(route)} ${target}${keys && `, with ${keys}`}`;
 }
 
 /** "Unchanged" must not read as "well". */
