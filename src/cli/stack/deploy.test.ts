@@ -328,6 +328,28 @@ describe('a route is not open or taken in silence', () => {
     expect(stdout).toContain('route: x to port 80, with headers, compress and sticky\n');
   });
 
+  test('flags and a rollback warn too, but only when routes change', async () => {
+    const { deploy, run } = await cluster();
+    await deploy({ services: { web: at(`x:80,${guard}`) }, secrets });
+    const warn = async (line: string) => (await run(`service ${line}`)).stderr;
+    expect(await warn('create -d --no-resolve-image --route x/a:80,tls=off x:1')).toMatch(
+      /lacks the.*stack app serves/s,
+    );
+    expect(await warn('update -d --route-add x/b:80,tls=off app_web')).toContain('x/b of app_web lacks');
+    expect(await warn('update -d --label-add a=b app_web')).not.toContain('lacks');
+    expect(await warn('update -d --route-rm x/b app_web')).not.toContain('x/b');
+    expect(await warn('rollback -d app_web')).toContain('x/b of app_web lacks');
+  });
+
+  test('a plan warns of a path below a protected wildcard, and of a no-break space in a header', async () => {
+    const { diff } = await cluster();
+    const warn = async (route: string) =>
+      (await diff({ services: { a: at(`*.w.test:80,${guard}`), b: at(route) }, secrets })).stderr;
+    expect(await warn('a.w.test/api:80')).toContain('"allow" of *.w.test');
+    expect(await warn('a.w.test:80,header=Server:a%20b')).toBe('');
+    expect(await warn('a.w.test:80,header=Server:a%C2%A0b')).toContain('no-break space');
+  });
+
   test("a plan warns when it takes a path of another stack's host", async () => {
     const { deploy, run } = await cluster();
     await deploy({ services: { web: at('x:80') } });

@@ -1,9 +1,10 @@
 /** Warnings about what routes serve, to whom and where. None of them changes anything. Pure. */
 import { groupBy } from '../../lib/group-by.ts';
 import type { Node, Service } from '../../model/objects.ts';
-import { listProtections, routeAddress } from '../../model/routes.ts';
-import { clusterRoutes, isProxyNode, type ServiceRoute } from '../../model/routing.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { listProtections, type Route, routeAddress } from '../../model/routes.ts';
+import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../model/routing.ts';
+import { ownLabels, stackLabel } from '../../model/service-labels.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 
@@ -22,17 +23,49 @@ export function findExposures(before: ClusterView, after: ClusterView): readonly
   const hosts = groupBy(clusterRoutes(after), ({ route }) => route.host);
   return [...hosts.values()].flatMap((ofHost) =>
     ofHost.flatMap((one) => [
-      ...warnOfOpenPath(one, ofHost),
+      ...warnOfOpenPath(one, listShorterRoutes(one.route, hosts)),
       ...(known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost)),
     ]),
   );
 }
 
+/** Warns of the same for one service, if its routes change outside a deploy. */
+export function warnOfExposures(before: ClusterView, after: ClusterView, serviceId: string): readonly string[] {
+  const [old, fresh] = [before, after].map(
+    (view) => view.get('service', serviceId)?.spec.Labels[ownLabels.routes.name],
+  );
+  if (old === fresh) return [];
+  return findExposures(before, after).flatMap(({ serviceIds, text }) => (serviceIds.includes(serviceId) ? text : []));
+}
+
+/** Warns of blanks that come with pasted text. A browser drops a policy's rule that has one. */
+export function warnOfOddBlanks(spec: ServiceSpec): readonly string[] {
+  return routesOf(spec).flatMap((route) =>
+    Object.entries(route.headers ?? {})
+      .filter(([, value]) => /[^\S \t]|\p{Cf}/u.test(value))
+      .map(
+        ([name]) =>
+          `the header ${name} of route ${routeAddress(route)} has a no-break space or an invisible character, so browsers may ignore it: type it again with plain spaces`,
+      ),
+  );
+}
+
+/** Lists the routes above a path. Where its host has none, those of a wildcard serve. */
+function listShorterRoutes(
+  { host, path }: Route,
+  hosts: ReadonlyMap<string, readonly ServiceRoute[]>,
+): readonly ServiceRoute[] {
+  const [ofHost = [], ofWildcard = []] = [host, host.replace(/^[^.]+/, '*')].map((name) =>
+    hosts.get(name)?.filter(({ route }) => path.startsWith(`${route.path}/`)),
+  );
+  return ofHost.length > 0 ? ofHost : ofWildcard;
+}
+
 /** A redirect shows nothing, and cannot have a password. */
-function warnOfOpenPath({ service, route }: ServiceRoute, ofHost: readonly ServiceRoute[]): readonly Exposure[] {
+function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly ServiceRoute[]): readonly Exposure[] {
   if (route.redirect !== undefined) return [];
   const listLacking = (other: ServiceRoute) => listProtections(other.route).filter((key) => route[key] === undefined);
-  const above = ofHost.find((other) => route.path.startsWith(`${other.route.path}/`) && listLacking(other).length > 0);
+  const above = shorter.find((other) => listLacking(other).length > 0);
   if (above === undefined) return [];
   const keys = `"${listLacking(above).join('" and "')}"`;
   const text = `route ${routeAddress(route)} of ${service.spec.Name} lacks the ${keys} of ${routeAddress(above.route)}: a route inherits nothing, so give it its own unless it should be open`;

@@ -33,6 +33,7 @@ import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
 import { recordCommit, recorded } from './records.ts';
 import { resolveReferences } from './references.ts';
+import { warnOfExposures, warnOfOddBlanks } from './route-exposure.ts';
 import { routeWarnings } from './routes.ts';
 import { shortages } from './shortages.ts';
 import { listVolumeWarnings } from './volume-warnings.ts';
@@ -49,7 +50,8 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
     const draft = recordCommit(tx, { id, spec, specVersion: 1, ...more }, request.commit);
     tx.create('service', recorded(draft, undefined, request, tx.now));
-    return { id, warnings: [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec)] };
+    const exposures = request.step === undefined ? warnOfExposures(store.view, tx, id) : [];
+    return { id, warnings: [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec), ...exposures] };
   });
 };
 
@@ -75,6 +77,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
       warnings: [
         ...updateWarnings(tx, spec),
         ...listVolumeWarnings(tx, spec, service.spec),
+        ...(request.step === undefined ? warnOfExposures(store.view, tx, service.id) : []),
         ...scaleNotice(given, service.spec),
         ...orderNotice(tx, lookup(tx, 'service', service.id), tx.now),
       ],
@@ -152,6 +155,7 @@ function rollBack(
     const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
     tx.update('service', auth === undefined ? draft : { ...draft, registryAuth: auth });
     const own = [skip && `${spec.Name} ${describeSkip(skip)}`, warning].filter((text) => text !== undefined);
+    if (request.deploy === undefined) own.push(...warnOfExposures(store.view, tx, service.id));
     return { warnings: [...own, ...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec, service.spec)] };
   });
 }
@@ -227,6 +231,7 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
     ...warnOfClosingSpec(tx, spec, tx.now),
     ...shortages(tx, spec),
     ...routeWarnings(tx, spec),
+    ...warnOfOddBlanks(spec),
     ...olderNodeWarnings(tx, TaskTemplate.ContainerSpec.Image),
     ...logWarnings(TaskTemplate.LogDriver),
     ...socketWarnings(TaskTemplate.ContainerSpec.Mounts),
