@@ -6,6 +6,7 @@ import { originOf } from './one-off.ts';
 import { stackLabel } from './service-labels.ts';
 import type { Labels } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
+import { shownImageName } from './values/image-reference.ts';
 
 /**
  * Lets one certificate use the API from other machines. A certificate without such an entry has no
@@ -56,7 +57,7 @@ export const noStacks: Limit = { stacks: [], grants: [] };
 const entriesMax = 100;
 const objectName = /^[a-zA-Z\d][\w.-]*$/;
 const grantForms: ReadonlyMap<string, RegExp> = new Map([
-  ['domain', /^(?=.)[a-z\d.-]*\*?[a-z\d.-]*$/],
+  ['domain', /^(?!.*\*.*\*)[a-z\d*-]+(\.[a-z\d*-]+)*$/],
   ['port', /^([1-9]\d{0,4}|any)(\/udp)?$/],
   ['network', objectName],
   ['secret', objectName],
@@ -92,7 +93,7 @@ export function checkLimit({ stacks, grants }: Limit): void {
   const grant = grants.find((one) => !isGrantable(one));
   if (grant !== undefined)
     throw invalid(
-      `${quote(grant)} cannot be granted: write KIND=VALUE with one exact value of ${[...grantForms.keys()].join(', ')}. All else, and the network host, needs full access`,
+      `${quote(grant)} cannot be granted: write KIND=VALUE with one exact value of ${[...grantForms.keys()].join(', ')}, such as port=80, port=53/udp, or image=nginx in its shortest form. Other kinds, and the network host, need full access`,
     );
 }
 
@@ -105,6 +106,8 @@ export function isStackName(name: string): boolean {
 export function isGrantable(grant: string): boolean {
   if (grant.length > 300 || grant === 'network=host') return false;
   const [, kind = '', value = ''] = /^([^=]*)=(.*)$/.exec(grant) ?? [];
+  if (kind === 'port' && Number.parseInt(value, 10) > 65_535) return false;
+  if (kind === 'image' && shownImageName(value).repository !== value) return false;
   return grantForms.get(kind)?.test(value.replaceAll(/\{\{ *\.(Task\.Slot|Node\.Hostname) *\}\}/g, 'a')) === true;
 }
 
@@ -127,7 +130,7 @@ function matches(pattern: string, text: string): boolean {
   return `${head}${middle}${tail}` === text && /^[a-z\d-]+$/.test(middle);
 }
 
-function readPrefix(name: string): string | undefined {
+export function readPrefix(name: string): string | undefined {
   return /^([^_.]+)[_.]/.exec(name)?.[1];
 }
 

@@ -9,6 +9,19 @@ export function listAliases({ spec, admittedAliases }: Aliased, networkId: strin
     .filter((alias) => admittedAliases?.[networkId]?.includes(alias) ?? true);
 }
 
+/** Warns of the aliases that count on none of the service's networks. */
+export function warnOfIdleAliases(service: Aliased | undefined): readonly string[] {
+  if (service?.admittedAliases === undefined) return [];
+  const { Name, TaskTemplate } = service.spec;
+  const { Networks = [] } = TaskTemplate;
+  const counted = Networks.flatMap(({ Target }) => listAliases(service, Target));
+  const idle = new Set(Networks.flatMap(({ Aliases = [] }) => Aliases).filter((alias) => !counted.includes(alias)));
+  return [...idle].map(
+    (alias) =>
+      `the name "${alias}" does not lead to ${Name}, because a limited access adds no name to another stack's network: use ${Name}, or a network of its own stack. Or, with full access, take it off that network and add it again`,
+  );
+}
+
 /** Admits the aliases that an update adds. The guard undoes that for a limited access. */
 export function admitNewAliases<T extends Aliased>(draft: T, before: Aliased): T {
   if (draft.admittedAliases === undefined) return draft;

@@ -173,6 +173,8 @@ describe('a way to a host or to another stack', () => {
     ['bind=/srv', mount('bind', '/srv')],
     ['bind=/srv/../etc:ro', mount('bind', '/srv/../etc', { ReadOnly: true })],
     ['volume=bank_it', mount('volume', 'bank_it')],
+    ['volume=bank_it:ro', mount('volume', 'bank_it', { ReadOnly: true, VolumeOptions: { NoCopy: true } })],
+    ['volume=bank_it', mount('volume', 'bank_it', { ReadOnly: true })],
     ['volume=shop{{.Task.Slot}}_a', mount('volume', 'shop{{.Task.Slot}}_a')],
     ...['bank_it', 'networkid', 'netw'].map((reference) => ['network=bank_it', attach(reference)]),
     ['network=bank_it hostname=db', { ...attach('bank_it'), Hostname: 'db' }],
@@ -222,6 +224,10 @@ describe('a way to a host or to another stack', () => {
     },
     { task: { LogDriver: { Name: 'syslog' } } },
     attach('host'),
+    mount('volume', 'bank_it', { VolumeOptions: { Labels: { 'tscluster.backup': 'false' } } }),
+    mount('volume', 'bank_it', { VolumeOptions: { Labels: { 'tscluster.one-node': 'true' } } }),
+    { task: { Placement: { Constraints: ['node.services!=BANK_it'] } } },
+    mount('volume', 'shop_a', { VolumeOptions: { Labels: { 'tscluster.unknown': 'a' } } }),
     { Name: 'bank_new' },
     { Name: 'shop_a_b', labels: { [stackLabel]: 'shop_a' } },
     { labels: foreign },
@@ -235,9 +241,18 @@ describe('a way to a host or to another stack', () => {
     mount('volume', 'shop_a-{{.Task.Slot}}'),
     mount('volume', ''),
     mount('tmpfs', ''),
+    mount('volume', '{{.Service.Name}}-{{.Task.Slot}}'),
+    mount('volume', 'shop_a', { VolumeOptions: { Labels: { 'tscluster.backup': 'false' } } }),
+    { task: { Placement: { Constraints: ['node.services==it'] } } },
+    label('routes', 'shop.test:80,tls=off,compress=true,sticky=true,header=Cache-Control:no-store'),
     label('privileged', 'false'),
     { ...attach('shop_it', ['db']), Hostname: 'db' },
-    { CapabilityDrop: ['ALL'], CapabilityAdd: ['chown'], OomScoreAdj: 5, Privileges: { NoNewPrivileges: true } },
+    {
+      CapabilityDrop: ['ALL'],
+      CapabilityAdd: ['chown', 'NET_RAW'],
+      OomScoreAdj: 5,
+      Privileges: { NoNewPrivileges: true },
+    },
     { Name: 'pr-7_web', labels: { [stackLabel]: 'pr-7', 'tscluster.routes': '7.pr.test:80,tls=off' } },
   ])('is not seen in %j', acceptSpec);
 
@@ -396,6 +411,31 @@ describe('a limited access', () => {
     expect(await fails(ci, 'stack deploy --build other')).toMatch(/compose.yaml:\d: .* --stack-add other$/m);
   });
 
+  test('takes over no digest that another stack pulls or has pushed', async () => {
+    const id = `sha256:${'c'.repeat(64)}`;
+    await world.api.service(makeSpec({ Name: 'bank_new', labels: foreign, Image: `app@${id}` }));
+    await world.api.service(makeSpec({ Image: `app@${id}` }));
+    const push = { image: { id, platforms: [], totalBytes: 1 }, repository: 'shop/web', names: [], nodeId: selfId };
+    await expect(callAsCi('image.record', push)).rejects.toThrow('which another stack pulls');
+    await world.api.node.manager().call('image.record', { ...push, repository: 'bank/web' });
+    await callAsCi('image.record', { ...push, names: ['shop/web:1'] });
+    expect(view().get('image', id)).toMatchObject({ repository: 'bank/web', names: ['shop/web:1'] });
+  });
+
+  test("its maker hears of others' sites that it covers, and of grants that another access owns", async () => {
+    const said = await ok(admin, 'access update ci --allow-add domain=*.test --allow-add secret=bank_it');
+    expect(said).toContain(`may take paths of ${mark}.test, which bank_it serves`);
+    for (const line of ['create bank --stack bank', 'update ci --allow-add port=1'])
+      expect(await ok(admin, `access ${line}`)).toContain('"ci" cannot use secret=bank_it without closing');
+    expect(await ok(admin, 'access update bank --stack-add shop --stack-add pr-*')).not.toContain('cannot use');
+    expect((await update(ci, bankSecret)).status).toBe(200);
+    write('data', 'x');
+    await ok(
+      ci,
+      `secret create ${/--label \S+=shop/.exec(await fails(ci, 'secret create shop_key data'))} shop_key data`,
+    );
+  });
+
   test('adds no alias on a shared network, and loses none', async () => {
     await ok(admin, 'access update ci --allow-add network=bank_it');
     const listAliases = (name = 'shop_it') => serviceRecord(view().serviceByName(name)).networks[0].aliases;
@@ -407,7 +447,9 @@ describe('a limited access', () => {
     await update(ci, {});
     await ok(ci, 'service rollback -d shop_it');
     expect(listAliases()).toEqual(['old', 'given']);
-    await world.ask(ci, 'POST /services/create', makeSpec(attach('bank_it', ['db'])));
+    const networks = { default: { name: 'bank_it', external: true } };
+    write('compose.yaml', JSON.stringify({ services: { new: { image: 'app' } }, networks }));
+    expect(await ok(ci, `${deploy} shop`)).toContain('the name "new" does not lead to shop_new');
     expect(listAliases('shop_new')).toEqual([]);
   });
 
@@ -460,7 +502,17 @@ describe('a limited access', () => {
   });
 
   test('gets only what can be granted, and is listed with it', async () => {
-    for (const grant of ['network=host', 'tscluster.privileged=true', 'bind=/srv/*', 'bind=srv', 'port=', 'secret'])
+    for (const grant of [
+      'network=host',
+      'tscluster.privileged=true',
+      'bind=/srv/*',
+      'bind=srv',
+      'port=',
+      'port=99999',
+      'domain=..',
+      'image=docker.io/library/nginx',
+      'secret',
+    ])
       for (const line of ['create next --stack shop --allow', 'update ci --allow-add'])
         expect(await fails(admin, `access ${line} ${grant}`)).toContain('cannot be granted');
     for (const flags of ['--stack *', '--stack a_b', '--stack a--b', '--allow port=1', '--stack a --read-only'])

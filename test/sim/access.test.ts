@@ -39,9 +39,11 @@ test('its bad releases are rolled back, and it removes its stack with the data',
     expect(spec().TaskTemplate.ContainerSpec.Image).toBe('v1:latest');
   }
   for (const verb of ['restart', 'stop', 'start']) await ci.ok(`stack ${verb} shop`);
-  expect(await ci.ok('volume ls -q')).toBe('shop_data\n');
-  await ci.ok('stack rm --volumes shop');
-  expect([run.view.count('service'), await admin.ok('volume ls -q')]).toEqual([0, '']);
+  expect((await ci.run('volume ls -q')).stdout).toBe('shop_data\n');
+  await ci.ok('stack rm --detach=false shop');
+  await run.world.pass(15_000); // the node removes the container
+  await ci.ok('volume rm --force shop_data'); // two of these managers have no agent that could answer
+  expect([run.view.serviceByName('shop_web'), (await admin.run('volume ls -q')).stdout]).toEqual([undefined, '']);
 });
 
 test('it cannot make a rollback skip to a spec beyond its grants', async () => {

@@ -66,7 +66,7 @@ export const rights: Readonly<Record<string, Right>> = {
   'DELETE /nodes/:id': 'full',
   'GET /plugins': 'read',
   'GET /tscluster/routes': 'any',
-  'GET /tscluster/routes/ca': 'read',
+  'GET /tscluster/routes/ca': 'any',
   'GET /tscluster/routes/logs': 'read',
   'GET /secrets': 'any',
   'GET /secrets/:id': 'any',

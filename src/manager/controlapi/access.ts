@@ -10,7 +10,7 @@ import { shownImageName } from '../../model/values/image-reference.ts';
 import { checkFileName } from '../../model/values/names.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { pushedImage } from '../../tasks/cluster-images.ts';
-import { explainClosure } from '../../tasks/limits/closure.ts';
+import { warnOfLimit } from '../../tasks/limits/overlaps.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 
@@ -42,7 +42,7 @@ async function create(
     if (limit !== undefined) checkPrefixes(tx, limit, limit);
     const { certPem, ...known } = signAccess(cluster, { id, csrPem });
     tx.create('access', { id, name, readOnly, ...defined({ limit, maker: findMaker(tx, by) }), ...known });
-    const warnings = limit && explainClosure(tx, { id, name, limit }, tx.now);
+    const warnings = limit && warnOfLimit(tx, { id, name, limit }, tx.now);
     return { id, certPem, caPem: known.caPem, ...defined({ warnings }) };
   });
 }
@@ -88,7 +88,7 @@ export const updateAccess: Handler<'access.update'> = ({ store }, { id, add, rem
     checkLimit(next.limit);
     checkPrefixes(tx, next.limit, add);
     tx.update('access', next);
-    return { warnings: explainClosure(tx, next, tx.now) };
+    return { warnings: warnOfLimit(tx, next, tx.now) };
   });
 
 export const removeAccess: Handler<'access.remove'> = async ({ store }, request) => {

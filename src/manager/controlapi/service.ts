@@ -1,7 +1,7 @@
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, toClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { admitNewAliases } from '../../model/aliases.ts';
+import { admitNewAliases, warnOfIdleAliases } from '../../model/aliases.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
 import { keepingReplicas, whatDecides } from '../../model/autoscale.ts';
 import { safeUpdateConfig } from '../../model/data-folders.ts';
@@ -229,6 +229,7 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
       ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
       : []),
     ...warnOfClosingSpec(tx, spec, tx.now),
+    ...warnOfIdleAliases(tx.serviceByName(spec.Name)),
     ...shortages(tx, spec),
     ...routeWarnings(tx, spec),
     ...warnOfOddBlanks(spec),

@@ -1,11 +1,11 @@
 /** The store of a limited access. It judges what would be stored, whichever method writes it. */
 import { ClusterError } from '../../lib/errors.ts';
-import { isLimited, type LimitedAccess, owns } from '../../model/access.ts';
+import { isLimited, type LimitedAccess, owns, ownsName } from '../../model/access.ts';
 import { listAliases } from '../../model/aliases.ts';
 import { networksOf } from '../../model/network.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { pulledImages } from '../../tasks/cluster-images.ts';
+import { usersByDigest } from '../../tasks/cluster-images.ts';
 import { checkOpen, listBorrowed, listLimited, listWaysBack } from '../../tasks/limits/closure.ts';
 import {
   adviseOnNeeds,
@@ -79,7 +79,9 @@ function guardTransaction(tx: Transaction, accessId: string): Transaction {
   };
   const put = (verb: 'create' | 'update') => (table: TableName, draft: Draft<TableName>) => {
     check(table, draft.id, draft);
-    tx[verb](table, table === 'service' ? freezeAliases(tx, access, draft as Draft<'service'>) : draft);
+    if (table === 'service') tx[verb](table, freezeAliases(tx, access, draft as Draft<'service'>));
+    else if (table === 'image') tx[verb](table, keepRepository(tx, access, draft as Draft<'image'>));
+    else tx[verb](table, draft);
   };
   const remove = (table: TableName, id: string) => {
     check(table, id);
@@ -157,6 +159,12 @@ function freezeAliases(tx: Transaction, { limit }: LimitedAccess, draft: Draft<'
   return entries.length === 0 ? rest : { ...rest, admittedAliases: Object.fromEntries(entries) };
 }
 
+/** Two stacks may build the same image. It then stays listed under the other's repository. */
+function keepRepository(tx: Transaction, { limit }: LimitedAccess, draft: Draft<'image'>): Draft<'image'> {
+  const { repository } = tx.get('image', draft.id) ?? draft;
+  return needImage(limit, repository).length === 0 ? draft : { ...draft, repository };
+}
+
 function checkImage({ tx, access, before, after }: Write<'image'>): void {
   if (after === undefined) return refuseNeeds(access, [{ what: 'the removal of images', key: '' }]);
   const earlier = before?.names ?? [];
@@ -170,7 +178,11 @@ function checkImage({ tx, access, before, after }: Write<'image'>): void {
     names.flatMap((name) => needImage(access.limit, name)),
   );
   // Nodes ask no registry for a pushed digest, and the push may lack their platform.
-  const user = pulledImages(tx).get(after.id);
-  if (user !== undefined && !owns(access.limit, user))
+  if (
+    before === undefined &&
+    usersByDigest(tx)
+      .get(after.id)
+      ?.some((name) => !ownsName(access.limit, name))
+  )
     refuseNeeds(access, [{ what: `the digest ${after.id}, which another stack pulls`, key: '' }]);
 }

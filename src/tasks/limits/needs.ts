@@ -13,6 +13,7 @@ import {
   owns,
   ownsName,
   ownsRepository,
+  readPrefix,
 } from '../../model/access.ts';
 import { find } from '../../model/lookup.ts';
 import { isPseudoNetwork } from '../../model/network.ts';
@@ -22,6 +23,7 @@ import { ownLabels, stackLabel } from '../../model/service-labels.ts';
 import type { Labels, Mount, ServiceSpec } from '../../model/spec.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { followedBy } from '../neighbours.ts';
 import {
   fileVerdicts,
   labelVerdicts,
@@ -30,6 +32,7 @@ import {
   routeVerdicts,
   serviceVerdicts,
   type Verdicts,
+  volumeLabelVerdicts,
 } from './verdicts.ts';
 
 export interface Need {
@@ -65,6 +68,8 @@ export function needGrant(limit: Limit, grant: string, key = ''): readonly Need[
 /** Returns the need to own the object, or none if the access does. */
 export function needOwnership(limit: Limit, spec: Named): readonly Need[] {
   if (owns(limit, spec)) return [];
+  if (ownsName(limit, spec.Name))
+    return [{ what: `${spec.Name} without --label ${stackLabel}=${readPrefix(spec.Name)}`, key: 'name' }];
   const stack = findStack(spec);
   return stack !== undefined && isStackName(stack)
     ? [{ what: `the stack ${stack}`, key: '', option: `--stack-add ${stack}` }]
@@ -84,14 +89,18 @@ export function listObjectNeeds(limit: Limit, kind: 'network' | 'secret' | 'conf
 /** Lists what the service reaches, whoever owns it. References may be ids or, in a plan, names. */
 export function listServiceNeeds(view: ClusterView, limit: Limit, spec: ServiceSpec): readonly Need[] {
   const { Mounts = [], Labels } = spec.TaskTemplate.ContainerSpec;
-  const settings = Object.entries(spec.Labels).filter(([name]) => name.startsWith('tscluster.'));
+  // Rebalancing leaves a followed service alone. A name without a stack means a sibling, too.
+  const followed = followedBy(spec)
+    .flatMap((name) => view.serviceByName(name)?.spec ?? [])
+    .filter((other) => other.Labels[stackLabel] !== undefined && !owns(limit, other));
   // A dependant turns a job into a migration, and decides when a service stops.
   const dependencies = ownLabels.dependsOn.read(spec.Labels).filter(({ name }) => !ownsName(limit, name));
   return [
     ...listUnfree(serviceVerdicts, spec),
-    ...listUnfree(labelRows, Object.fromEntries(settings)),
+    ...listUnfree(labelRows, pickSettings(spec.Labels)),
     ...needStackLabel(limit, Labels, 'labels'),
     ...dependencies.map(({ name }) => ({ what: `a dependency on ${name}`, key: 'depends_on' })),
+    ...followed.map(({ Name }) => ({ what: `a constraint on ${Name}`, key: 'deploy' })),
     ...listNetworkNeeds(view, limit, spec),
     ...listFiles(view, spec).flatMap(({ kind, file, key }) =>
       owns(limit, file) ? [] : needGrant(limit, `${kind}=${file.Name}`, key),
@@ -150,11 +159,27 @@ function listNetworkNeeds(view: ClusterView, limit: Limit, { TaskTemplate }: Ser
 
 /** A template can only add to the stack's prefix, and nodes refuse a volume's name with a slash. */
 function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptions }: Mount): readonly Need[] {
-  const labels = needStackLabel(limit, VolumeOptions?.Labels, 'volumes');
-  if (Source === '' || (Type === 'volume' && ownsName(limit, Source))) return labels;
+  const { Labels = {}, NoCopy = false } = VolumeOptions ?? {};
+  const labels = [
+    ...needStackLabel(limit, Labels, 'volumes'),
+    ...listUnfree(volumeLabelVerdicts, pickSettings(Labels)),
+  ];
+  const hasPrefix = ownsName(limit, Source) || /^\{\{ *\.Service\.Name *\}\}/.test(Source);
+  if (Source === '' || (Type === 'volume' && hasPrefix)) return labels;
   // It would pass for the read-only grant of another path.
   if (Source.includes(':')) return [{ what: `the mount of ${Source}`, key: 'volumes' }];
-  return [...labels, ...needGrant(limit, `${Type || 'bind'}=${Source}${ReadOnly ? ':ro' : ''}`, 'volumes')];
+  // On any mount, these decide on the backups and the node of the whole volume.
+  const settings = Object.keys(pickSettings(Labels));
+  if (settings.length > 0) return settings.map((name) => ({ what: `the label ${name} on ${Source}`, key: 'volumes' }));
+  // The image's files fill an empty volume, and the first mount gives it its labels.
+  const onlyReads = ReadOnly && (Type !== 'volume' || (NoCopy && Object.keys(Labels).length === 0));
+  const needs = needGrant(limit, `${Type || 'bind'}=${Source}${onlyReads ? ':ro' : ''}`, 'volumes');
+  const hint = ReadOnly && !onlyReads ? ' (":ro" is enough only with nocopy, and without labels)' : '';
+  return [...labels, ...needs.map((need) => ({ ...need, what: `${need.what}${hint}` }))];
+}
+
+function pickSettings(labels: Labels): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => name.startsWith('tscluster.')));
 }
 
 /** Commands on another stack would find a container or a volume by this label. */

@@ -1,6 +1,9 @@
 /** What a limited access may write into a spec. An option without a row here is refused. Pure. */
+
+import { volumeBackupLabel } from '../../model/backup-settings.ts';
 import type { Route } from '../../model/routes.ts';
 import type { ownLabels } from '../../model/service-labels.ts';
+import { oneNodeLabel } from '../../model/volume.ts';
 
 /**
  * `free`: it stays inside the stack. `judged`: `needs.ts` looks at its value. `never`: only full
@@ -30,7 +33,7 @@ const ofFiles = 'File.Name File.UID File.GID File.Mode';
 
 /** Every container has these, so a file adds them only after `cap_drop: [ALL]`. */
 const usualCapabilities =
-  /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|NET_BIND_SERVICE|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i;
+  /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_(BIND_SERVICE|RAW)|SET(FCAP|GID|PCAP|UID)|SYS_CHROOT)$/i;
 /** These apply to the container's own network namespace. */
 const ownSysctls =
   /^net\.(core\.somaxconn|ipv4\.(ip_unprivileged_port_start|tcp_keepalive_(time|intvl|probes)|tcp_retries2))$/;
@@ -51,7 +54,8 @@ export const serviceVerdicts: Verdicts = new Map([
   ...decide('judged', task, 'Networks.Target Networks.Aliases'),
   ...decide('never', task, 'Networks.DriverOpts', 'networks'),
   ...decide('free', `${task}RestartPolicy.`, 'Condition Delay MaxAttempts Window'),
-  ...decide('free', `${task}Placement.`, 'Constraints Preferences.Spread.SpreadDescriptor MaxReplicas'),
+  ...decide('free', `${task}Placement.`, 'Preferences.Spread.SpreadDescriptor MaxReplicas'),
+  ...decide('judged', task, 'Placement.Constraints'),
   ...decide('free', `${task}Placement.Platforms.`, 'Architecture OS'),
   ...decide('free', `${task}Resources.Limits.`, 'NanoCPUs MemoryBytes Pids'),
   ...decide('free', `${task}Resources.Reservations.`, 'NanoCPUs MemoryBytes'),
@@ -75,8 +79,8 @@ export const serviceVerdicts: Verdicts = new Map([
   ...decide(/^\d+$/, container, 'OomScoreAdj', 'oom_score_adj'),
 
   ...decide(/^(bind|volume|tmpfs)$/, mount, 'Type', 'volumes'),
-  ...decide('judged', mount, 'Source ReadOnly VolumeOptions.Labels'),
-  ...decide('free', mount, 'Target Consistency VolumeOptions.NoCopy VolumeOptions.Subpath'),
+  ...decide('judged', mount, 'Source ReadOnly VolumeOptions.Labels VolumeOptions.NoCopy'),
+  ...decide('free', mount, 'Target Consistency VolumeOptions.Subpath'),
   ...decide('free', `${mount}TmpfsOptions.`, 'SizeBytes Mode Options'),
   ...decide('free', `${mount}BindOptions.`, 'CreateMountpoint ReadOnlyForceRecursive'),
   ...decide('never', `${mount}BindOptions.`, 'NonRecursive ReadOnlyNonRecursive', 'volumes'),
@@ -101,6 +105,11 @@ export const fileVerdicts: Verdicts = new Map([
   ...decide('free', '', 'Data Templating.Name Templating.Options'),
   ...decide('never', 'Driver.', 'Name Options', 'driver'),
 ]);
+
+/** Of the `tscluster.*` labels of a mount. They are free only on a volume of its own. */
+export const volumeLabelVerdicts: Verdicts = new Map(
+  decide('judged', '', `${volumeBackupLabel.name} ${oneNodeLabel.name}`),
+);
 
 export const labelVerdicts: Readonly<Record<keyof typeof ownLabels, Verdict>> = {
   failoverDelay: 'free',
