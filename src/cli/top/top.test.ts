@@ -32,16 +32,14 @@ function cluster() {
         : [],
   });
   const createExec = () => Promise.reject(new Error('No such container'));
-  const logs = async function* () {
-    yield {
-      stream: 'stdout',
-      payload: Buffer.from(`2026 com.docker.swarm.task.id=a ${esc}[31mred\t${esc}]0;title\u202e\r\n`),
-    };
+  const rawLogs = async function* () {
+    const line = Buffer.from(`2026 com.docker.swarm.task.id=a ${esc}[31mred\t${esc}]0;title\u202e\r\n`);
+    yield Buffer.concat([Buffer.from([1, 0, 0, 0, 0, 0, 0, line.length]), line]);
   };
   Object.assign(source.services, { inspect: async () => apiService('web', 1, 1) });
   const client = Object.assign(source, {
     usage,
-    logs,
+    rawLogs,
     containers: { createExec },
     addresses: [{ kind: 'unix' }],
     close: () => {},
