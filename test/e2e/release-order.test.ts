@@ -54,28 +54,31 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
     expect(await observe(() => deploy(1).then(() => ok('stack rollback shop')))).toEqual(['migrate began v2']);
   });
 
-  test.runIf(isAll)('takes a further deploy without that migration', async () => {
-    for (const key of ['web', 'api', 'worker']) product.compose.services[key].image = 'product:v1';
-    product.env.GREETING = 'again';
-    expect(await observe(deploy)).toEqual(workerRestart);
-    expect(await askApi()).toBe('v1 again');
-  });
+  if (isAll)
+    test('takes a further deploy without that migration', async () => {
+      for (const key of ['web', 'api', 'worker']) product.compose.services[key].image = 'product:v1';
+      product.env.GREETING = 'again';
+      expect(await observe(deploy)).toEqual(workerRestart);
+      expect(await askApi()).toBe('v1 again');
+    });
 
   test('stops and starts in its order, without that migration', async () => {
     expect(await observe(() => ok('stack stop shop').then(() => ok('stack start shop')))).toEqual(workerRestart);
   });
 
-  test.runIf(isAll)('restarts in its order', async () => {
-    expect(await observe(() => ok('stack restart shop'))).toEqual(workerRestart);
-  });
+  if (isAll)
+    test('restarts in its order', async () => {
+      expect(await observe(() => ok('stack restart shop'))).toEqual(workerRestart);
+    });
 
-  test.runIf(isAll)('migrates before the mended release', async () => {
-    await product.release('v3');
-    expect(await observe(deploy)).toEqual([
-      'migrate began v3',
-      'migrate ended v3',
-      'worker stopped v1',
-      'worker started v3',
-    ]);
-  });
+  if (isAll)
+    test('migrates before the mended release', async () => {
+      await product.release('v3');
+      expect(await observe(deploy)).toEqual([
+        'migrate began v3',
+        'migrate ended v3',
+        'worker stopped v1',
+        'worker started v3',
+      ]);
+    });
 });
