@@ -101,7 +101,7 @@ if (isAll)
     const [{ id }] = await running(manager, 'shop_web');
     expect([first.code, first.stderr]).toEqual([1, expect.stringContaining(`Task ${id.slice(0, 12)}`)]);
     expect(await update('--env-add TRY=2')).toMatchObject({ code: 1 });
-    const said = await laptop.ok('tscluster service rollback shop_web');
+    const said = await laptop.ok(`tscluster service rollback --to ${Number(good) + 1} shop_web`);
     expect(said).toContain(`https://${site} does not work yet`);
     const further = /"(tscluster service rollback --to .*)"/.exec(said)[1].replace('REVISION', good);
     expect(await laptop.ok(further)).not.toContain('does not work');
