@@ -60,6 +60,16 @@ test("an empty value removes a header; the proxy's own answers get them, but not
   expect(await read('https://a.test/none')).toEqual([503, undefined, '-', undefined, 'max-age=8']);
 });
 
+test('a failure gets a Cache-Control only if that keeps it out of caches', async () => {
+  const rig = await Rig.up();
+  const kept = ['no-store', 'max-age=9, No-Cache', 'private', 'max-age=0, must-revalidate'];
+  for (const value of [...kept, 'public', 'private, max-age=9', 'max-age=0, s-maxage=9', '']) {
+    await rig.apply([rig.site('a.test', { headers: { 'Cache-Control': value } })]);
+    const { headers } = await rig.ask('https://a.test/500');
+    expect(headers['cache-control'], value).toBe(kept.includes(value) ? value : undefined);
+  }
+});
+
 test('text is compressed for a client that asks, and arrives whole', async () => {
   const { rig } = await startSite({ compress: true });
   const request = rig.request('https://a.test/?accept-ranges=bytes&etag=%221%22', { headers: gzip });
@@ -73,6 +83,8 @@ test('text is compressed for a client that asks, and arrives whole', async () =>
   });
   expect(response.headers['accept-ranges']).toBeUndefined();
   expect((await rig.ask('https://a.test/')).headers.vary).toBe('Accept-Encoding');
+  const script = await rig.ask('https://a.test/?content-type=application/x-javascript', { headers: gzip });
+  expect(script.headers['content-encoding']).toBe('gzip');
   for (const [path, headers = gzip] of [
     ['/', {}],
     ['/', { 'accept-encoding': 'gzip;q=0' }],

@@ -88,7 +88,9 @@ const onlyTryMark = 'x-tscluster-only-try';
 const byHash = ['  balance hash var(txn.visitor),unset-var(txn.visitor)', '  hash-type consistent'];
 /** In a request, the edge offers to compress. Before an answer's type, the router asks for it. */
 const gzipMark = 'x-tscluster-gzip';
-const textTypes = String.raw`^(text/(html|css|plain|xml|csv|javascript)|application/(javascript|wasm|([\w.-]+\+)?(json|xml))|image/svg\+xml) *(;|$)`;
+const textTypes = String.raw`^(text/(html|css|plain|xml|csv|javascript)|application/((x-)?javascript|wasm|([\w.-]+\+)?(json|xml))|image/svg\+xml) *(;|$)`;
+/** With a lifetime, `private` would still let a browser keep a failure. */
+const forbidsCaching = '(^|,) *no-(store|cache) *(,|$)|^(?!.*age="?0*[1-9]).*(private|max-age=0)';
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
 /** `stamp` comes back in `show info`. `servers`: by backend, those that the process starts with. */
@@ -283,12 +285,13 @@ function hashRules(dir: string): string {
 
 /** They also cover the proxy's own answers. No failure is cached, and HSTS is only for HTTPS. */
 function headerRules(): string {
+  const readHeader = (name: HeaderName): string => `${field('headers')},field(${headerNames.indexOf(name) + 1},:)`;
   const conditions: Partial<Record<HeaderName, string>> = {
     'Strict-Transport-Security': '{ var(txn.scheme) -i -m str https }',
-    'Cache-Control': '{ status lt 400 }',
+    'Cache-Control': `{ status lt 400 } || { ${readHeader('Cache-Control')},b64dec -i -m reg '${forbidsCaching}' }`,
   };
-  const rules = headerNames.map((name, at) => {
-    const value = `${field('headers')},field(${at + 1},:)`;
+  const rules = headerNames.map((name) => {
+    const value = readHeader(name);
     return `  http-after-response del-header ${name} if { ${value} -m str ${removed} }
   http-after-response set-header ${name} %[${value},b64dec] if { ${value},length gt 1 } ${conditions[name] ?? ''}`;
   });
