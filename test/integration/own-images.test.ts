@@ -206,7 +206,9 @@ describe('what runs is what was meant', () => {
     await build('git', 'before any commit');
     expect(await ok('service history git_web')).not.toContain('COMMIT');
     const first = commit();
-    await build('git', 'one');
+    // It has to serve, or the rollback would skip it.
+    prepare([dir, 'one']);
+    await ok('stack deploy --build git');
     const second = commit();
     expect(await ok('stack deploy -d --build git')).toContain('0 changed');
     write('new', '');
