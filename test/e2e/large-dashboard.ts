@@ -105,7 +105,7 @@ export async function largeDashboard() {
       }),
       routes: {
         list: async () => ({ Routes: routes, Warnings: [] }),
-        logs: async ({ status }) => ({
+        logs: async ({ status }: { status: string }) => ({
           Requests: requests.filter(({ Status }) => `${Status}`.startsWith(status.charAt(0))),
           Warnings: [],
         }),
