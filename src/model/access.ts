@@ -1,4 +1,6 @@
-/** The state of an access, and what one that is limited to stacks owns (`design/access.md`). Pure. */
+/**
+ * The state of an access, and what one that is limited to stacks owns (`design/access.md`). Pure.
+ */
 import { invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
 import type { Cluster } from './cluster.ts';
@@ -144,7 +146,9 @@ export function ownsRepository(limit: Limit, repository: string): boolean {
   return hasStack(limit, /^([^/]+)\//.exec(repository)?.[1]);
 }
 
-/** Finds the stack on which name and label agree. Clients choose both, and each decides something. */
+/**
+ * Finds the stack on which name and label agree. Clients choose both, and each decides something.
+ */
 export function findStack({ Name, Labels }: Named): string | undefined {
   const stack = Labels[stackLabel] ?? originOf(Labels)?.serviceLabels[stackLabel];
   return stack === readPrefix(Name) ? stack : undefined;

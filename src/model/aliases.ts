@@ -1,4 +1,6 @@
-/** Which aliases of a service count. On a shared network, one can take any name from others. Pure. */
+/**
+ * Which aliases of a service count. On a shared network, one can take any name from others. Pure.
+ */
 import type { Service } from './service.ts';
 
 type Aliased = Pick<Service, 'spec' | 'admittedAliases'>;

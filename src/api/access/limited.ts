@@ -36,7 +36,10 @@ export function filterBindable(context: ApiContext, paths: readonly string[]): r
   return paths.filter((path) => limit === undefined || needGrant(limit, `bind=${path}:ro`).length === 0);
 }
 
-/** Lists what the caller may not deploy. Errors: `permission_denied` if only its closure is in the way. */
+/**
+ * Lists what the caller may not deploy. Errors: `permission_denied` if only its closure is in the
+ * way.
+ */
 export function checkStack(context: ApiContext, plan: PlanRequest, built: readonly string[]): readonly AccessRefusal[] {
   const { access, view } = findLimited(context) ?? {};
   if (access === undefined || view === undefined) return [];

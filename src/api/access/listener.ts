@@ -161,8 +161,8 @@ export class RemoteListener {
   }
 
   /**
-   * Streams of logs and events run for days. They end when their access ends or is narrowed, or when
-   * this node stops being a manager.
+   * Streams of logs and events run for days. They end when their access ends or is narrowed, or
+   * when this node stops being a manager.
    */
   #follow(manager: ManagerBackend): void {
     if (manager === this.#manager) return;

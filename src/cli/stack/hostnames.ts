@@ -13,7 +13,10 @@ import {
 } from '../../stack/stable-hostname.ts';
 import { getDefaultHostname } from '../../tasks/name.ts';
 
-/** Adds the hostnames that are safe to add, and warns of the services that stay without one or are renamed. */
+/**
+ * Adds the hostnames that are safe to add, and warns of the services that stay without one or are
+ * renamed.
+ */
 export async function settleHostnames(
   client: Client,
   file: StackFile,
@@ -49,7 +52,10 @@ async function describeMissingHostname(
   return `${risk}. ${purpose}, write hostname: ${JSON.stringify(last ?? deriveHostname(key))}`;
 }
 
-/** Warns of a new service that takes over the folder of one that has left the file, but not its hostname. */
+/**
+ * Warns of a new service that takes over the folder of one that has left the file, but not its
+ * hostname.
+ */
 async function describeRenaming(
   client: Client,
   { key, spec }: ServicePlan,

@@ -43,7 +43,9 @@ const checks: { readonly [T in TableName]?: (write: Write<T>) => void } = {
   image: checkImage,
 };
 
-/** Finds the access by its id, because another may have taken its name. Errors: `unauthenticated`. */
+/**
+ * Finds the access by its id, because another may have taken its name. Errors: `unauthenticated`.
+ */
 export function requireLimited(view: ClusterView, accessId: string): LimitedAccess {
   const access = view.get('access', accessId);
   if (!isLimited(access)) throw new ClusterError('unauthenticated', 'this access to the cluster was removed');

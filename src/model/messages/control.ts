@@ -290,7 +290,9 @@ export interface PlannedService {
 }
 
 export type ControlMethod = keyof ControlMethods;
-/** `by`: the caller, see `Origin`. `limitedTo`: the id of its access, if that is limited to stacks. */
+/**
+ * `by`: the caller, see `Origin`. `limitedTo`: the id of its access, if that is limited to stacks.
+ */
 export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'] & {
   readonly by?: string;
   readonly limitedTo?: string;

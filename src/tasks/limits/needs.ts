@@ -76,7 +76,9 @@ export function needOwnership(limit: Limit, spec: Named): readonly Need[] {
     : [{ what: `${spec.Name}, whose name and label ${stackLabel} do not both name one of its stacks`, key: 'name' }];
 }
 
-/** Returns the need to push under this name, which then hides a registry's image from all stacks. */
+/**
+ * Returns the need to push under this name, which then hides a registry's image from all stacks.
+ */
 export function needImage(limit: Limit, name: string): readonly Need[] {
   const { repository } = shownImageName(name);
   return ownsRepository(limit, repository) ? [] : needGrant(limit, `image=${repository}`, 'image');

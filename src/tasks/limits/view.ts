@@ -1,4 +1,6 @@
-/** The store as a limited access sees it. A new table or method does not compile without its line. */
+/**
+ * The store as a limited access sees it. A new table or method does not compile without its line.
+ */
 import { isGranted, type Limit, type Named, noStacks, owns, ownsName } from '../../model/access.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
