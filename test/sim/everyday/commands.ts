@@ -175,7 +175,7 @@ async function releaseBadly(cluster: SmallCluster): Promise<void> {
   await cluster.world.pass(1_000);
   await update('--image late:1');
   const { revision } = cluster.view.serviceByName(name);
-  await update('-d --image deaf:1 --update-monitor 3s');
+  await update('-d --image deaf:1 --update-monitor 3s --update-progress-deadline 15s');
   await cluster.until('it runs', () => listImages().includes('deaf:1'));
   await expect(update('--image crashing:1')).rejects.toThrow('rolled back');
   if (name === 'member') await cluster.sh(`service rollback --to ${revision} ${name}`);
