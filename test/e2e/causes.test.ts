@@ -42,7 +42,9 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-test.concurrent('a server on the address of its hostname is told so, in a first deploy and in an update', async () => {
+test.concurrent('a server on the address of its hostname is told so, in a first deploy and in an update', async ({
+  expect,
+}) => {
   const routed = { 'x-routes': ['next.test:80,tls=internal'] };
   const cause = 'port 80 is closed: the program listens on 10\\.[\\d.]+:80, .*HOSTNAME: 0.0.0.0';
   expect(await deploy('next', { web: { ...web, ...routed, deploy: {} } })).toMatchObject(ended(0, cause));
