@@ -79,8 +79,8 @@ describe.concurrent('several addresses', () => {
   ])('a write passes over a first one that is %s, and over a rehearsal', async ([mood, why], context) => {
     const { managers, run, calls } = await setUp(context, mood, 'rehearsal', 'well');
     const stderr = `Using ${managers[2].url}, because ${managers[0].url} ${why}.\n`;
-    expect(await run('access rm a')).toMatchObject({ code: 0, stderr });
-    expect(calls()).toEqual(['', '', 'DELETE /tscluster/access/a']);
+    expect(await run('config rm a')).toMatchObject({ code: 0, stderr });
+    expect(calls()).toEqual(['', '', 'DELETE /configs/a']);
   });
 
   test.for([
@@ -90,7 +90,7 @@ describe.concurrent('several addresses', () => {
     ['broken rehearsal', 'Cannot connect to any manager'],
   ])('%s: no command is sent', async ([moods, text], context) => {
     const { run, calls } = await setUp(context, ...moods.split(' '));
-    expect(await run('access rm a')).toMatchObject({ code: 1, stderr: expect.stringContaining(text) });
+    expect(await run('config rm a')).toMatchObject({ code: 1, stderr: expect.stringContaining(text) });
     expect(calls().join('')).toBe('');
   });
 
