@@ -1,8 +1,9 @@
 /** Builds the dashboard's page into `dist/page`. */
-import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { installedPath } from '../src/lib/installation.ts';
+import { collectLicences } from './package/licences.ts';
 
 const outdir = installedPath('dist/page');
 
@@ -26,10 +27,4 @@ for (const name of await readdir(outdir)) {
 
 await writeFile(installedPath('dist/page-inputs.json'), JSON.stringify(Object.keys(metafile.inputs)));
 
-const packages = Object.keys(metafile.inputs).flatMap(
-  (path) => /node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? [],
-);
-const licenses = [...new Set(packages)].sort().map(async (name) => {
-  return `${name}\n\n${await readFile(installedPath(`node_modules/${name}/LICENSE`), 'utf8')}`;
-});
-await writeFile(join(outdir, 'licenses.txt'), (await Promise.all(licenses)).join('\n\n'));
+await writeFile(join(outdir, 'licenses.txt'), collectLicences(Object.keys(metafile.inputs)));

@@ -4,7 +4,8 @@ import { rmSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { build, transform } from 'esbuild';
 import { installedPath } from '../../src/lib/installation.ts';
-import { type Bundle, bundles, licences } from './bundle.ts';
+import { type Bundle, bundles } from './bundle.ts';
+import { collectLicences } from './licences.ts';
 import { manual, programFiles, writeFiles } from './tree.ts';
 
 const root = installedPath('');
@@ -30,7 +31,7 @@ writeFiles(`${folder}/program`, {
   'dist/cli/daemon.js': "require('./full.js');\n",
   'dist/cli/full.js': unpacker,
   'dist/cli/full.js.gz': gzipSync(all.find(({ name }) => name === 'full')?.code ?? ''),
-  'licenses.txt': licences(all.flatMap(({ inputs }) => inputs)),
+  'licenses.txt': collectLicences(all.flatMap(({ inputs }) => inputs)),
 });
 writeFiles(folder, manual());
 

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { installedPath, version } from '../../src/lib/installation.ts';
-import { type Bundle, packageFolders } from './bundle.ts';
+import type { Bundle } from './bundle.ts';
+import { packageFolders } from './licences.ts';
 import { nodeVersion } from './runtime.ts';
 
 /** Node.js and the libraries in the bundles and in the dashboard's page, as CycloneDX. */

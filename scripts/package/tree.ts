@@ -6,7 +6,8 @@ import { allCommands, commandTree } from '../../src/cli/command-tree.ts';
 import { completionScripts } from '../../src/cli/completion/completion.ts';
 import { installedPath, version } from '../../src/lib/installation.ts';
 import { daemonFlags } from '../../src/node/daemon-options.ts';
-import { type Bundle, licences } from './bundle.ts';
+import type { Bundle } from './bundle.ts';
+import { collectLicences } from './licences.ts';
 import { relinkPages } from './links.ts';
 import { manPage } from './man.ts';
 import type { Runtime } from './runtime.ts';
@@ -32,7 +33,7 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
   const date = new Date(epochS * 1000).toISOString().slice(0, 10);
   const fill = (name: string) => template(name, { PREFIX: prefix });
   const zshFolder = prefix === '/usr' ? 'vendor-completions' : 'site-functions';
-  const dependencies = licences(bundles.flatMap(({ inputs }) => inputs));
+  const dependencies = collectLicences(bundles.flatMap(({ inputs }) => inputs));
   return {
     ...Object.fromEntries(Object.entries(programFiles(bundles)).map(([path, data]) => [`${lib}/${path}`, data])),
     [launcher]: `#!${prefix}/${lib}/node --\n${template('launcher.cjs')}`,

@@ -112,6 +112,7 @@ test.each([
   ]);
   expect(readdirSync(join(lib, 'node_modules/tscluster/dist/npm/stacks'))).toContain('backup.yml');
   expect(readdirSync(join(lib, 'node_modules/tscluster/dist/npm/docs'))).toContain('install.md');
+  expect(await ok(lib, 'cat node_modules/tscluster/dist/npm/program/licenses.txt')).toContain('Copyright 2008 Google');
   const commit = (await ok(clone, 'git rev-parse HEAD')).slice(0, 8);
   expect(await ok(dir, `${tscluster} --version`)).toBe(`tscluster version ${versionNumber}+${commit}\n`);
 
