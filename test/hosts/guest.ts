@@ -1,5 +1,5 @@
 /** A Debian machine with 1 GB of memory, under qemu. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,17 +12,26 @@ import { lab, macOf, outside, registry } from './lab.ts';
 /** Only ends what hangs. An emulated CPU is at least ten times slower than a real one. */
 const hangMs = 1_200_000;
 
+const qemu = 'qemu-system-x86_64';
+
+/** Asks qemu, since `/dev/kvm` can exist and not work. */
+function canUseKvm(): boolean {
+  if (process.env['KVM'] === '0') return false;
+  const args = ['-accel', 'kvm', '-S', '-nodefaults', '-display', 'none', '-monitor', 'stdio'];
+  return spawnSync(qemu, args, { input: 'quit\n', timeout: 60_000, killSignal: 'SIGKILL' }).status === 0;
+}
+const hasKvm = canUseKvm();
+
 /**
  * The guests' clocks run slower by this factor. At full speed the heartbeats and health checks of
  * three emulated managers fill two cores, and their leader keeps changing.
  */
-const slowdown = 3;
-const slowClock = ['LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1', `FAKETIME=+0 x${1 / slowdown}`];
+const slowdown = hasKvm ? 1 : 3;
+const slowClock = hasKvm ? [] : ['LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1', `FAKETIME=+0 x${1 / slowdown}`];
 const loadedAt = Date.now();
 /** What the guests' clocks show. */
 const guestNow = () => loadedAt + (Date.now() - loadedAt) / slowdown;
 
-const qemu = 'qemu-system-x86_64';
 const debFile = `./${debName('amd64')}`;
 const election =
   /does not have a leader|not heard from a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
@@ -229,7 +238,8 @@ export class Guest {
       'mitigations=off nokaslr norandmaps tsc=reliable cryptomgr.notests init_on_alloc=0 systemd.ssh_auto=no',
     ];
     return [
-      ...['-accel', 'tcg', '-cpu', 'Nehalem', '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
+      ...(hasKvm ? ['-accel', 'kvm', '-cpu', 'host'] : ['-accel', 'tcg', '-cpu', 'Nehalem']),
+      ...['-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
       ...[
         '-kernel',
         join(this.#rootDir, 'kernel'),
