@@ -1,10 +1,12 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
-import { missingForContainers } from './test/support/ability.ts';
+import { isLinux, missingForContainers } from './test/support/ability.ts';
 import { debian13Path, hasDebian13 } from './test/support/debian13.ts';
 import { useDeclaredPath } from './test/support/declared-path.ts';
 import { GroupTimes } from './test/support/group-times.ts';
+import { linuxOnly } from './test/support/linux-only.ts';
 import { LongestFirst } from './test/support/longest-first.ts';
+import { Progress, readPassed } from './test/support/progress.ts';
 import { Skips } from './test/support/skips.ts';
 import { isAll } from './test/support/tier.ts';
 
@@ -13,6 +15,8 @@ useDeclaredPath();
 const conditions = ['source', 'import', 'node', 'default'];
 const lacking = missingForContainers();
 const cores = availableParallelism();
+/** `scripts/test.ts` sets it for `test:all`. */
+const record = process.env['TESTS_PASSED'];
 
 const suites = {
   /** Beside the sources. */
@@ -39,6 +43,7 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
+    'test/repository/test-runs.test.ts',
     'test/integration/{claims,clients,crowd,dashboard,demo,managers,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
@@ -81,7 +86,12 @@ type Group = keyof typeof groups;
 /** Only ends what hangs, and must leave CI the time to say so. */
 const hangMs = isAll ? 3_600_000 : 900_000;
 
-function project(name: string, group: Group, options: object) {
+interface Options extends Record<string, unknown> {
+  readonly exclude?: readonly string[];
+}
+
+function project(name: string, group: Group, options: Options) {
+  const passed = readPassed(record).flatMap((one) => (one.project === name ? one.file : []));
   return {
     resolve: { conditions },
     ssr: { resolve: { conditions } },
@@ -94,11 +104,12 @@ function project(name: string, group: Group, options: object) {
       // Below the test's limit, so that a failure shows the last value.
       expect: { poll: { timeout: 100_000 } },
       ...options,
+      exclude: [...(options.exclude ?? []), ...(isLinux ? [] : linuxOnly), ...passed],
     },
   };
 }
 
-function withHosts(name: string, group: Group, options: object, canRun = true) {
+function withHosts(name: string, group: Group, options: Options, canRun = true) {
   const skipping = lacking === undefined && canRun ? {} : { runner: './test/support/skipped.ts' };
   return project(name, group, { ...options, ...skipping });
 }
@@ -136,6 +147,11 @@ export default defineConfig({
       withHosts('all-contract', "contracts with the machine's programs", { include: isAll ? onDebian13 : [] }),
     ],
     sequence: { sequencer: LongestFirst },
-    reporters: ['default', new GroupTimes(Object.keys(groups)), new Skips(lacking)],
+    reporters: [
+      'default',
+      new GroupTimes(Object.keys(groups)),
+      new Skips(lacking),
+      ...(record ? [new Progress(record)] : []),
+    ],
   },
 });

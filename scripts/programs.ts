@@ -71,9 +71,11 @@ function basicTools(): readonly string[] {
 
 process.env['PATH'] = [process.env['PATH'], ...systemFolders].join(delimiter);
 const missing = wanted.filter((program) => isNeeded(program) && findProgram(program.name) === undefined);
+const packages = new Set(missing.flatMap((program) => program.package.split(' ')));
+// The newest Node.js does not start without this library.
+if (withPeers && spawnSync('dpkg', ['--status', 'libatomic1']).status === 1) packages.add('libatomic1');
 // The programs are not needed without the privileges to create containers.
-if (missing.length > 0 && missingRight() === undefined)
-  install([...new Set(missing.flatMap((program) => program.package.split(' ')))]);
+if (packages.size > 0 && missingRight() === undefined) install([...packages]);
 
 const noTraefik = withPeers ? installTraefik(say) : undefined;
 if (noTraefik !== undefined) say(`Traefik could not be installed, so it is left out: ${noTraefik}`);

@@ -44,7 +44,7 @@ async function main(): Promise<void> {
       fast: { type: 'boolean', default: false },
     },
   }).values;
-  const runtimes = [...new Set(arch)].map(fetchRuntime);
+  const runtimes = [...new Set(arch)].map((one) => fetchRuntime(one));
   const common = { bundles: await bundles(), epochS: commitTimeS() };
   const folder = installedPath('release');
   rmSync(folder, { recursive: true, force: true });

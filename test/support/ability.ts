@@ -1,14 +1,16 @@
 /** What this machine lets tests and the demo do. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { findProgram, isNeeded, notInstalled, programs } from '../../src/worker/system/programs.ts';
 
 /** The bits of Linux's capability sets, as `/proc/PID/status` shows them. */
 const capabilities = { CAP_NET_ADMIN: 12n, CAP_SYS_ADMIN: 21n };
 
+export const isLinux = process.platform === 'linux' && existsSync('/proc/self');
+
 /** The missing privilege for creating hosts with containers, if any. */
 export function missingRight(): string | undefined {
-  if (process.platform !== 'linux') return 'Linux';
+  if (!isLinux) return 'Linux';
   if (process.getuid?.() !== 0) return 'root';
   const effective = BigInt(`0x${/^CapEff:\s*(\w+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0'}`);
   const lacking = Object.entries(capabilities).flatMap(([name, bit]) => ((effective >> bit) & 1n ? [] : [name]));

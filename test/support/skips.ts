@@ -1,4 +1,5 @@
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
+import { linuxOnly } from './linux-only.ts';
 
 /** The only tests that CI may skip. `project` is vitest's, and `title` a part of the test's. */
 const allowed: readonly { readonly project: string; readonly title: string; readonly reason: string }[] = [
@@ -25,6 +26,10 @@ export class Skips implements Reporter {
 
   onTestRunEnd(modules: readonly TestModule[]): void {
     const skipped = modules.flatMap((module) => [...module.children.allTests('skipped')]);
+    if (this.#lacking === 'Linux')
+      process.stdout.write(
+        `${linuxOnly.length} files of unit tests need Linux, and are skipped: see test/support/linux-only.ts\n`,
+      );
     this.#sayWhatIsLacking(skipped);
     if (process.env['CI'] === 'true') judge(skipped);
   }
@@ -44,11 +49,16 @@ export class Skips implements Reporter {
   }
 }
 
+/** Says why CI may skip this test, if it may. */
+export function findReasonToSkip({ project, fullName }: TestCase): string | undefined {
+  return allowed.find((one) => one.project === project.name && fullName.includes(one.title))?.reason;
+}
+
 function judge(skipped: readonly TestCase[]): void {
-  for (const { project, module, fullName } of skipped) {
-    const entry = allowed.find((one) => one.project === project.name && fullName.includes(one.title));
-    const verdict = entry?.reason ?? 'NOT ALLOWED in CI: make it run, or list it in test/support/skips.ts';
-    process.stdout.write(`skipped: ${module.relativeModuleId} > ${fullName}: ${verdict}\n`);
-    if (entry === undefined) process.exitCode = 1;
+  for (const test of skipped) {
+    const reason = findReasonToSkip(test);
+    const verdict = reason ?? 'NOT ALLOWED in CI: make it run, or list it in test/support/skips.ts';
+    process.stdout.write(`skipped: ${test.module.relativeModuleId} > ${test.fullName}: ${verdict}\n`);
+    if (reason === undefined) process.exitCode = 1;
   }
 }

@@ -1,0 +1,79 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
+import { writeFiles } from '../../scripts/package/tree.ts';
+import { selections } from '../../scripts/test-selections.ts';
+import { installedPath } from '../../src/lib/installation.ts';
+import { execute } from '../e2e/hosts.ts';
+import { linuxOnly } from '../support/linux-only.ts';
+import { hashTree, readPassed } from '../support/progress.ts';
+
+const vitest = installedPath('node_modules/vitest/vitest.mjs');
+
+function makeFolder(files) {
+  const dir = realpathSync(mkdtempSync(join(tmpdir(), 'runs-')));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  writeFiles(dir, files);
+  return dir;
+}
+
+async function listFiles(args, env = {}) {
+  const list = [vitest, 'list', '--filesOnly', '--root', installedPath(''), ...args];
+  const { code, stdout, stderr } = await execute(process.execPath, list, {
+    env: { PATH: process.env['PATH'], NO_COLOR: '1', ...env },
+  });
+  expect(code, stderr).toBe(0);
+  return stdout.trim().split('\n').sort();
+}
+
+test("the workflow's parts together run all of test:ci, each file once", async () => {
+  const workflow = parse(readFileSync(installedPath('.github/workflows/ci.yml'), 'utf8'));
+  const parts = workflow.jobs.test.strategy.matrix.part;
+  expect(readFileSync(installedPath('.ci/run'), 'utf8')).toContain(`parts=(${parts.join(' ')})`);
+  const runs = parts.map((part) => selections[`ci-${part}`]);
+  const [whole, ...repeats] = selections['ci'];
+  const projects = new Set((await listFiles(whole.args)).map((line) => line.replace(/^\[(.*)\].*/, '--project=$1')));
+  expect(runs.flatMap(([first]) => first.args).sort()).toEqual([...projects].sort());
+  expect(runs.flatMap((all) => all.slice(1))).toEqual(repeats);
+});
+
+test('the files that need Linux exist', () => {
+  expect(linuxOnly.filter((file) => !existsSync(installedPath(file)))).toEqual([]);
+});
+
+test('only a file that ran whole and without an error is recorded, beside the earlier ones', async () => {
+  const dir = makeFolder({
+    'vitest.config.mjs': `import { Progress } from '${installedPath('test/support/progress.ts')}';
+      export default { test: { globals: true, reporters: [new Progress(process.env.RECORD)] } };`,
+    record: '{"file":"earlier.test.js"}\n',
+    'good.test.js': "test('a', () => {});",
+    'skips.test.js': "test('a', () => {}); test.skip('b', () => {});",
+    'fails.test.js': "test('a', () => {}); afterAll(() => expect(1).toBe(2));",
+    'unhandled.test.js': "test('a', () => { Promise.reject(new Error('x')); return new Promise(setImmediate); });",
+  });
+  const env = { PATH: process.env['PATH'], RECORD: join(dir, 'record') };
+  await execute(process.execPath, [vitest, 'run', '--root', dir], { env });
+  expect(readPassed(env.RECORD).map(({ file }) => file)).toEqual(['earlier.test.js', 'good.test.js']);
+});
+
+test('a recorded file is left out, but only of the project in which it passed', async () => {
+  const file = 'test/contract/programs.test.ts';
+  const dir = makeFolder({ record: JSON.stringify({ project: 'contract', file }) });
+  expect(await listFiles([file], { TESTS_PASSED: join(dir, 'record') })).toEqual([`[more-contract-debian13] ${file}`]);
+});
+
+test('a changed or new file makes another tree, and an ignored or staged one does not', () => {
+  const dir = makeFolder({ '.gitignore': 'dist', a: '1' });
+  execFileSync('git', ['init', '-q'], { cwd: dir, stdio: 'ignore' });
+  const hashAfter = (files) => {
+    writeFiles(dir, files);
+    return hashTree(dir);
+  };
+  const first = hashTree(dir);
+  execFileSync('git', ['add', 'a'], { cwd: dir });
+  expect(hashAfter({ 'dist/a': '1' })).toBe(first);
+  expect(new Set([first, hashAfter({ a: '2' }), hashAfter({ b: '' })]).size).toBe(3);
+});

@@ -1,0 +1,24 @@
+/** The unit tests that are left out on other systems, such as macOS. */
+export const linuxOnly: readonly string[] = [
+  // They read /proc, or start programs as the daemon does, through /proc/self/fd.
+  'packages/raft-ts/test/bench/etcd.test.ts',
+  'packages/raft-ts/test/wal/node-file-system.test.ts',
+  'src/cli/cluster/recovery.test.ts',
+  'src/lib/atomic-file.test.ts',
+  'src/worker/containerd/bulk-pipe.test.ts',
+  'src/worker/logs/logs.test.ts',
+  'src/worker/network/dns/names-part.test.ts',
+  'src/worker/storage/volumes.test.ts',
+  'src/worker/system/run.test.ts',
+  // They bind 127.0.0.2.
+  'src/node/member/membership.test.ts',
+  'src/node/recovery/recovery.test.ts',
+  'src/rpc/rpc.test.ts',
+  'src/worker/network/host/port-claims.test.ts',
+  // They need /dev/full, GNU tar or dpkg.
+  'src/api/containers/archive-check.test.ts',
+  'src/cli/install/scripts.test.ts',
+  'src/cli/volume/archives.test.ts',
+  'src/lib/tar.test.ts',
+  'test/releases/package.test.ts',
+];

@@ -1,0 +1,72 @@
+/** Lets `test:all` go on where it stopped. A record has a line for each file that has passed. */
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Reporter, TestModule, Vitest } from 'vitest/node';
+import { findReasonToSkip } from './skips.ts';
+
+interface Passed {
+  readonly project: string;
+  readonly file: string;
+  readonly seconds: number;
+}
+
+/** Hashes all files that git does not ignore, committed or not. It writes nothing into `.git`. */
+export function hashTree(root: string): string {
+  const list = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+  const hash = createHash('sha256');
+  for (const name of execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').sort()) {
+    const path = join(root, name);
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats?.isFile()) hash.update(`${name}\0${stats.mode} ${stats.size}\0`).update(readFileSync(path));
+  }
+  return hash.digest('hex').slice(0, 16);
+}
+
+export function readPassed(record: string | undefined): readonly Passed[] {
+  if (record === undefined || !existsSync(record)) return [];
+  return (readFileSync(record, 'utf8').match(/.+/g) ?? []).map((line) => JSON.parse(line));
+}
+
+/** Saves after each file, since a run may be killed. */
+export class Progress implements Reporter {
+  readonly #record: string;
+  readonly #earlier: readonly Passed[];
+  readonly #passed: TestModule[] = [];
+  #vitest: Vitest | undefined;
+
+  constructor(record: string) {
+    this.#record = record;
+    this.#earlier = readPassed(record);
+  }
+
+  onInit(vitest: Vitest): void {
+    this.#vitest = vitest;
+  }
+
+  onTestModuleEnd(module: TestModule): void {
+    const tests = [...module.children.allTests()];
+    const isWhole = tests.every((test) => test.result().state === 'passed' || findReasonToSkip(test) !== undefined);
+    if (module.state() === 'passed' && isWhole) this.#passed.push(module);
+    this.#save();
+  }
+
+  onTestRunEnd(): void {
+    this.#save();
+  }
+
+  #save(): void {
+    // An unhandled error fails the run, although vitest counts its file as passed.
+    const errors = (this.#vitest?.state.getUnhandledErrors() ?? []) as { VITEST_TEST_PATH?: string }[];
+    const clean = this.#passed.filter(({ moduleId }) => !errors.some((one) => one.VITEST_TEST_PATH === moduleId));
+    const passed = clean.map((module) => ({
+      project: module.project.name,
+      file: module.relativeModuleId,
+      seconds: Math.round(module.diagnostic().duration / 1000),
+    }));
+    const lines = [...this.#earlier, ...passed].map((one) => `${JSON.stringify(one)}\n`);
+    writeFileSync(`${this.#record}.new`, lines.join(''));
+    renameSync(`${this.#record}.new`, this.#record);
+  }
+}
