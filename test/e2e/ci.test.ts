@@ -1,11 +1,26 @@
-/** The CI job of docs/deploying.md on real containers, with a good release and a bad one. */
-import { readFile, writeFile } from 'node:fs/promises';
+/** A script deploys a good release and a bad one from a registry, and gets the output of docs/deploying.md. */
+import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
-import { blocksOf, missingLines } from '../support/markdown.ts';
+import { missingLines } from '../support/markdown.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
-import { execute, Hosts, projectDir, tscluster } from './hosts.ts';
+import { blocksIn } from './guide.ts';
+import { execute, Hosts, tscluster } from './hosts.ts';
+
+const file = `services:
+  web:
+    image: \${IMAGE:?}
+    healthcheck: { test: "wget -qO- http://127.0.0.1/", interval: 1s }
+    deploy:
+      replicas: 2
+      update_config: { order: start-first, failure_action: rollback }
+`;
+const script = `set -e
+tscluster stack diff --prune -c shop.yml shop || [ $? = 1 ]
+tscluster stack deploy --prune --detach=false --timeout 15m -c shop.yml shop
+`;
+const goodEnd = 'shop_web: verify: Service shop_web converged';
 
 test('the job passes with a good release, and fails with a bad one, whose output it shows', async () => {
   const hosts = await Hosts.up({ prefix: 'pla', network: '10.202.10', count: 1 });
@@ -23,9 +38,7 @@ test('the job passes with a good release, and fails with a bad one, whose output
   await release('bad', 'echo FATAL: DATABASE_URL is not set; exit 3');
   await formCluster(hosts, 1);
   await host.ok(beCalm);
-  const page = await readFile(join(projectDir, 'docs/deploying.md'), 'utf8');
-  const section = page.slice(page.indexOf('## In scripts and CI'));
-  const [file = '', script = '', goodEnd = '', badEnd = ''] = blocksOf(section).map(({ text }) => text);
+  const [{ text: badEnd }] = blocksIn('docs/deploying.md', 'Waiting for the result');
   await writeFile(join(hosts.dir, 'shop.yml'), file);
   const env = { PATH: `${dirname(tscluster)}:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${host.socket}` };
   const job = (IMAGE: string) => execute('sh', ['-c', `cd ${hosts.dir}\n${script}`], { env: { ...env, IMAGE } });
