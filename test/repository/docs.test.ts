@@ -8,7 +8,7 @@ import { type CommandInfo, commandTree } from '../../src/cli/command-tree.ts';
 import { translate } from '../../src/cli/habits.ts';
 import { firstSteps } from '../../src/cli/root-command.ts';
 import { findDeadLinks } from '../support/links.ts';
-import { blocksOf, commandsOf, missingLines, proseOf } from '../support/markdown.ts';
+import { blocksOf, commandsOf, missingLines, proseOf, sectionOf } from '../support/markdown.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const tree = await commandTree();
@@ -107,6 +107,18 @@ test('the first steps of the help use commands and flags that exist', () => {
   const page = `\`\`\`sh\n${firstSteps}\n\`\`\`\n`;
   expect(callsIn(page)).not.toEqual([]);
   expect(unknownWords(page)).toEqual([]);
+});
+
+test('the examples of the manual wait with one flag', () => {
+  const calls = ['README.md', ...inDocs].flatMap((name) => callsIn(read(name)));
+  expect(calls.filter((args) => args.includes('--wait'))).toEqual([]);
+});
+
+test("the README's comparison with Swarm has the benchmark's figures", () => {
+  const rows = [...sectionOf(read('README.md'), 'Beside Docker Swarm').matchAll(/\| (\d.*?) +\| (\d.*?) +\|/g)];
+  expect(rows).not.toEqual([]);
+  const shown = rows.map(([, swarm, own]) => `| ${swarm}…| ${own}`).join('\n');
+  expect(missingLines(shown, read('bench/RESULTS.md'))).toEqual([]);
 });
 
 test('the contents link to every other page', () => {
