@@ -10,3 +10,8 @@ export function copiesText({ kept }: ImageOnNode): string {
   if (kept === undefined) return '';
   return kept.holders.length === 0 ? 'lost' : `${kept.holders.length}/${kept.managers}`;
 }
+
+/** Shortens the digest in a text. It keeps `sha256:`, so that nobody takes it for a commit. */
+export function shortenDigest(text: string): string {
+  return text.replace(/(sha256:[0-9a-f]{12})[0-9a-f]+/, '$1');
+}

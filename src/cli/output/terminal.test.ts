@@ -60,6 +60,50 @@ test("a pipe, --format and a wide terminal get Docker's table, and a pipe one li
   expect([narrow.shown, wide.shown]).toEqual([stdout, stdout]);
 });
 
+test('at 80 columns a history says what runs and who made it, and a pipe keeps both digests', async () => {
+  const revisions = [3, 2, 1].map((Revision) => {
+    const Image = `notes/api:${Revision === 1 ? 'old' : 'latest'}@sha256:${`${Revision}`.repeat(64)}`;
+    const Spec = { Name: 'api', Labels: {}, Mode: { Replicated: {} }, TaskTemplate: { ContainerSpec: { Image } } };
+    return {
+      Revision,
+      Since: '2020-01-01T00:00:00Z',
+      By: 'access:ci',
+      Outcome: 'applied',
+      Commit: 'c'.repeat(40),
+      Spec,
+    };
+  });
+  const daemon = (await startDaemon()).on('GET', /history$/, () => revisions).on('GET', '/networks', () => []);
+  const screen = makeScreen(80);
+  await daemon.run(['service', 'history', 'api'], { stdout: screen });
+  expect(screen.shown).toMatchInlineSnapshot(`
+    "REVISION  SINCE        CURRENT  BY         OUTCOME  COMMIT
+    3         6 years ago  *        access:ci  applied  cccccccc
+        CHANGES: image: sha256:333333333333
+    2         6 years ago           access:ci  applied  cccccccc
+        CHANGES: image: notes/api:old -> notes/api:latest
+    1         6 years ago           access:ci  applied  cccccccc
+    (no room for IMAGE, REPLICAS: add --format table)
+    "
+  `);
+  expect((await daemon.run(['service', 'history', 'api'])).stdout).toContain(
+    'image: notes/api:latest@sha256:222222222222 -> notes/api:latest@sha256:333333333333',
+  );
+});
+
+test('at 80 columns routes keep their answers, and their certificates while one is missing', async () => {
+  const route = { URL: 'https://notes.example.com/api', Service: 'notes_api', Port: 80, TLS: 'auto', Protections: [] };
+  const counts = { RunningTasks: 2, DesiredTasks: 2, Answers: { '2xx': 310, '5xx': 1 } };
+  const Routes = [{ ...route, ...counts, Certificate: { Issuer: "Let's Encrypt", ExpiresAt: '2099-03-01' } }];
+  const daemon = (await startDaemon()).on('GET', /routes$/, () => ({ Routes, Warnings: [] }));
+  const [issued, pending] = [makeScreen(80), makeScreen(80)];
+  await daemon.run(['route', 'ls'], { stdout: issued });
+  expect(issued.shown).toMatch(/2xx=310 5xx=1\n\(no room for CERTIFICATE:/);
+  Routes.push({ ...route, ...counts, URL: 'https://www.example.com', Pending: true });
+  await daemon.run(['route', 'ls'], { stdout: pending });
+  expect(pending.shown).toMatch(/5xx=1.*pending/s);
+});
+
 test('an explanation fits, and names each command once, on its own line', async () => {
   const node = { Hostname: 'n2', Filter: 'ready', Reason: 'the node is down', Remedy: 'start its daemon' };
   const head = { ID: 't', Name: 'db.1', State: 'pending', DesiredState: 'running', Hostname: '' };

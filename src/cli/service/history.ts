@@ -1,12 +1,14 @@
 import type { Command } from 'commander';
 import type { ApiRevision } from '../../client/index.ts';
+import { shortenDigest } from '../../live/images.ts';
 import { outcomeText, shortenCommit } from '../../live/update-text.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { changeText, diffSpecs } from '../../model/spec-diff.ts';
+import { changeText, diffSpecs, type FieldChange } from '../../model/spec-diff.ts';
 import { networkNames } from '../../stack/operations.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
+import { getWidth } from '../output/screen.ts';
 import { type Column, printList } from '../output/table.ts';
 import { imageWithoutDigest } from '../output/text.ts';
 import { ago } from '../output/time.ts';
@@ -35,14 +37,24 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
   }
   const networks = networkNames(await client.networks.list());
   const current = revisions.find(({ StillRuns }) => StillRuns) ?? revisions[0];
+  const describe = format === undefined && getWidth(ctx.stdout) !== undefined ? describeBriefly : changeText;
   const rows = revisions.map((revision, at): Row => {
     const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
-    return { ...revision, isCurrent: revision === current, changes: changes.map(changeText) };
+    return { ...revision, isCurrent: revision === current, changes: changes.map(describe) };
   });
   // Programs read the formats, so one that does not name the commit gives what it always gave.
   const hasCommit = format === undefined ? rows.some(({ Commit }) => Commit !== undefined) : format.includes('Commit');
   const shown = columns(ctx.clock.now()).filter(({ field }) => hasCommit || field !== 'Commit');
-  printList(ctx, shown, rows, { format, spare: ['REPLICAS', 'CURRENT', 'IMAGE', 'BY'] });
+  printList(ctx, shown, rows, { format, spare: ['REPLICAS', 'IMAGE'] });
+}
+
+/** Names an image by its new digest if its name stays, and otherwise by its names alone. */
+function describeBriefly(change: FieldChange): string {
+  const { Field, Old = '', New = '' } = change;
+  if (Field !== 'image') return changeText(change);
+  const [oldName, newName] = [imageWithoutDigest(Old), imageWithoutDigest(New)];
+  if (oldName !== newName) return `image: ${oldName} -> ${newName}`;
+  return `image: ${shortenDigest(New).replace(/.*@/, '')}`;
 }
 
 function columns(now: number): readonly Column<Row>[] {
