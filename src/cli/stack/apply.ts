@@ -3,6 +3,7 @@
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
+import { capitalize } from '../../lib/text.ts';
 import { sameService } from '../../model/equal.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
 import { type DeployStep, removedNamesMax, type SecretChange } from '../../model/service.ts';
@@ -166,13 +167,17 @@ const verbs = {
   unchanged: ['Updating', 'update'],
 } as const;
 
-/** Docker's line. Scripts read the services of a stack from it, so an unchanged one has it too. */
+/** Prints Docker's line. Scripts list services by it, so in a pipe an unchanged one has it too. */
 function announce(ctx: Context, one: Operation, entry: Entry | undefined): void {
+  const width = getWidth(ctx.stdout);
+  if (one.action === 'unchanged' && width !== undefined) {
+    const text = entry === undefined ? `${one.kind} ${one.name}: unchanged\n` : entryText(entry, width);
+    ctx.stdout.write(capitalize(text.trimStart()));
+    return;
+  }
   const [doing] = verbs[one.action];
   const id = one.kind === 'service' && doing === 'Updating' ? ` (id: ${one.existing?.ID})` : '';
-  ctx.stdout.write(
-    `${doing} ${one.kind} ${one.name}${id}\n${entry === undefined ? '' : detailText(entry, getWidth(ctx.stdout))}`,
-  );
+  ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n${entry === undefined ? '' : detailText(entry, width)}`);
 }
 
 /** Announces an operation, and names it in an error. */

@@ -77,6 +77,19 @@ test.each(['secret', 'config'])('%s create suggests update for a name that is ta
   expect([code, stderr]).toEqual([1, expect.stringMatching(`already exists\n.*\n  tscluster ${noun} update key -\n$`)]);
 });
 
+test('a terminal is not told that an unchanged service is being updated', async () => {
+  const { deploy } = await cluster();
+  await deploy(both('x:1'));
+  let shown = '';
+  await deploy(both('x:1', { user: 'www' }), {
+    stdout: { isTTY: true, columns: 80, write: (text) => (shown += text) },
+  });
+  expect(shown.match(/^\S+ (service )?app_.*/gm)).toEqual([
+    expect.stringContaining('Updating service app_a'),
+    'Service app_b: unchanged',
+  ]);
+});
+
 describe('stack diff', () => {
   test('exits 1 for changes, 0 for none and 2 for errors, and an unchanged deploy writes nothing', async () => {
     const { diff, deploy, run, stored, api } = await cluster();
