@@ -23,6 +23,7 @@ import { hostnameOf, taskName } from '../../tasks/name.ts';
 import { askNodes } from '../ask-nodes.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { param, timeParam } from '../query.ts';
+import { explainFailure } from './reason.ts';
 
 /** How long a proxy may take besides reading its files. */
 const answerMs = 3_000;
@@ -118,6 +119,6 @@ function converted(view: ClusterView, node: Node, request: LoggedRequest): ApiLo
     Status: request.status,
     DurationMs: request.durationMs,
     Task: task === undefined ? request.taskId : taskName(task),
-    Reason: request.reason,
+    Reason: explainFailure(request, task),
   });
 }
