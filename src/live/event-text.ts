@@ -3,6 +3,7 @@
 import { capitalize } from '../lib/text.ts';
 import type { ApiEvent } from '../model/messages/api-types.ts';
 import { type Level, type Status } from './health.ts';
+import { shortenDigest } from './images.ts';
 
 type Attributes = Readonly<Record<string, string>>;
 
@@ -20,9 +21,12 @@ const levels: Readonly<Record<string, Level>> = {
   down: 'critical',
 };
 
+const bookkeepers = ['allocator', 'orchestrator', 'scheduler', 'leader'];
+
 export function describeEvent(event: ApiEvent): Status {
   const { Type, Action = '', Actor: { Attributes = {} } = {} } = event;
-  const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? Attributes['run'] ?? ''] ?? 'idle';
+  const state = Attributes['state.new'] ?? Attributes['updatestate.new'] ?? Attributes['run'] ?? Attributes['backup'];
+  const level = levels[state ?? ''] ?? 'idle';
   if (Type === 'certificate' && Action !== 'remove') {
     const { message = '', err, expiring } = Attributes;
     return { level: (err ?? expiring) === undefined ? 'ok' : 'warning', text: err ?? capitalize(message) };
@@ -38,11 +42,9 @@ function changesIn({ Type, Actor: { Attributes = {} } = {} }: ApiEvent): readonl
 
 /** The managers wrote something into an object that its event does not name. */
 export function isBookkeeping(event: ApiEvent): boolean {
-  return (
-    ['allocator', 'orchestrator'].includes(event.Actor?.Attributes?.['by'] ?? '') &&
-    event.Action === 'update' &&
-    changesIn(event).length === 0
-  );
+  const { by = '', bookkeeping } = event.Actor?.Attributes ?? {};
+  if (bookkeeping !== undefined) return true;
+  return bookkeepers.includes(by) && event.Action === 'update' && changesIn(event).length === 0;
 }
 
 function actionText(action: string, { exitCode, path, port }: Attributes): string {
@@ -66,9 +68,10 @@ function taskChanges({ 'state.new': state, 'desired.new': desired, err }: Attrib
 }
 
 function changes(attributes: Attributes) {
-  const value = (key: string) => attributes[key]?.replace(/@sha256:(.{7}).*/, '@$1') ?? 'none';
+  const value = (key: string) => shortenDigest(attributes[key] ?? 'none');
+  const { rebalanced, message = rebalanced && `rebalancing: ${rebalanced} moved` } = attributes;
   const changed = ['image', 'replicas', 'state', 'availability', 'role', 'labels'].filter(
     (key) => `${key}.new` in attributes,
   );
-  return [...changed.map((key) => `${key} ${value(`${key}.old`)} → ${value(`${key}.new`)}`), attributes['message']];
+  return [...changed.map((key) => `${key} ${value(`${key}.old`)} → ${value(`${key}.new`)}`), message];
 }

@@ -4,7 +4,6 @@ import { unreachable } from '../../lib/assert.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { ClusterEvent } from '../../model/messages/event.ts';
 import type { Network, Node, Service, Task } from '../../model/objects.ts';
-import { moveText } from '../../model/rebalancing.ts';
 import { lapseText, runText, type ScheduleStatus } from '../../model/runs.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
@@ -12,6 +11,7 @@ import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
 import { displayName, ownerAttributes } from '../../tasks/name.ts';
 import { toMoveDocument } from '../../volumes/moves.ts';
 import type { CommitEvent } from '../store/port.ts';
+import { describeClusterChange } from './cluster.ts';
 
 type Attributes = Record<string, string>;
 
@@ -81,7 +81,7 @@ function changeAttributes(change: Change, view: ClusterView): Attributes | undef
     case 'certificate':
       return certificateAttributes(change);
     case 'cluster':
-      return clusterAttributes(change);
+      return describeClusterChange(change);
     case 'access':
     case 'volume':
     case 'secret':
@@ -110,15 +110,6 @@ function certificateAttributes({ before, after }: TableEvent<'certificate'>): At
   if (unreached !== undefined) attributes['err'] = unreached;
   if (error !== undefined && error !== before?.error) attributes['err'] = error;
   return Object.keys(attributes).length === 0 ? undefined : attributes;
-}
-
-function clusterAttributes({ before, after }: TableEvent<'cluster'>): Attributes {
-  const [old, run] = [before?.rebalancing, after?.rebalancing];
-  if (run === undefined || (run.Number === old?.Number && run.TaskID === old.TaskID && run.Err === old.Err)) return {};
-  const attributes: Attributes = { rebalanced: `${run.Done}/${run.Moves.length}` };
-  const move = run.TaskID === undefined ? undefined : run.Moves[run.Done];
-  reason(attributes, move === undefined ? (run.Err ?? '') : `moving ${moveText(move)}`);
-  return attributes;
 }
 
 /** Networks never change. Only the allocator updates them. */
