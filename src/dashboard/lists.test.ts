@@ -35,3 +35,26 @@ test.each([
   const list = async () => ({ Volumes: [{ Name: 'data', Status: { Nodes: [copy] } }] });
   expect((await lists.volumes({ volumes: { list } }, { now: 0, measure: false })).rows).toMatchObject([{ canRestore }]);
 });
+
+test('a secret that a setting names is in use, and a config of that name is not', async () => {
+  const files = { list: async () => ['offsite', 'chat', 'spare'].map((Name) => ({ ID: Name, Spec: { Name } })) };
+  const Labels = { 'tscluster.backup-to': 'offsite', 'tscluster.notify': 'chat' };
+  const info = async () => ({ Swarm: { Cluster: { Spec: { Labels } } } });
+  const client = { secrets: files, configs: files, services: { list: async () => [] }, info };
+  const listUsers = async (kind) => (await lists[kind](client)).rows.map(({ cells }) => cells['Used by']);
+  const nobody = { text: '', services: [] };
+  expect(await listUsers('secrets')).toEqual(['backups (--backup-to)', 'notifications (--notify)', nobody]);
+  expect(await listUsers('configs')).toEqual([nobody, nobody, nobody]);
+});
+
+test('an image has its version and its age', async () => {
+  const image = {
+    name: 'docker.io/library/app:1',
+    digest: `sha256:${'a'.repeat(64)}`,
+    storedAt: 5_000,
+    sizeBytes: 1,
+    neededBy: [],
+  };
+  const { rows } = await lists.images({ images: { list: async () => ({ images: [image], warnings: [] }) } });
+  expect(rows).toMatchObject([{ cells: { Version: 'sha256:aaaaaaaaaaaa', Stored: { at: 5_000 } } }]);
+});

@@ -2,12 +2,15 @@
 import type { ApiService, Client } from '../client/index.ts';
 import { humanSize } from '../lib/text.ts';
 import type { Status } from '../live/health.ts';
-import { copiesText, originText } from '../live/images.ts';
+import { copiesText, originText, shortenDigest } from '../live/images.ts';
 import { answersText, certificateText, describeAccess, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
 import { shortenCommit } from '../live/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
+import { backupSettings } from '../model/backup-settings.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
+import { notifySettings } from '../model/notify.ts';
+import { routeSettings } from '../model/route-settings.ts';
 import { routesOf } from '../model/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
@@ -70,6 +73,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       const cells = {
         Version: describeVersion(digest, image.kept?.commit),
         Node: image.hostname,
+        Stored: age(new Date(image.storedAt).toJSON()),
         Size: { text: humanSize(image.sizeBytes), order: image.sizeBytes },
         Origin: originText(image),
         Copies: copiesText(image),
@@ -93,16 +97,25 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
 
 /** Tells the images of one name apart. Each form says what it is, since both are hexadecimal. */
 function describeVersion(digest: string, commit: string | undefined): string {
-  return commit === undefined ? digest.replace(/(:\w{12})\w+/, '$1') : `commit ${shortenCommit(commit)}`;
+  return commit === undefined ? shortenDigest(digest) : `commit ${shortenCommit(commit)}`;
 }
 
 function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {
   return NodeDown === true || Claim?.State === 'missing';
 }
 
+/** The settings of the cluster that name a secret, by their purpose. */
+const secretSettings = Object.entries({
+  'backups (--backup-to)': backupSettings.backupTo,
+  'notifications (--notify)': notifySettings.notify,
+  'the ping (--notify-ping)': notifySettings.notifyPing,
+  'certificates (--acme-eab)': routeSettings.acmeEab,
+});
+
 /** Never their content. */
 async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listing> {
   const [all, services] = await Promise.all([client[kind].list(), client.services.list()]);
+  const labels = kind === 'secrets' ? (await client.info()).Swarm.Cluster?.Spec?.Labels : undefined;
   const rows = all.map(({ ID, Spec: { Name }, CreatedAt, UpdatedAt }) => {
     const users = usersOf(services, (spec) => {
       const { Secrets, Configs } = spec.TaskTemplate.ContainerSpec;
@@ -112,7 +125,9 @@ async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listi
         routesOf(spec).some(({ auth, certificate }) => [auth, certificate].includes(Name))
       );
     });
-    return { id: ID, name: Name, cells: { 'Used by': users, Updated: age(UpdatedAt), Created: age(CreatedAt) } };
+    const purposes = secretSettings.flatMap(([purpose, { read }]) => (read(labels) === Name ? purpose : []));
+    const usedBy = purposes.length === 0 ? users : [...purposes, users.text].filter(Boolean).join(', ');
+    return { id: ID, name: Name, cells: { 'Used by': usedBy, Updated: age(UpdatedAt), Created: age(CreatedAt) } };
   });
   return { rows, notes: [] };
 }

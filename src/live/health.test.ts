@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nodeStatus, taskStatus } from './health.ts';
+import { countStackTasks, nodeStatus, taskStatus } from './health.ts';
 
 test.each([
   ['n1', 'Draining'],
@@ -18,4 +18,15 @@ test.each([
   const newer = { ...task, slot, nodeId: 'n2', state: newerState, createdAt: 2 };
   const state = { nodes: new Map([['n1', { state: 'down' }]]), tasks: new Map(Object.entries({ task, newer })) };
   expect(taskStatus(task, state).text).toBe(text);
+});
+
+test.each([
+  ['has completed', { done: 1 }, 6],
+  ['was taken back', { isSetAside: true }, 6],
+  ['is stopped', { done: 1, desired: 0 }, 6],
+  ['has failed', {}, 7],
+])('a stack counts its tasks when its migration %s', (_, change, desired) => {
+  const web = { mode: 'replicated', running: 6, desired: 6, done: 6 };
+  const migration = { mode: 'replicated', running: 0, desired: 1, done: 0, ...change };
+  expect(countStackTasks([web, migration])).toEqual({ running: 6, desired });
 });

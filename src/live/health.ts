@@ -55,6 +55,18 @@ export function replicasText({ mode, running, desired, done, schedule }: Service
   return `${mode === 'job' && !schedule ? done : running}/${desired}`;
 }
 
+/** Counts the tasks of a stack. Jobs, and slots that have completed for good, need not run. */
+export function countStackTasks(services: readonly ServiceRow[]): Pick<ServiceRow, 'running' | 'desired'> {
+  const total = { running: 0, desired: 0 };
+  for (const { mode, isSetAside, running, desired, done } of services) {
+    if (mode === 'job' || isSetAside) continue;
+    const completed = Math.max(0, done - running);
+    total.running += running;
+    total.desired += Math.max(0, desired - completed);
+  }
+  return total;
+}
+
 /** `tasks`: those of the node. `problems`: those of the cluster. */
 export function nodeStatus(
   { id, state, availability, manager }: NodeRow,

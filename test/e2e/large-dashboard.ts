@@ -129,7 +129,7 @@ export async function largeDashboard() {
   /** Runs a task in place of one on the node that `sicken` takes down. */
   const replace = () =>
     source.put('task', { ...task(98), ID: 'next', NodeID: 'n1', CreatedAt: '2099-01-01T00:00:00Z' });
-  return { dashboard, fail, replace, sicken, backups };
+  return { dashboard, fail, replace, sicken, backups, usage };
 }
 
 /**

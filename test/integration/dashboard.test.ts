@@ -139,6 +139,13 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     });
   });
 
+  test("a stack's page names the command that undoes a deploy", async () => {
+    await visit(page, 'shop');
+    await sees(region(page, 'Undo the last deploy'), 'tscluster stack rollback shop');
+    await screenshot(page, 'stack');
+    await visit(page, 'shop_web');
+  });
+
   test('the logs of a service name their tasks and can be filtered', async () => {
     await click(page, 'link', 'Logs');
     await sees(page.getByRole('log'), 'shop_web.10 GET /cart 200');
@@ -271,6 +278,12 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await page.keyboard.press('5');
     await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), /socket.*@n1/);
     expect(await page.getByText('allocator').count()).toBe(0);
+    expect(
+      await page
+        .getByRole('listitem')
+        .filter({ hasText: /cluster\s*Updated/ })
+        .count(),
+    ).toBe(0);
     await screenshot(page, 'activity');
   });
 
@@ -526,6 +539,30 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(wide, 'button', 'Search');
     await wide.getByRole('dialog').getByRole('combobox').fill('8080');
     await sees(wide.getByRole('dialog').getByRole('option'), 'app7');
+    await wide.close();
+  });
+
+  test('a graph has room for its longest labels', async () => {
+    const large = await largeDashboard();
+    onTestFinished(() => large.dashboard.close());
+    large.usage.history = [
+      { at: Date.now(), cpus: 100, memoryBytes: 2 ** 29, receivedBytesPerS: 2e8, sentBytesPerS: 0 },
+    ];
+    const wide = await newPage(browser, errors);
+    await wide.addInitScript(`{
+      const { fillText } = CanvasRenderingContext2D.prototype;
+      window.leftEdges = [];
+      CanvasRenderingContext2D.prototype.fillText = function (text, x, y) {
+        if (this.textAlign === 'right') leftEdges.push(x - this.measureText(text).width);
+        fillText.call(this, text, x, y);
+      };
+    }`);
+    await wide.goto(large.dashboard.newLink());
+    await drawn(wide, '.node-card');
+    await wide.evaluate(`location.hash = '#/nodes/n1'`);
+    await expect.poll(() => wide.evaluate('leftEdges.length')).toBeGreaterThanOrEqual(9);
+    expect(await wide.evaluate('Math.min(...leftEdges)')).toBeGreaterThanOrEqual(0);
+    await screenshot(wide, 'graphs');
     await wide.close();
   });
 

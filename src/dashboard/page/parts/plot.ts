@@ -12,10 +12,13 @@ interface Line {
   readonly onPoint: (index: number | undefined) => void;
 }
 
+const labelGap = 5;
+
 export function plot(element: HTMLElement, { points, floor, text, onPoint }: Line): Cancel {
   const values = points.map(({ value }) => value);
   const end = points.at(-1)?.at ?? 0;
   const top = floor * 2 ** Math.ceil(Math.log2(Math.max(floor, ...values) / floor));
+  const splits = [0, top / 2, top];
   const size = () => ({ width: element.clientWidth, height: element.clientHeight });
   const axis = { stroke: '#80848f', font: `10px ${getComputedStyle(element).fontFamily}`, ticks: { show: false } };
   const options: uPlot.Options = {
@@ -36,10 +39,11 @@ export function plot(element: HTMLElement, { points, floor, text, onPoint }: Lin
       },
       {
         ...axis,
-        size: 54,
+        size: measureWidest(splits.map(text), axis.font) + 2 * labelGap,
+        gap: labelGap,
         grid: { stroke: '#80848f26', width: 1 },
-        splits: [0, top / 2, top],
-        values: (_, splits) => splits.map(text),
+        splits,
+        values: () => splits.map(text),
       },
     ],
     series: [{}, { stroke: '#6e79e0', fill: '#6e79e022', width: 1.5, points: { show: points.length === 1 } }],
@@ -52,4 +56,11 @@ export function plot(element: HTMLElement, { points, floor, text, onPoint }: Lin
     observer.disconnect();
     chart.destroy();
   };
+}
+
+function measureWidest(labels: readonly string[], font: string): number {
+  const context = document.createElement('canvas').getContext('2d');
+  if (context === null) return 0;
+  context.font = font;
+  return Math.ceil(Math.max(...labels.map((label) => context.measureText(label).width)));
 }

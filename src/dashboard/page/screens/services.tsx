@@ -1,14 +1,22 @@
 /** Lists of services: all of them, and by stack. */
 
 import { groupBy } from '../../../lib/group-by.ts';
-import { replicasText, type Status, serviceStatus, severity, troubleFirst } from '../../../live/health.ts';
+import {
+  countStackTasks,
+  replicasText,
+  type Status,
+  serviceStatus,
+  severity,
+  troubleFirst,
+} from '../../../live/health.ts';
 import { scheduleText } from '../../../live/schedule.ts';
 import { sortedByName } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow } from '../../../live/state.ts';
 import { clock } from '../clock.ts';
-import { useUsage } from '../hooks.ts';
+import { useAbout, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Header } from '../parts/basics.tsx';
+import { Header, Section } from '../parts/basics.tsx';
+import { Command } from '../parts/commands.tsx';
 import { List, nameCell, Table } from '../parts/table.tsx';
 import { usageColumns } from '../parts/tasks.tsx';
 
@@ -31,7 +39,10 @@ export function StacksScreen({ state }: { state: ClusterState }) {
       columns={{
         Stack: (stack) => nameCell('stack', stack),
         Status: ({ services }) => stackStatus(services),
-        Tasks: ({ services }) => `${sum(services, 'running')}/${sum(services, 'desired')}`,
+        Tasks: ({ services }) => {
+          const { running, desired } = countStackTasks(services);
+          return `${running}/${desired}`;
+        },
         Services: ({ name, services }) =>
           sortedByName(services)
             .map((one) => one.name.replace(`${name}_`, ''))
@@ -43,6 +54,9 @@ export function StacksScreen({ state }: { state: ClusterState }) {
 
 export function StackScreen({ state, name }: { state: ClusterState; name: string }) {
   const services = [...state.services.values()].filter(({ stack }) => stack === name);
+  // The name comes from a label, which may hold anything, and the command is pasted into a shell.
+  const showsRollback =
+    useAbout()?.canChange && /^\w[\w.-]*$/.test(name) && services.some(({ canRollBack }) => canRollBack);
   return (
     <>
       <Header title={name} parent={<a href="#/stacks">Stacks</a>} status={stackStatus(services)}>
@@ -50,6 +64,11 @@ export function StackScreen({ state, name }: { state: ClusterState; name: string
         {services.some(({ stopped }) => !stopped) && <Action kind="stop-stack" target={{ id: name, name }} />}
       </Header>
       <Table {...useServiceTable(services)} />
+      {showsRollback && (
+        <Section title="Undo the last deploy" note="In your terminal">
+          <Command run={`tscluster stack rollback ${name}`} />
+        </Section>
+      )}
     </>
   );
 }
@@ -72,13 +91,10 @@ function useServiceTable(services: readonly ServiceRow[]): Parameters<typeof Tab
   };
 }
 
-function sum(services: readonly ServiceRow[], key: 'running' | 'desired'): number {
-  return services.reduce((total, service) => total + (service.mode === 'job' ? 0 : service[key]), 0);
-}
-
 function stackStatus(services: readonly ServiceRow[]): Status {
   const [worst] = services.map(serviceStatus).sort((a, b) => severity[b.level] - severity[a.level]);
-  if (worst?.level === 'critical' && sum(services, 'running') > 0) return { level: 'critical', text: 'Partly down' };
+  if (worst?.level === 'critical' && countStackTasks(services).running > 0)
+    return { level: 'critical', text: 'Partly down' };
   if (worst?.level === 'ok' && services.some(({ stopped }) => stopped))
     return { level: 'idle', text: 'Partly stopped' };
   if (worst?.level === 'ok') return { level: 'ok', text: 'Running' };
