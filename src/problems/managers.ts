@@ -51,14 +51,15 @@ function unreachableManager(one: Examined, facts: ClusterFacts): Found {
   // A host that has just lost power looks the same, until its node counts as down.
   const summary = `manager ${one.name} cannot be reached by the other managers at ${addr}`;
   const open = 'if its host and daemon run, open that TCP port';
-  const remedy = replacement(one, facts);
+  const [demotion, successor] = [adviseDemotion(one, facts), adviseSuccessor(one, facts)];
+  const remedy = [...demotion, ...successor];
+  const demote = 'or demote it first, as it counts towards the quorum';
   const ways = [
     makeWay(open),
-    { text: 'or add another manager', steps: remedy.slice(0, -1) },
-    { text: 'wait until this shows it as Reachable', steps: on(facts.manager, 'tscluster node ls') },
-    { text: 'then demote the old one', steps: remedy.slice(-1) },
+    { text: demote, steps: demotion },
+    { text: 'then add another manager', steps: successor },
   ];
-  const text = `${summary}: ${open}, or ${replaceIt}`;
+  const text = `${summary}: ${open}, ${demote}, and then add another manager`;
   return { code: 'manager-unreachable', check: 'quorum', text, remedy, outline: { summary, ways } };
 }
 
@@ -110,14 +111,23 @@ function candidatesOf({ nodes, members }: ClusterFacts) {
 export const replaceIt =
   'add another manager, and demote this one once "tscluster node ls" shows that one as Reachable';
 
-/** A successor comes first: the only manager cannot be demoted, and three must not become two. */
+/**
+ * Replaces a manager that still votes. Its successor comes first: the only manager cannot be
+ * demoted, and three must not become two.
+ */
 export function replacement(one: Examined, facts: ClusterFacts): Finding['remedy'] {
+  return [...adviseSuccessor(one, facts), ...adviseDemotion(one, facts)];
+}
+
+function adviseSuccessor(one: Examined, facts: ClusterFacts): Finding['remedy'] {
   const { unfit, spares } = candidatesOf(facts);
   const spare = spares[unfit.indexOf(one)];
   const leader = facts.members.find((member) => member.leader);
-  const successor =
-    spare === undefined
-      ? on('NEW_HOST', `tscluster join --token MANAGER_TOKEN ${leader?.addr}`)
-      : on(facts.manager, `tscluster node promote ${nodeReference(facts.view, spare.node)}`);
-  return [...successor, ...on(facts.manager, `tscluster node demote ${nodeReference(facts.view, one.node)}`)];
+  return spare === undefined
+    ? on('NEW_HOST', `tscluster join --token MANAGER_TOKEN ${leader?.addr}`)
+    : on(facts.manager, `tscluster node promote ${nodeReference(facts.view, spare.node)}`);
+}
+
+function adviseDemotion({ node }: Examined, { manager, view }: ClusterFacts): Finding['remedy'] {
+  return on(manager, `tscluster node demote ${nodeReference(view, node)}`);
 }

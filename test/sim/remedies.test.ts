@@ -88,9 +88,11 @@ const ofManagers: Record<string, Row> = {
       const cut = (one) => (one.nodeId === 'm3' ? { ...one, reachability: 'unreachable' } : one);
       scene.amend = (facts) => ({ ...facts, members: facts.members.map(cut) });
     },
-    prints: 'm1# tscluster node promote a1',
-    outside: 'a port has to be opened, or a worker to start a manager, which simulated ones cannot',
-    next: forget,
+    prints: 'm1# tscluster node demote m3',
+    async next(scene) {
+      await scene.waitFor('m3 has left', () => scene.found('two-managers'));
+      scene.world.managers[2].kill();
+    },
   },
   'two-managers': {
     async provoke(scene) {

@@ -82,7 +82,7 @@ test('a manager that is down is reported once, as is one that only the managers 
   ];
   expect(told(nodes, { members })).toEqual([
     ['nodes', 'b', 'systemctl start tscluster'],
-    ['quorum', 'c', join, 'tscluster node demote id-c'],
+    ['quorum', 'c', 'tscluster node demote id-c', join],
   ]);
 });
 
