@@ -16,7 +16,6 @@ import { clock } from '../clock.ts';
 import { useAbout, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
 import { Header, Section } from '../parts/basics.tsx';
-import { Command } from '../parts/commands.tsx';
 import { List, nameCell, Table } from '../parts/table.tsx';
 import { usageColumns } from '../parts/tasks.tsx';
 
@@ -66,7 +65,9 @@ export function StackScreen({ state, name }: { state: ClusterState; name: string
       <Table {...useServiceTable(services)} />
       {showsRollback && (
         <Section title="Undo the last deploy" note="In your terminal">
-          <Command run={`tscluster stack rollback ${name}`} />
+          <div class="command">
+            <code>tscluster stack rollback {name}</code>
+          </div>
         </Section>
       )}
     </>
