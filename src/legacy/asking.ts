@@ -31,12 +31,12 @@ import { delegate } from './messages.ts';
 const sessionWindow = 16;
 const managersWindow = 8;
 
-function isReleased(node: Node | undefined): boolean {
+function lacksStreams(node: Node | undefined): boolean {
   return node?.description !== undefined && node.description.streams !== true && node.status.state !== 'down';
 }
 
 export function logsPassLeader(view: ClusterView): boolean {
-  return [...view.list('node')].some(isReleased);
+  return [...view.list('node')].some(lacksStreams);
 }
 
 type Session = Duplex<ManagerMessage, AgentMessage>;
@@ -96,7 +96,7 @@ export class ReleasedAgents {
   openLogs(nodeId: string): LogChannel | undefined {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) {
-      if (this.#leads() || !isReleased(this.#view.get('node', nodeId))) return undefined;
+      if (this.#leads() || !lacksStreams(this.#view.get('node', nodeId))) return undefined;
       const why = `only the leader can read from node ${nodeId} until that is upgraded`;
       throw new ClusterError('unimplemented', `log stream closed: ${why}. Ask again`);
     }

@@ -42,48 +42,48 @@ const moments = [
 ];
 const grid = moments
   .slice(0, 3)
-  .flatMap((saved) =>
+  .flatMap((savedAt) =>
     moments
-      .filter((lost) => /marked|done/.test(lost))
-      .flatMap((lost) =>
-        (lost.endsWith('2') ? ['a1', 'a3'] : ['a1']).flatMap((second) =>
-          [...new Set(['a1', 'a2', second])].flatMap((host) =>
-            ['dead', 'late'].map((fate) => [saved, lost, second, host, fate]),
+      .filter((lostAt) => /marked|done/.test(lostAt))
+      .flatMap((lostAt) =>
+        (lostAt.endsWith('2') ? ['a1', 'a3'] : ['a1']).flatMap((secondTarget) =>
+          [...new Set(['a1', 'a2', secondTarget])].flatMap((failedHost) =>
+            [false, true].map((returns) => ({ savedAt, lostAt, secondTarget, failedHost, returns })),
           ),
         ),
       ),
   );
 const samples = [
-  ['before', 'marked 2', 'a3', 'a3', 'dead'],
-  ['before', 'marked 2', 'a1', 'a1', 'dead'],
-  ['copying 1', 'unmarked 1', 'a1', 'a1', 'dead'],
-  ['copying 1', 'marked 2', 'a3', 'a1', 'dead'],
-  ['marked 1', 'done 2', 'a3', 'a3', 'late'],
+  { savedAt: 'before', lostAt: 'marked 2', secondTarget: 'a3', failedHost: 'a3', returns: false },
+  { savedAt: 'before', lostAt: 'marked 2', secondTarget: 'a1', failedHost: 'a1', returns: false },
+  { savedAt: 'copying 1', lostAt: 'unmarked 1', secondTarget: 'a1', failedHost: 'a1', returns: false },
+  { savedAt: 'copying 1', lostAt: 'marked 2', secondTarget: 'a3', failedHost: 'a1', returns: false },
+  { savedAt: 'marked 1', lostAt: 'done 2', secondTarget: 'a3', failedHost: 'a3', returns: true },
 ];
 
 test.each(isAll ? grid : samples)(
-  'managers saved at "%s" and lost at "%s" of moves to a2 and %s keep the last write, with %s %s',
-  async (saved, lost, second, name, fate) => {
+  'managers saved at $savedAt and lost at $lostAt of moves to a2 and $secondTarget keep the last write, if $failedHost fails (returns: $returns)',
+  async ({ savedAt, lostAt, secondTarget, failedHost, returns }) => {
     const run = await withDb();
     const { world } = run;
     let restore;
-    for (const moment of moments.slice(0, moments.indexOf(lost) + 1)) {
-      const [from, to] = moment.endsWith('1') ? ['a1', 'a2'] : ['a2', second];
+    for (const moment of moments.slice(0, moments.indexOf(lostAt) + 1)) {
+      const [from, to] = moment.endsWith('1') ? ['a1', 'a2'] : ['a2', secondTarget];
       if (moment.startsWith('copying')) await run.move(to);
       if (moment.startsWith('marked')) await passUntilMark(run, from, 'old');
       if (moment.startsWith('unmarked')) await passUntilMark(run, to, undefined);
       if (moment.startsWith('done')) await run.until('it runs', () => run.at() === to).then(() => world.pass(500));
-      if (moment === saved) restore = await run.backUp();
+      if (moment === savedAt) restore = await run.backUp();
     }
-    const host = run.host(name);
-    const [from, to] = lost.endsWith('1') ? ['a1', 'a2'] : ['a2', second];
-    const isOnly = lost.startsWith('marked') ? name === from : lost.startsWith('done') && name === to;
+    const host = run.host(failedHost);
+    const [from, to] = lostAt.endsWith('1') ? ['a1', 'a2'] : ['a2', secondTarget];
+    const isOnly = lostAt.startsWith('marked') ? failedHost === from : lostAt.startsWith('done') && failedHost === to;
     host.powerOff();
     await restore();
     await world.pass(36_000);
     if (isOnly) expect(run.at()).toBeUndefined();
     else expect(run.waits()).not.toContain('--without-data');
-    if (fate === 'late') {
+    if (returns) {
       host.start();
       await run.until('it runs', () => run.at());
     } else if (!isOnly) await followAdvice(run);

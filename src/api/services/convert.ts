@@ -59,7 +59,7 @@ export function convertServiceSpec(spec: ServiceSpec) {
   };
 }
 
-/** Clients rely on these fields. */
+/** Converts a task spec for the API, with the fields that clients expect. */
 export function convertTaskSpec(spec: TaskSpec) {
   return {
     ...spec,

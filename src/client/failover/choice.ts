@@ -1,7 +1,7 @@
 /** Decides which of several addresses a client uses. design/client.md has the reasons. */
 
 /** What is known of one address. */
-export interface Standing {
+export interface AddressStatus {
   readonly state:
     | 'unasked'
     | 'silent'
@@ -20,7 +20,7 @@ export interface Standing {
 }
 
 export interface Situation {
-  readonly standings: readonly Standing[];
+  readonly statuses: readonly AddressStatus[];
   /** The address that the client uses. Undefined: it has not used any yet. */
   readonly current: number | undefined;
   /** The cluster that the client has used. */
@@ -38,17 +38,17 @@ const patience = { first: { askMs: 1_000, leaveMs: 1_500 }, current: { askMs: 2_
 /** How long a good answer waits for further ones, which may show a second cluster. */
 const comparisonMs = { preferred: 200, other: 500 };
 /** How long a poor answer waits for a good one, at least. */
-const hopeMs = 3_000;
+const waitForQuorumMs = 3_000;
 const silenceLimitMs = 30_000;
 
 export function chooseStep(situation: Situation): Step {
-  const { standings, current, elapsedMs } = situation;
-  const find = (wanted: Standing['state']) => standings.findIndex(({ state }) => state === wanted);
+  const { statuses, current, elapsedMs } = situation;
+  const find = (wanted: AddressStatus['state']) => statuses.findIndex(({ state }) => state === wanted);
   if (find('with-user') >= 0) return { action: 'wait' };
   if (countClusters(situation) > 1) return { action: 'refuse-clusters' };
 
   const preferred = current ?? 0;
-  const state = standings[preferred]?.state;
+  const state = statuses[preferred]?.state;
   const { askMs, leaveMs } = current === undefined ? patience.first : patience.current;
   if (state === 'ready') return useAfter(situation, preferred, comparisonMs.preferred);
   if (state === 'needs-user') return { action: 'prompt', index: preferred };
@@ -58,20 +58,22 @@ export function chooseStep(situation: Situation): Step {
   if (find('ready') >= 0) return useAfter(situation, find('ready'), comparisonMs.other);
   if (find('needs-user') >= 0) return { action: 'prompt', index: find('needs-user') };
 
-  const poor = find('rehearsal') === 0 ? 0 : [find('no-quorum'), find('no-manager')].find((index) => index >= 0);
+  const indexWithoutQuorum =
+    find('rehearsal') === 0 ? 0 : [find('no-quorum'), find('no-manager')].find((index) => index >= 0);
   // Where one login is slow, the others are too.
-  if (poor !== undefined) return useAfter(situation, poor, hopeMs + (standings[poor]?.answeredMs ?? 0));
+  if (indexWithoutQuorum !== undefined)
+    return useAfter(situation, indexWithoutQuorum, waitForQuorumMs + (statuses[indexWithoutQuorum]?.answeredMs ?? 0));
   return { action: find('silent') >= 0 && elapsedMs < silenceLimitMs ? 'wait' : 'give-up' };
 }
 
 /** Uses an address once the silent ones have had `waitMs` longer than it took. */
-function useAfter({ standings, elapsedMs }: Situation, index: number, waitMs: number): Step {
-  const isEarly = elapsedMs < (standings[index]?.answeredMs ?? 0) + waitMs;
-  return isEarly && standings.some(({ state }) => state === 'silent') ? { action: 'wait' } : { action: 'use', index };
+function useAfter({ statuses, elapsedMs }: Situation, index: number, waitMs: number): Step {
+  const isEarly = elapsedMs < (statuses[index]?.answeredMs ?? 0) + waitMs;
+  return isEarly && statuses.some(({ state }) => state === 'silent') ? { action: 'wait' } : { action: 'use', index };
 }
 
 /** A rehearsal counts only at the first address, because no other would be used. */
-function countClusters({ standings, clusterId }: Situation): number {
-  const counted = standings.filter(({ state }, index) => state !== 'rehearsal' || index === 0);
+function countClusters({ statuses, clusterId }: Situation): number {
+  const counted = statuses.filter(({ state }, index) => state !== 'rehearsal' || index === 0);
   return new Set([clusterId, ...counted.map((one) => one.clusterId)].filter((id) => id !== undefined)).size;
 }

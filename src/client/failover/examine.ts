@@ -6,7 +6,7 @@ import type { ApiInfo, ApiNode } from '../../model/messages/api-types.ts';
 import { DaemonError } from '../errors.ts';
 import { list } from '../request.ts';
 import type { Transport } from '../transport.ts';
-import type { Standing } from './choice.ts';
+import type { AddressStatus } from './choice.ts';
 
 /** Together they outlast an election. */
 const looksMax = 12;
@@ -16,8 +16,12 @@ const pauseMs = 200;
  * Never throws. `formerId` is the node that the client has used. If that one has died as the
  * leader, the others show its last writes only after their election.
  */
-export async function examine(http: Transport, formerId: string | undefined, signal: AbortSignal): Promise<Standing> {
-  let member: Pick<Standing, 'clusterId' | 'nodeId'> | undefined;
+export async function examine(
+  http: Transport,
+  formerId: string | undefined,
+  signal: AbortSignal,
+): Promise<AddressStatus> {
+  let member: Pick<AddressStatus, 'clusterId' | 'nodeId'> | undefined;
   try {
     const { Cluster, NodeID } = (await http.json<ApiInfo>('GET', '/info', { signal })).Swarm;
     if (!Cluster) return { state: 'no-manager' };
@@ -37,7 +41,7 @@ export async function examine(http: Transport, formerId: string | undefined, sig
 }
 
 /** Says in one line why an address is not used. The address precedes these words. */
-export function describeStanding({ state, error }: Standing): string {
+export function describeStatus({ state, error }: AddressStatus): string {
   if (error !== undefined) {
     const reason = messageOf((error instanceof Error && error.cause) || error);
     return `cannot be used (${reason.trim().split('\n').at(-1)})`;

@@ -66,8 +66,8 @@ test.each([
   ['rehearsal unreachable', 0, { action: 'use', index: 0 }],
   ['silent rehearsal', 30_000, { action: 'give-up' }],
 ])('with %s after %i ms, the step is %j', (states, elapsedMs, step) => {
-  const standings = states.split(' ').map((state) => ({ state }));
-  expect(chooseStep({ standings, elapsedMs })).toEqual(step);
+  const statuses = states.split(' ').map((state) => ({ state }));
+  expect(chooseStep({ statuses, elapsedMs })).toEqual(step);
 });
 
 describe.concurrent('several addresses', () => {

@@ -3,8 +3,8 @@ import { assert } from '../../lib/assert.ts';
 import { realClock } from '../../lib/real.ts';
 import { type Address, type Endpoint, formatAddress } from '../address.ts';
 import { DaemonTransport } from '../transport.ts';
-import type { Standing } from './choice.ts';
-import { describeStanding, examine } from './examine.ts';
+import type { AddressStatus } from './choice.ts';
+import { describeStatus, examine } from './examine.ts';
 import { Search } from './search.ts';
 
 /** How long a manager is used without asking again how it is. */
@@ -12,7 +12,7 @@ export const trustMs = 1_000;
 
 export interface Chosen {
   readonly address: Address;
-  readonly standing: Standing;
+  readonly status: AddressStatus;
   /** Aborts when the client has moved on. */
   readonly left: AbortSignal;
 }
@@ -74,7 +74,7 @@ export class Managers {
       addresses,
       current: before && addresses.indexOf(before.address),
       clusterId: this.#clusterId,
-      examine: (address, signal) => examine(this.#probeOf(address), before?.standing.nodeId, signal),
+      examine: (address, signal) => examine(this.#probeOf(address), before?.status.nodeId, signal),
       onSlow: () => before ?? this.#onNotice?.(`Waiting for a manager at ${addresses.map(formatAddress).join(', ')}.`),
     });
     this.#search = search;
@@ -88,16 +88,16 @@ export class Managers {
   }
 
   #adopt(search: Search, index: number): Chosen {
-    const [former, address, standing] = [this.address, this.#addressAt(index), search.standingOf(index)];
+    const [former, address, status] = [this.address, this.#addressAt(index), search.statusOf(index)];
     if (address !== former) {
-      const why = describeStanding(search.standingOf(this.addresses.indexOf(former)));
+      const why = describeStatus(search.statusOf(this.addresses.indexOf(former)));
       this.#onNotice?.(`Using ${formatAddress(address)}, because ${formatAddress(former)} ${why}.`);
       this.#leaving.abort();
       this.#leaving = new AbortController();
     }
-    this.#clusterId ??= standing.clusterId;
+    this.#clusterId ??= status.clusterId;
     this.#trustedUntil = realClock.monotonic() + trustMs;
-    this.#chosen = { address, standing, left: this.#leaving.signal };
+    this.#chosen = { address, status, left: this.#leaving.signal };
     return this.#chosen;
   }
 

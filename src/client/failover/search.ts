@@ -5,12 +5,12 @@ import { realClock } from '../../lib/real.ts';
 import { Signal } from '../../lib/signal.ts';
 import { type Address, formatAddress } from '../address.ts';
 import { ConnectionError } from '../errors.ts';
-import { chooseStep, type Situation, type Standing } from './choice.ts';
-import { describeStanding } from './examine.ts';
+import { type AddressStatus, chooseStep, type Situation } from './choice.ts';
+import { describeStatus } from './examine.ts';
 
 interface SearchOptions extends Pick<Situation, 'current' | 'clusterId'> {
   readonly addresses: readonly Address[];
-  readonly examine: (address: Address, signal: AbortSignal) => Promise<Standing>;
+  readonly examine: (address: Address, signal: AbortSignal) => Promise<AddressStatus>;
   /** Called once if no address has been chosen after three seconds. */
   readonly onSlow: () => void;
 }
@@ -20,7 +20,7 @@ const slowMs = 3_000;
 
 export class Search {
   readonly #options: SearchOptions;
-  readonly #standings: Standing[];
+  readonly #statuses: AddressStatus[];
   readonly #changed = new Signal();
   readonly #ended = new AbortController();
   /** Counted in ticks, so that a laptop's sleep does not look like a manager's silence. */
@@ -29,7 +29,7 @@ export class Search {
 
   constructor(options: SearchOptions) {
     this.#options = options;
-    this.#standings = options.addresses.map(() => ({ state: 'unasked' }));
+    this.#statuses = options.addresses.map(() => ({ state: 'unasked' }));
   }
 
   /** Returns the index of an address. Errors: `ConnectionError`, and `invalid` for two clusters. */
@@ -41,7 +41,7 @@ export class Search {
     try {
       for (;;) {
         closed.throwIfAborted();
-        const step = chooseStep({ standings: this.#standings, current, clusterId, elapsedMs: this.#elapsedMs });
+        const step = chooseStep({ statuses: this.#statuses, current, clusterId, elapsedMs: this.#elapsedMs });
         if (step.action === 'use') return step.index;
         if (step.action === 'give-up') throw this.#makeSilenceError();
         if (step.action === 'refuse-clusters') throw this.#makeClustersError();
@@ -55,36 +55,36 @@ export class Search {
     }
   }
 
-  standingOf(index: number): Standing {
-    return this.#standings[index] ?? { state: 'unasked' };
+  statusOf(index: number): AddressStatus {
+    return this.#statuses[index] ?? { state: 'unasked' };
   }
 
   /** Resolves when this address's login may ask the user. Rejects if the search ends before. */
   async awaitTurn(index: number): Promise<void> {
-    if (this.standingOf(index).state === 'silent') this.#note(index, { state: 'needs-user' });
-    await this.#changed.until(() => this.standingOf(index).state === 'with-user', this.#ended.signal);
+    if (this.statusOf(index).state === 'silent') this.#note(index, { state: 'needs-user' });
+    await this.#changed.until(() => this.statusOf(index).state === 'with-user', this.#ended.signal);
   }
 
   #ask(isWanted: (address: Address, index: number) => boolean): void {
     const { signal } = this.#ended;
     for (const [index, address] of this.#options.addresses.entries()) {
-      if (this.standingOf(index).state !== 'unasked' || !isWanted(address, index)) continue;
+      if (this.statusOf(index).state !== 'unasked' || !isWanted(address, index)) continue;
       this.#note(index, { state: 'silent' });
       void this.#options
         .examine(address, AbortSignal.any([signal]))
-        .then((standing) => signal.aborted || this.#note(index, { ...standing, answeredMs: this.#elapsedMs }));
+        .then((status) => signal.aborted || this.#note(index, { ...status, answeredMs: this.#elapsedMs }));
     }
   }
 
-  #note(index: number, standing: Standing): void {
-    this.#standings[index] = standing;
+  #note(index: number, status: AddressStatus): void {
+    this.#statuses[index] = status;
     this.#changed.notify();
   }
 
   #tick(): void {
     this.#cancelTick = realClock.timer(tickMs, () => {
       this.#tick();
-      if (this.#standings.some(({ state }) => state === 'with-user')) return;
+      if (this.#statuses.some(({ state }) => state === 'with-user')) return;
       this.#elapsedMs += tickMs;
       if (this.#elapsedMs === slowMs) this.#options.onSlow();
       this.#changed.notify();
@@ -93,7 +93,7 @@ export class Search {
 
   #makeSilenceError(): Error {
     const advice = 'Check that these hosts and their daemons run, or add the address of another manager.';
-    return new ConnectionError(`Cannot connect to any manager:\n${this.#list(describeStanding)}${advice}`, {
+    return new ConnectionError(`Cannot connect to any manager:\n${this.#list(describeStatus)}${advice}`, {
       sent: false,
     });
   }
@@ -109,9 +109,9 @@ export class Search {
     );
   }
 
-  #list(describe: (standing: Standing) => string | undefined): string {
+  #list(describe: (status: AddressStatus) => string | undefined): string {
     const lines = this.#options.addresses.map((address, index) => {
-      const text = describe(this.standingOf(index));
+      const text = describe(this.statusOf(index));
       return text === undefined ? '' : `  ${formatAddress(address)} ${text}\n`;
     });
     return lines.join('');

@@ -62,7 +62,7 @@ export class FailoverTransport extends Transport {
         const isUnsent = error instanceof ConnectionError && !error.sent && call.upload === undefined;
         if (!isRead && !isUnsent) throw explainWrite(error);
         // The search that settled for a poor manager has just found no better one.
-        const wasLastResort = chosen.standing.state !== 'ready' && !chosen.left.aborted;
+        const wasLastResort = chosen.status.state !== 'ready' && !chosen.left.aborted;
         if (wasLastResort || attempts === this.#managers.addresses.length) throw error;
         const failed = chosen.address;
         chosen = await choose();

@@ -20,13 +20,14 @@ import { awaitsUpdateLoop } from './handover.ts';
  */
 export function findFallback(kept: readonly Task[], context: SlotContext): Task | undefined {
   const { service, view } = context;
-  const last = kept.at(-1);
-  if (last?.specVersion !== service.specVersion) return undefined;
-  if (service.updateStatus?.state !== 'paused' && !mayPauseUpdate(last, context)) return undefined;
-  if (last.status.state !== TaskState.rejected || !endedByItself(last)) return undefined;
-  const ran = findLastRelease(kept, service);
-  if (ran === undefined || !(endedByItself(ran) ? shouldRestart(ran) : mayMove(ran))) return undefined;
-  return mayHaveNewData(ran, service, view) ? undefined : ran;
+  const rejected = kept.at(-1);
+  if (rejected?.specVersion !== service.specVersion) return undefined;
+  if (service.updateStatus?.state !== 'paused' && !mayPauseUpdate(rejected, context)) return undefined;
+  if (rejected.status.state !== TaskState.rejected || !endedByItself(rejected)) return undefined;
+  const lastStarted = findLastRelease(kept, service);
+  if (lastStarted === undefined || !(endedByItself(lastStarted) ? shouldRestart(lastStarted) : mayMove(lastStarted)))
+    return undefined;
+  return mayHaveNewData(lastStarted, service, view) ? undefined : lastStarted;
 }
 
 /** Whether the running update made the task, and has yet to judge its failure. */
@@ -37,22 +38,24 @@ function mayPauseUpdate(task: Task, context: SlotContext): boolean {
 
 /** Returns the last task that ran in the slot, if its release is an earlier one that may return. */
 export function findLastRelease(kept: readonly Task[], service: Service): Task | undefined {
-  const ran = kept.findLast(({ runningSince }) => runningSince !== undefined);
-  return ran === undefined || ran.isSuperseded === true || isSettled(ran, service) ? undefined : ran;
+  const lastStarted = kept.findLast(({ runningSince }) => runningSince !== undefined);
+  return lastStarted === undefined || lastStarted.isSuperseded === true || isSettled(lastStarted, service)
+    ? undefined
+    : lastStarted;
 }
 
-function mayHaveNewData(ran: Task, service: Service, view: ClusterView): boolean {
+function mayHaveNewData(lastStarted: Task, service: Service, view: ClusterView): boolean {
   // A recovered store may have forgotten the releases that followed.
-  if ((ran.runningSince ?? 0) < (view.cluster()?.recoveredAt ?? 0)) return true;
+  if ((lastStarted.runningSince ?? 0) < (view.cluster()?.recoveredAt ?? 0)) return true;
   // The new task got its node only after its migrations.
   if (migrationsOf(service.spec.Labels).length > 0) return true;
-  if ([...view.tasksOfService(service.id)].some((task) => supersedes(task, ran))) return true;
+  if ([...view.tasksOfService(service.id)].some((task) => supersedes(task, lastStarted))) return true;
   // The same release may have reached the files through another service.
   return [...view.list('service')].some(
     ({ id, spec, meta, revisedAt = meta.createdAt }) =>
       id !== service.id &&
-      revisedAt > (ran.runningSince ?? 0) &&
-      listSharedSources(spec.TaskTemplate, ran.spec).length > 0,
+      revisedAt > (lastStarted.runningSince ?? 0) &&
+      listSharedSources(spec.TaskTemplate, lastStarted.spec).length > 0,
   );
 }
 
