@@ -1,7 +1,7 @@
 /** The passes of a move, by the leader's and the agents' code on real file systems. Needs root. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -16,6 +16,7 @@ import { MoveSteps } from '../../src/worker/agent/move-steps.ts';
 import { settleMs } from '../../src/worker/storage/changed-files.ts';
 import { runConfined } from '../../src/worker/storage/confined.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { lacks } from '../support/ability.ts';
 import { mapped } from './mapped.ts';
 
@@ -28,6 +29,19 @@ const soonMs = 30;
 const clock = { ...realClock, now: () => realClock.now() + settleMs - soonMs };
 const nodes = new Map<string, { steps: MoveSteps; volumes: Volumes; isOld?: boolean }>();
 const served = new Set<Promise<unknown>>();
+
+const bin = mkdtempSync(join(tmpdir(), 'tsc-passes-bin-'));
+beforeAll(() => void vi.stubEnv('PATH', `${bin}:${process.env['PATH']}`));
+afterAll(() => {
+  vi.unstubAllEnvs();
+  rmSync(bin, { recursive: true });
+});
+
+/** Runs `script` before each use of a program, until the test ends. */
+function precede(program: string, script: string): void {
+  writeFileSync(join(bin, program), `#!/bin/sh\n${script}\nexec ${findProgram(program)} "$@"`, { mode: 0o755 });
+  onTestFinished(() => rmSync(join(bin, program)));
+}
 
 function boot(name: string, ownClock = clock): void {
   nodes.set(name, {
@@ -199,6 +213,31 @@ describe('on any file system', () => {
     const now = realClock.now();
     boot('a', { ...realClock, now: () => now });
     expect(await readsAgain()).toEqual([true, true]);
+  });
+
+  test.each(['find', 'sort', 'wc'])('the last check fails if its %s fails on both nodes', async (program) => {
+    await complete('copying');
+    precede(program, 'case $PWD in */_data) exit 2 ;; esac');
+    const work = workOf('verifying');
+    await work.run();
+    expect(JSON.stringify(work.outcome)).toContain('cannot list the files to check the copy');
+  });
+
+  test.each([
+    ["the volume's disk", '*rsync.lists*'],
+    ['/tmp', '*/tmp'],
+  ])('the last check passes with room only in %s', async (_, pattern) => {
+    precede('sort', `case $PWD in */_data) case "$*" in ${pattern}) ;; *) exit 2 ;; esac ;; esac`);
+    expect(await readsAgain()).toEqual([false, false]);
+  });
+
+  test('the last check hashes what 0.4.0 does', async () => {
+    sh(original, 'echo one >a; ln a b; ln -s a c');
+    await complete('copying');
+    precede('sha256sum', `tee ../hashed | ${findProgram('sha256sum')}; exit`);
+    await complete('verifying');
+    const names = String.raw`find . -printf '%p %y %m %U %G %Ts %l' \( -type f -printf ' %s\0' -o -printf '\0' \)`;
+    expect(sh(original, 'cat ../hashed')).toBe(sh(original, `${names} | LC_ALL=C sort -z; echo 3`));
   });
 
   test('the holes of a file cause no traffic to speak of', async () => {

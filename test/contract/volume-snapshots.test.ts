@@ -235,6 +235,13 @@ describe('on any file system', () => {
     expect(sh('ls -A disk/.imports', root)).toBe('');
   });
 
+  test('a copy whose inodes cannot be counted is refused', async () => {
+    const sort = `#!/bin/sh\ncase "$*" in *-u*) echo write failed >&2; exit 2 ;; esac\nexec ${findProgram('sort')} "$@"`;
+    writeFileSync(join(root, 'bin/sort'), sort, { mode: 0o755 });
+    onTestFinished(() => rmSync(join(root, 'bin/sort')));
+    await expect(saved()).rejects.toThrow('write failed');
+  });
+
   test.each(['rm a', 'echo more >>a', 'chmod 600 a', 'touch extra', 'cp -p a c; mv c b; touch -d @1000 .'])(
     'a copy that differs is refused, although its programs have ended well: %s',
     async (damage) => {

@@ -16,6 +16,16 @@ has_reliable_ctime() {
   esac
 }
 
+# Runs a function with pipes, and fails if one of its `run_stage` commands does. Not every sh has
+# `pipefail`, so descriptor 6 takes their failures around the pipes.
+run_pipeline() {
+  { failures=$("$@" 6>&1 >&7); } 7>&1 && [ -z "$failures" ]
+}
+
+run_stage() {
+  "$@" || echo failed >&6
+}
+
 # Runs a command that may complain of each file, and passes on only its first three lines.
 # Descriptor 5 takes its exit code around the pipe.
 run_briefly() {

@@ -7,7 +7,7 @@
 #   source: a line with the size of the list, and the list; or the line `unknown`
 #   target: an empty line
 #
-# Commands write files, because a pipe would hide their failure.
+# Commands write files or use `run_pipeline`, because a pipe would hide their failure.
 
 # `send` or `receive`.
 action=$1
@@ -106,15 +106,24 @@ transfer() {
   esac
 }
 
-# Prints a digest of all that rsync's checksums do not cover. The number of inodes stands for the
-# hard links.
-print_digest() {
-  cd _data || exit
+# hash_metadata SORT_FOLDER
+# The number of inodes stands for the hard links. Every release must hash the same bytes.
+hash_metadata() {
+  cd _data || return
   {
-    find . -printf '%p %y %m %U %G %Ts %l' \( -type f -printf ' %s\0' -o -printf '\0' \) |
-      sort_bounded -z
-    find . -printf '%D %i\n' | sort_bounded -u | wc -l
+    run_stage find . -printf '%p %y %m %U %G %Ts %l' \( -type f -printf ' %s\0' -o -printf '\0' \) |
+      run_stage sort_bounded -z -T "$1"
+    run_stage find . -printf '%D %i\n' | run_stage sort_bounded -u -T "$1" | run_stage wc -l
   } | sha256sum
+}
+
+# Prints a digest of all that rsync's checksums do not cover. A volume must be able to leave a full
+# disk, so this writes no list, and has /tmp as a last resort.
+print_digest() {
+  digest=$(run_pipeline hash_metadata "$PWD/$lists") ||
+    digest=$(run_pipeline hash_metadata /tmp) ||
+    { echo "cannot list the files to check the copy: see that the volume's disk has room" >&2; exit 1; }
+  echo "$digest"
 }
 
 send() {

@@ -15,7 +15,7 @@
 #   copied.list  all that is in `_data`, each with the record of the original that it equals
 #   paused.list  the originals during the pause
 #
-# Commands write files, because a pipe would hide their failure.
+# Commands write files or use `run_pipeline`, because a pipe would hide their failure.
 
 step=$1
 # A file has settled if its ctime is no later than this.
@@ -107,10 +107,12 @@ record_copied() {
 
 # count_inodes LIST
 count_inodes() {
-  sed -z 's,.*//,,' "$1" | sort_bounded -z -u -T . | tr -cd '\0' | wc -c
+  run_stage sed -z 's,.*//,,' "$1" | run_stage sort_bounded -z -u -T . |
+    run_stage tr -cd '\0' | wc -c
 }
 
-# Step 1 prints the bytes that a copy without reflinks takes.
+# Step 1 prints the bytes that a copy without reflinks takes. Tasks run, so find may fail. The
+# sum is then too low, and the daemon still stops the copy before the disk is full.
 measure() {
   find source/_data -type f -printf '%s %b %n\n' 2>/dev/null | perl -e "$sum_bytes_pl"
 }
@@ -146,8 +148,9 @@ copy_in_pause() {
 # the hard links.
 verify() {
   run_briefly record_copied paused.list || exit
-  if cmp -s paused.list copied.list &&
-    [ "$(count_inodes paused.list)" -eq "$(count_inodes found.list)" ]; then
+  original_count=$(run_pipeline count_inodes paused.list) || exit
+  copy_count=$(run_pipeline count_inodes found.list) || exit
+  if cmp -s paused.list copied.list && [ "$original_count" -eq "$copy_count" ]; then
     echo equal
   fi
 }
