@@ -9,12 +9,16 @@ trap '' HUP INT TERM
 # The shim waits until this is closed.
 exec 5>&-
 
+# Ubuntu keeps GNU's dd under this name. That of Rust's coreutils takes over ten times the memory.
+dd='dd'
+if command -v gnudd >/dev/null; then dd=gnudd; fi
+
 # Drops the input, which keeps the container running on a full disk, until there is room for the
 # line that counts the loss. It fails at the end of the input.
 drop_until_room() {
   lost_bytes=0
   while :; do
-    dropped_bytes=$(dd bs=65536 count=1 | wc -c)
+    dropped_bytes=$("$dd" bs=65536 count=1 | wc -c)
     [ "$dropped_bytes" -gt 0 ] || return
     lost_bytes=$((lost_bytes + dropped_bytes))
     printf '\ntscluster: more than %s bytes of output are lost here: the disk was full\n' \
@@ -28,7 +32,7 @@ copy_stream() {
   while :; do
     # Each dd copies at most 1 MiB, and writes what it has read at once. Without `notrunc`, the dd
     # of Rust's coreutils empties the file when it has nothing to write.
-    if dd bs=4096 count=256 conv=notrunc >&6; then
+    if "$dd" bs=4096 count=256 conv=notrunc >&6; then
       size_before=$size
       size=$(stat -L -c %s /proc/self/fd/6)
       [ "$size" != "$size_before" ] || return
