@@ -20,6 +20,8 @@ interface Place {
   readonly chain: string;
   /** The number that a new rule gets. Absent: it goes to the top. */
   readonly number?: number;
+  /** The rules between this place and the refusal. 0.4.0 has put ours there, behind the logging. */
+  readonly passed?: Lines;
 }
 
 /**
@@ -33,19 +35,17 @@ export function iptablesChanges(program: Iptables, listing: string, needs: reado
     .flatMap((need) =>
       placesFor(need, lines).flatMap((place) => need.openings.map((opening) => ({ ...place, opening }))),
     )
-    .map(({ chain, number, opening }) => ({
+    .map(({ chain, number, passed = [], opening }) => ({
       chain,
+      passed,
       comment: `${ruleComment}: ${opening.name}`,
       words: [...(number === undefined ? [] : [`${number}`]), ...iptablesMatch(opening)],
     }));
-  const observed = lines
-    .filter(isOurs)
-    .map(([, chain = '', ...words]) => ({ chain, comment: valueOf('--comment', words), words }));
   const notIn = (others: readonly OwnRule[]) => (rule: OwnRule) =>
     !others.some(({ chain, comment }) => chain === rule.chain && comment === rule.comment);
   return [
     ...wanted
-      .filter(notIn(observed))
+      .filter((rule) => notIn(listOurs(lines.filter((line) => !rule.passed.includes(line))))(rule))
       .map(({ chain, words, comment }) => [
         '-I',
         chain,
@@ -57,8 +57,16 @@ export function iptablesChanges(program: Iptables, listing: string, needs: reado
         '-j',
         'ACCEPT',
       ]),
-    ...observed.filter(notIn(wanted)).map(({ chain, words }) => ['-D', chain, ...words]),
+    ...listOurs(lines)
+      .filter(notIn(wanted))
+      .map(({ chain, words }) => ['-D', chain, ...words]),
   ].map((words) => [program, '-w', ...words]);
+}
+
+function listOurs(lines: Lines): readonly (OwnRule & { readonly words: readonly string[] })[] {
+  return lines
+    .filter(isOurs)
+    .map(([, chain = '', ...words]) => ({ chain, comment: valueOf('--comment', words), words }));
 }
 
 /**
@@ -81,21 +89,37 @@ function placesFor({ kind, hook }: Need, lines: Lines): readonly Place[] {
 
 /** An administrator who admits some traffic of our links means the rest to be refused. */
 function forwardsOurLinks(words: readonly string[]): boolean {
-  const links = [valueOf('-i', words), valueOf('-o', words)];
-  const namesOurs = links.some((link) => link === ingressLink || link.startsWith(linkPrefix));
   const mayAdmit = !['DROP', 'REJECT', 'LOG', ''].includes(valueOf('-j', words) || valueOf('-g', words));
-  return words[1] === 'FORWARD' && namesOurs && mayAdmit && !isOurs(words);
+  return words[1] === 'FORWARD' && namesOurLinks(words) && mayAdmit && !isOurs(words);
 }
 
-/** The place before the rule or policy that refuses every packet, if the chain has one. */
+function namesOurLinks(words: readonly string[]): boolean {
+  return [valueOf('-i', words), valueOf('-o', words)].some(
+    (link) => link === ingressLink || link.startsWith(linkPrefix),
+  );
+}
+
+/** Tells whether a rule logs packets, and was not written to watch ours. */
+function isGeneralLog(words: readonly string[]): boolean {
+  return ['LOG', 'NFLOG'].includes(valueOf('-j', words)) && !namesOurLinks(words);
+}
+
+/**
+ * Finds the place before the rule or policy that refuses every packet, if the chain has one. The
+ * logging right before it is meant for refused packets, so the place is before that too.
+ */
 function aheadOfRefusal(chain: string, lines: Lines): readonly Place[] {
   const rules = lines.filter(([verb, name]) => verb === '-A' && name === chain);
   const at = rules.findIndex(([, , ...words]) => {
     const [option, target = ''] = words[1] === 'comment' ? words.slice(4) : words;
     return option === '-j' && ['DROP', 'REJECT'].includes(target);
   });
-  if (at >= 0) return [{ chain, number: at + 1 }];
-  return lines.some((words) => words.join(' ') === `-P ${chain} DROP`) ? [{ chain, number: rules.length + 1 }] : [];
+  if (at < 0 && !lines.some((words) => words.join(' ') === `-P ${chain} DROP`)) return [];
+  const ahead = at < 0 ? rules : rules.slice(0, at);
+  const lastOther = ahead.findLastIndex((words) => !isGeneralLog(words) && !isOurs(words));
+  const firstLog = ahead.findIndex((words, index) => index > lastOther && isGeneralLog(words));
+  const place = firstLog < 0 ? ahead.length : firstLog;
+  return [{ chain, number: place + 1, passed: ahead.slice(place) }];
 }
 
 function isOurs(words: readonly string[]): boolean {

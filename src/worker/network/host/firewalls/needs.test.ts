@@ -94,8 +94,23 @@ const [reject, ours] = [
   '-A FORWARD -i ing0 -m comment --comment "tscluster: from nodes" -j ACCEPT',
 ];
 
+const log = '-A FORWARD -m limit --limit 5/min -j LOG --log-prefix "dropped: "';
+
+test('a rule of ours behind the logging is repeated before it, once', () => {
+  const change = (...rules) =>
+    iptablesChanges('iptables', rules.join('\n'), needs())
+      .map((words) => words.join(' '))
+      .filter((line) => line.includes('from nodes'));
+  expect(change(log, ours, reject)).toEqual([expect.stringContaining('-I FORWARD 1 ')]);
+  expect(change(ours, log, ours, reject)).toEqual([]);
+});
+
 test.each([
   [[], []],
+  [['-P FORWARD DROP', log], ['-I FORWARD 1']],
+  [[log, '-A FORWARD -d 192.0.2.0/24 -j DROP', log, '-A FORWARD -j NFLOG', reject], ['-I FORWARD 3']],
+  [['-A FORWARD -i tscg+ -j LOG', log, reject], ['-I FORWARD 2']],
+  [[log], []],
   [[reject], ['-I FORWARD 1']],
   [['-A INPUT -i lo -j ACCEPT', '-A INPUT -m comment --comment "the rest" -j DROP'], ['-I INPUT 2']],
   [['-P FORWARD DROP', '-A FORWARD -d 192.0.2.0/24 -j DROP'], ['-I FORWARD 2']],
