@@ -6,10 +6,14 @@ import { CliError } from '../failure.ts';
 export const completionScripts = {
   bash: `_tscluster() {
   # COMP_WORDS would split addresses and labels at ":" and "=".
-  local line=\${COMP_LINE:0:COMP_POINT} words
+  local line=\${COMP_LINE:0:COMP_POINT} words word
   read -ra words <<<"$line"
   [[ $line == *' ' ]] && words+=('')
-  mapfile -t COMPREPLY < <("$1" __complete "\${words[@]:1}" 2>/dev/null | cut -f1)
+  # The bash 3.2 of macOS has no mapfile.
+  COMPREPLY=()
+  while IFS= read -r word; do
+    [[ -z $word ]] || COMPREPLY+=("$word")
+  done <<<"$("$1" __complete "\${words[@]:1}" 2>/dev/null | cut -f1)"
 }
 complete -o default -F _tscluster tscluster
 `,
