@@ -23,7 +23,7 @@ const [own, foreign] = process.arch === 'x64' ? ['amd64', 'arm64'] : ['arm64', '
 const docker = `#!/bin/sh
 cd "\${0%/bin/*}"
 case "$*" in
-  version*) if [ -n "$DOCKER_HOST" ]; then echo '{"Platform":{"Name":"tscluster"}}'; fi ;;
+  version*) if [ -n "$DOCKER_HOST" ] || [ "\${DOCKER_CONTEXT:-$SAVED_CONTEXT}" = cluster ]; then echo '{"Platform":{"Name":"tscluster"}}'; fi ;;
   *--help) echo --load --provenance ;;
   build*) echo "$DOCKER_HOST$DOCKER_CONTEXT $*" >>calls
     for word; do case $word in --platform=*) arch=\${word##*/} ;; esac; done
@@ -142,7 +142,9 @@ describe('stack deploy', () => {
       },
     };
     compose({ web, few: { build: '.', deploy: { placement: { constraints: ['node.hostname!=n3'] } } } });
-    expect(await cli('stack deploy --build mixed', mixed)).toMatchObject(failure(/needs emulation/));
+    expect(await cli('stack deploy --build mixed', mixed)).toMatchObject(
+      failure(/If the cause is "exec format error".* needs emulation/),
+    );
     write(`${foreign}.tar`, readFileSync(join(dir, `${own}.tar`)));
     expect(await cli('stack deploy --build mixed', mixed)).toMatchObject(failure(/the builder made an image for/));
     prepare(['foreign'], foreign);
@@ -153,11 +155,19 @@ describe('stack deploy', () => {
 
   test('--build takes no name of a registry, and asks the default Docker if the current one is a cluster', async () => {
     compose({ web: { ...web, image: 'registry.example:5000/web:1' } });
-    await ok('stack deploy --build hosted', { env: { DOCKER_HOST: `unix://${dev.hosts[0].socket}` } });
+    await ok('stack deploy --build hosted', {
+      env: { SAVED_CONTEXT: 'cluster', DOCKER_HOST: `unix://${dev.hosts[0].socket}` },
+    });
     expect(readFileSync(join(dir, 'calls'), 'utf8')).toMatch(/^default build --load --provenance=false /);
     expect(await imageOf('hosted_web')).toMatch(/^registry.example:5000\/web:1@sha256:/);
     await ok('service create -d --name unpinned registry.example:5000/web:1');
     expect(await imageOf('unpinned')).toBe('registry.example:5000/web:1');
+  });
+
+  test("--build uses Docker's saved context while DOCKER_HOST names the cluster", async () => {
+    compose({ web });
+    await ok('stack deploy --build --dry-run saved', { env: { DOCKER_HOST: `unix://${dev.hosts[0].socket}` } });
+    expect(readFileSync(join(dir, 'calls'), 'utf8')).toMatch(/^ build /);
   });
 
   test('--build works through ssh://', async () => {

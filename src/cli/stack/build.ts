@@ -155,7 +155,9 @@ async function buildFor(
 
 function failed({ image }: Build, platform: string, why: string): Error {
   const isForeign = architectureOf(platform) !== process.arch.replace('x64', 'amd64');
-  const advice = `\nThis machine is not ${platform}: its builder needs emulation (the package qemu-user-static), and base images for that platform.`;
+  const source = process.platform === 'linux' ? ' (the package qemu-user-static)' : '';
+  // Only the user sees what a builder prints on a terminal.
+  const advice = `\nIf the cause is "exec format error" or a wrong or missing platform, the builder needs emulation${source} and base images for ${platform}.`;
   const message = `cannot build ${image} for ${platform}, so nothing was deployed: ${why}${isForeign ? advice : ''}`;
   return new ClusterError('failed_precondition', message);
 }

@@ -43,11 +43,19 @@ async function findBuildah(builder: Builder): Promise<Builder | string> {
   return ok ? builder : output;
 }
 
-/** The user's Docker may be set to a cluster, which builds nothing. Then its default builds. */
+/**
+ * Lists the ways to a Docker Engine. Variables may point Docker at a cluster, which builds nothing.
+ * Without them it uses its saved context, such as Colima's. That may be a cluster too.
+ */
+function listDockerEnvs(given: World['env']): readonly World['env'][] {
+  const { DOCKER_HOST: host, DOCKER_TLS_VERIFY: _tls, ...withoutHost } = given;
+  const { DOCKER_CONTEXT: context, ...saved } = withoutHost;
+  return [given, ...(host ? [withoutHost] : []), ...(context ? [saved] : []), { ...saved, DOCKER_CONTEXT: 'default' }];
+}
+
 async function findDocker(given: World['env']): Promise<Builder | string> {
-  const { DOCKER_HOST: _host, DOCKER_TLS_VERIFY: _tls, ...rest } = given;
   let reason = '';
-  for (const env of [given, { ...rest, DOCKER_CONTEXT: 'default' }]) {
+  for (const env of listDockerEnvs(given)) {
     const ask = (...args: string[]) => run({ name: 'docker', env }, args, { limitMs: probeLimitMs });
     const [server, help] = await Promise.all([ask('version', '--format', '{{json .Server}}'), ask('build', '--help')]);
     if (!server.ok) reason ||= server.output.replace(/^null$/m, '');
