@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { aptScript, asRoot, avoidIdleHaproxy, factsScript, installScript } from '../src/cli/install/scripts.ts';
 import { wrapper } from '../src/client/ssh-login.ts';
+import { askpassScript } from '../src/client/ssh-prompts.ts';
 
 const scripts = {
   asRoot: asRoot('true'),
@@ -9,6 +10,7 @@ const scripts = {
   aptScript: avoidIdleHaproxy(aptScript(1), '/note'),
   installScript: installScript('0'),
   wrapper,
+  askpassScript,
 };
 /** `eval` sets apt's paths. */
 const excluded = 'SC2154';

@@ -25,7 +25,12 @@ export interface SshAddress {
   readonly onLoginOutput?: Endpoint['onLoginOutput'];
   /** Set where logins run side by side. Resolves when this one may ask the user something. */
   readonly awaitTurn?: () => Promise<void>;
+  /** Hears how far such a login has come. */
+  readonly onLoginStage?: (stage: LoginStage) => void;
 }
+
+/** `greeted`: the host's sshd has answered. */
+export type LoginStage = 'greeted' | 'logged-in';
 
 /** PEM: the root for the daemon's certificate, and the client's own certificate and key. */
 export interface TlsFiles {
@@ -50,7 +55,12 @@ export const defaultHost = `unix://${defaultSocket}`;
 
 /** Splits only before a scheme, because the path of a socket may contain commas. */
 export function splitAddresses(text: string): readonly string[] {
-  return [...new Set(text.split(/, *(?=[a-z]+:\/\/)/))];
+  return [...new Set(text.split(/,\s*(?=[a-z]+:\/\/)/).map((one) => one.replace(/^\s+|[\s,]+$/g, '')))];
+}
+
+function makeFormError(text: string, form: string): Error {
+  const list = '. In a list, each address has its scheme and follows a comma: ssh://user@host1,ssh://user@host2';
+  return invalid(`unable to parse host "${text}": use ${form}${/[\s,;]/.test(text) ? list : ''}`);
 }
 
 /**
@@ -65,10 +75,10 @@ export function parseAddress(text: string): Address {
     if (path === '') throw invalid(`unable to parse host "${text}": the socket path is missing`);
     return { kind: 'unix', path };
   }
-  const match = /^(?:tcp|http):\/\/(\[[0-9a-fA-F:]+\]|[^/:]+)(?::(\d+))?(\/.*)?$/.exec(text);
+  const match = /^(?:tcp|http):\/\/(\[[0-9a-fA-F:]+\]|[^/:,\s]+)(?::(\d+))?(\/.*)?$/.exec(text);
   const port = Number(match?.[2] ?? 2375);
   if (match?.[1] === undefined || port < 1 || port > 65_535) {
-    throw invalid(`unable to parse host "${text}": use unix:///path/to/socket, tcp://host:port or ssh://user@host`);
+    throw makeFormError(text, 'unix:///path/to/socket, tcp://host:port or ssh://user@host');
   }
   const base = (match[3] ?? '').replace(/\/+$/, '');
   return { kind: 'tcp', host: match[1].replace(/^\[|\]$/g, ''), port, base };
@@ -79,7 +89,7 @@ function parseSsh(text: string): SshAddress {
   const pattern = /^ssh:\/\/((?:\w[\w.@-]*@)?(?:\w[\w.-]*|\[[0-9a-fA-F:]+\]))(?::([1-9]\d*))?(?:\/|(\/[\w./-]+))?$/;
   const [, login, port, path = defaultSocket] = pattern.exec(text) ?? [];
   if (login === undefined || Number(port) > 65_535)
-    throw invalid(`unable to parse host "${text}": use ssh://[user@]host[:port][/path/to/socket]`);
+    throw makeFormError(text, 'ssh://[user@]host[:port][/path/to/socket]');
   return { kind: 'ssh', login, port: port === undefined ? undefined : Number(port), path };
 }
 

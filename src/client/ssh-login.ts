@@ -7,7 +7,7 @@ import type { Readable, Writable } from 'node:stream';
 import { deferred } from '../lib/deferred.ts';
 import { realClock } from '../lib/real.ts';
 import type { SshAddress } from './address.ts';
-import { askedFile, wantsToAsk } from './ssh-prompts.ts';
+import { findGreetingFlags, greetingLines } from './ssh-greeting.ts';
 
 /** It includes the time that a person needs to sign in for a `ProxyCommand`. */
 const connectLimitS = 120;
@@ -21,9 +21,7 @@ export const readyLine = 'tscluster-ready';
 const remoteCommand = `sh -c 'read -r line && eval "$(printf %b "$line")"'`;
 /** The shell outlives a killed client, and removes the folder. */
 export const wrapper = `folder=$1; shift; trap '[ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
-/bin/sh -c '[ -z "$1" ] || echo $$ >"$1/pid"; shift; exec ssh "$@"' sh "$folder" "$@"; code=$?
-[ -z "$folder" ] || [ ! -e "$folder/${askedFile}" ] || code=${wantsToAsk}
-exit $code`;
+/bin/sh -c '[ -z "$1" ] || echo $$ >"$1/pid"; shift; exec ssh "$@"' sh "$folder" "$@"`;
 
 export interface Ending {
   readonly code: number | null;
@@ -69,6 +67,7 @@ export function logIn(address: SshAddress, script: string, { folder = '', forwar
     greeting = Buffer.alloc(0);
     show = undefined;
     isLoggedIn = true;
+    address.onLoginStage?.('logged-in');
     output.resolve(child.stdout);
   };
   const end = (code: number | null) => {
@@ -79,7 +78,10 @@ export function logIn(address: SshAddress, script: string, { folder = '', forwar
   };
   child.stdout.on('data', readGreeting);
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
-    const text = chunk.replaceAll('\r', '');
+    const printed = chunk.replaceAll('\r', '');
+    const text = printed.replace(greetingLines, '');
+    if (text !== printed) address.onLoginStage?.('greeted');
+    if (text === '') return;
     errors = `${errors}${text}`.slice(-outputCharsMax);
     show?.(text);
   });
@@ -116,8 +118,9 @@ function killSsh(folder: string): void {
   }
 }
 
-function sshArgs({ login, port }: SshAddress, forward: string | undefined): readonly string[] {
+function sshArgs({ login, port, onLoginStage }: SshAddress, forward: string | undefined): readonly string[] {
   const options = [`-oConnectTimeout=${connectLimitS}`, '-oServerAliveInterval=15', '-oRemoteCommand=none'];
+  if (onLoginStage !== undefined) options.push(...findGreetingFlags());
   // A shared connection would keep a forwarding after this program has ended.
   const forwarding = forward === undefined ? ['-oClearAllForwardings=yes'] : ['-oControlPath=none', '-L', forward];
   const portFlag = port === undefined ? [] : ['-p', String(port)];

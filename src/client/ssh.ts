@@ -9,7 +9,7 @@ import { socketGroup } from '../model/api-socket.ts';
 import { formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError } from './errors.ts';
 import { type Login, logIn, readyLine, shellWord } from './ssh-login.ts';
-import { holdOutput, refusePrompts, wantsToAsk } from './ssh-prompts.ts';
+import { allowQuestions, holdOutput, holdQuestions } from './ssh-prompts.ts';
 import { relayProgram, serveRelay } from './ssh-relay.ts';
 
 /** The exit code on a host where the user may use the socket, but no Node.js is found. */
@@ -43,16 +43,19 @@ export function forwardedSocket(address: SshAddress, closed: AbortSignal): Promi
 function open(address: SshAddress): Tunnel {
   let login: Login | undefined;
   let isEnded = false;
+  let loggingIn: AbortController | undefined;
+  const mayAsk = address.awaitTurn === undefined;
   const end = () => {
     isEnded = true;
     if (tunnels.get(address) === tunnel) tunnels.delete(address);
+    loggingIn?.abort();
     login?.close();
   };
-  const connect = async (way: 'relay' | 'forwarding', mayAsk: boolean): Promise<string> => {
+  const connect = async (way: 'relay' | 'forwarding'): Promise<string> => {
     if (isEnded) throw new ConnectionError('The client was closed', { sent: false });
     const folder = mkdtempSync(join(tmpdir(), 'tscluster-ssh-'));
     const path = join(folder, 'api.sock');
-    const env = mayAsk ? undefined : refusePrompts(folder);
+    const env = mayAsk ? undefined : holdQuestions(folder);
     const held = mayAsk ? undefined : holdOutput(address);
     const target = held === undefined ? address : { ...address, onLoginOutput: held.add };
     // Both scripts end with our end of the pipe, also if this process is killed.
@@ -60,15 +63,15 @@ function open(address: SshAddress): Tunnel {
       way === 'relay'
         ? logIn(target, relayScript(address), { folder, env })
         : logIn(target, `echo ${readyLine}; exec cat`, { folder, env, forward: `${path}:${address.path}` });
+    loggingIn = new AbortController();
+    const over = loggingIn.signal;
+    if (env !== undefined) allowQuestions(folder, address, over).catch(() => over.aborted || end());
     const output = await login.output;
+    loggingIn.abort();
     held?.end(output !== undefined);
     if (output === undefined) {
       const { code, reason } = await login.ended;
-      if (way === 'relay' && code === noRelay) return connect('forwarding', mayAsk);
-      if (!mayAsk && code === wantsToAsk) {
-        await address.awaitTurn?.();
-        return connect(way, true);
-      }
+      if (way === 'relay' && code === noRelay) return connect('forwarding');
       const message = `Cannot connect to the tscluster daemon at ${formatAddress(address)}: ${reason}`;
       throw new ConnectionError(message, { sent: false, cause: new Error(reason) });
     }
@@ -78,7 +81,7 @@ function open(address: SshAddress): Tunnel {
     login.unref();
     return path;
   };
-  const tunnel: Tunnel = { socketPath: connect('relay', address.awaitTurn === undefined), users: new Set(), end };
+  const tunnel: Tunnel = { socketPath: connect('relay'), users: new Set(), end };
   tunnel.socketPath.catch(end);
   return tunnel;
 }

@@ -5,6 +5,8 @@ export interface AddressStatus {
   readonly state:
     | 'unasked'
     | 'silent'
+    | 'greeted' // its sshd has answered, and the user's agent may be asking for consent
+    | 'logged-in' // its daemon has yet to answer
     | 'needs-user' // its login waits for a turn at the terminal
     | 'with-user'
     | 'unreachable'
@@ -15,7 +17,7 @@ export interface AddressStatus {
   readonly clusterId?: string | undefined;
   readonly nodeId?: string;
   readonly error?: unknown;
-  /** When it answered, counted like `Situation.elapsedMs`. */
+  /** When it last answered, counted like `Situation.elapsedMs`. */
   readonly answeredMs?: number;
 }
 
@@ -39,7 +41,25 @@ const patience = { first: { askMs: 1_000, leaveMs: 1_500 }, current: { askMs: 2_
 const comparisonMs = { preferred: 200, other: 500 };
 /** How long a poor answer waits for a good one, at least. */
 const waitForQuorumMs = 3_000;
+/** How long a login that has reached this stage keeps further hosts from troubling the user. */
+const stageMs = { greeted: 20_000, 'logged-in': 2_500 };
 const silenceLimitMs = 30_000;
+/** sshd's default `LoginGraceTime`. */
+const loginLimitMs = 120_000;
+
+/** Tells whether an address may still answer without a turn at the terminal. */
+export function isAwaited({ state }: AddressStatus): boolean {
+  return state === 'silent' || state === 'greeted' || state === 'logged-in';
+}
+
+function isAdvancing({ state, answeredMs = 0 }: AddressStatus, elapsedMs: number): boolean {
+  return (state === 'greeted' || state === 'logged-in') && elapsedMs < answeredMs + stageMs[state];
+}
+
+function mayStillAnswer(status: AddressStatus, elapsedMs: number): boolean {
+  const limitMs = status.state === 'greeted' ? loginLimitMs : silenceLimitMs;
+  return isAwaited(status) && elapsedMs < (status.answeredMs ?? 0) + limitMs;
+}
 
 export function chooseStep(situation: Situation): Step {
   const { statuses, current, elapsedMs } = situation;
@@ -50,12 +70,14 @@ export function chooseStep(situation: Situation): Step {
   const preferred = current ?? 0;
   const state = statuses[preferred]?.state;
   const { askMs, leaveMs } = current === undefined ? patience.first : patience.current;
+  const advancing = statuses.map((status) => isAdvancing(status, elapsedMs));
   if (state === 'ready') return useAfter(situation, preferred, comparisonMs.preferred);
   if (state === 'needs-user') return { action: 'prompt', index: preferred };
-  if (state === 'silent' && elapsedMs < askMs) return { action: 'wait' };
+  if (advancing[preferred] || (state === 'silent' && elapsedMs < askMs)) return { action: 'wait' };
   if (find('unasked') >= 0) return { action: 'ask-all' };
   if (state === 'silent' && elapsedMs < leaveMs) return { action: 'wait' };
   if (find('ready') >= 0) return useAfter(situation, find('ready'), comparisonMs.other);
+  if (advancing.includes(true)) return { action: 'wait' };
   if (find('needs-user') >= 0) return { action: 'prompt', index: find('needs-user') };
 
   const indexWithoutQuorum =
@@ -63,13 +85,13 @@ export function chooseStep(situation: Situation): Step {
   // Where one login is slow, the others are too.
   if (indexWithoutQuorum !== undefined)
     return useAfter(situation, indexWithoutQuorum, waitForQuorumMs + (statuses[indexWithoutQuorum]?.answeredMs ?? 0));
-  return { action: find('silent') >= 0 && elapsedMs < silenceLimitMs ? 'wait' : 'give-up' };
+  return { action: statuses.some((status) => mayStillAnswer(status, elapsedMs)) ? 'wait' : 'give-up' };
 }
 
 /** Uses an address once the silent ones have had `waitMs` longer than it took. */
 function useAfter({ statuses, elapsedMs }: Situation, index: number, waitMs: number): Step {
   const isEarly = elapsedMs < (statuses[index]?.answeredMs ?? 0) + waitMs;
-  return isEarly && statuses.some(({ state }) => state === 'silent') ? { action: 'wait' } : { action: 'use', index };
+  return isEarly && statuses.some(isAwaited) ? { action: 'wait' } : { action: 'use', index };
 }
 
 /** A rehearsal counts only at the first address, because no other would be used. */

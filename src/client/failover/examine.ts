@@ -47,6 +47,7 @@ export function describeStatus({ state, error }: AddressStatus): string {
     return `cannot be used (${reason.trim().split('\n').at(-1)})`;
   }
   if (state === 'no-manager') return 'does not act as a manager';
+  if (state === 'greeted') return 'does not finish the login';
   if (state === 'no-quorum') return 'has no quorum';
   return state === 'rehearsal' ? 'is a rehearsal' : 'does not answer';
 }

@@ -52,7 +52,24 @@ test('a list is split only before a scheme', () => {
   expect(splitAddresses('/a,/b,unix:///c,d, ssh://e,ssh://e')).toEqual(['/a,/b', 'unix:///c,d', 'ssh://e']);
 });
 
+test.each([' ', '\r', ',', ', \r\n'])('an address and a list may end in %j', (end) => {
+  expect(splitAddresses(`ssh://a${end}`)).toEqual(['ssh://a']);
+  expect(splitAddresses(`ssh://a${end},tcp://b:1${end}`)).toEqual(['ssh://a', 'tcp://b:1']);
+});
+
+test.each(['ssh://a@n1,n2', 'ssh://n1 ssh://n2', 'tcp://n1,n2', 'n1,n2'])('the error for %s shows a list', (host) => {
+  expect(() => createClient({ host })).toThrow('ssh://user@host1,ssh://user@host2');
+});
+
 test.each([
+  ['greeted unasked', 19_000, { action: 'wait' }],
+  ['greeted unasked', 20_000, { action: 'ask-all' }],
+  ['greeted ready', 20_000, { action: 'use', index: 1 }],
+  ['greeted greeted', 60_000, { action: 'wait' }],
+  ['greeted greeted', 120_000, { action: 'give-up' }],
+  ['no-quorum greeted', 10_000, { action: 'wait' }],
+  ['logged-in unasked', 2_500, { action: 'ask-all' }],
+  ['silent logged-in needs-user', 2_000, { action: 'wait' }],
   ['silent unasked', 900, { action: 'wait' }],
   ['silent unasked', 1_000, { action: 'ask-all' }],
   ['silent ready', 1_000, { action: 'wait' }],

@@ -1,7 +1,7 @@
 /** Remembers which of several managers a client uses, and moves on when that one fails. */
 import { assert } from '../../lib/assert.ts';
 import { realClock } from '../../lib/real.ts';
-import { type Address, type Endpoint, formatAddress } from '../address.ts';
+import { type Address, type Endpoint, formatAddress, type LoginStage } from '../address.ts';
 import { DaemonTransport } from '../transport.ts';
 import type { AddressStatus } from './choice.ts';
 import { describeStatus, examine } from './examine.ts';
@@ -33,7 +33,13 @@ export class Managers {
 
   constructor(addresses: readonly Address[], onNotice: Endpoint['onNotice']) {
     this.addresses = addresses.map((address, index) =>
-      address.kind === 'ssh' ? { ...address, awaitTurn: async () => this.#search?.awaitTurn(index) } : address,
+      address.kind === 'ssh'
+        ? {
+            ...address,
+            awaitTurn: async () => this.#search?.awaitTurn(index),
+            onLoginStage: (stage: LoginStage) => this.#search?.noteStage(index, stage),
+          }
+        : address,
     );
     this.#onNotice = onNotice;
   }

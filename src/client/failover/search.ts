@@ -3,9 +3,9 @@ import type { Cancel } from '../../lib/clock.ts';
 import { invalid } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { Signal } from '../../lib/signal.ts';
-import { type Address, formatAddress } from '../address.ts';
+import { type Address, formatAddress, type LoginStage } from '../address.ts';
 import { ConnectionError } from '../errors.ts';
-import { type AddressStatus, chooseStep, type Situation } from './choice.ts';
+import { type AddressStatus, chooseStep, isAwaited, type Situation } from './choice.ts';
 import { describeStatus } from './examine.ts';
 
 interface SearchOptions extends Pick<Situation, 'current' | 'clusterId'> {
@@ -61,8 +61,14 @@ export class Search {
 
   /** Resolves when this address's login may ask the user. Rejects if the search ends before. */
   async awaitTurn(index: number): Promise<void> {
-    if (this.statusOf(index).state === 'silent') this.#note(index, { state: 'needs-user' });
+    if (isAwaited(this.statusOf(index))) this.#note(index, { state: 'needs-user' });
     await this.#changed.until(() => this.statusOf(index).state === 'with-user', this.#ended.signal);
+  }
+
+  /** Notes the progress of a login. Only its end takes it from the user. */
+  noteStage(index: number, stage: LoginStage): void {
+    const earlier = stage === 'greeted' ? ['silent'] : ['silent', 'greeted', 'needs-user', 'with-user'];
+    if (earlier.includes(this.statusOf(index).state)) this.#note(index, { state: stage, answeredMs: this.#elapsedMs });
   }
 
   #ask(isWanted: (address: Address, index: number) => boolean): void {

@@ -143,6 +143,8 @@ export const programs: readonly Program[] = [
   { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
   { name: 'ssh', package: 'openssh-client', use: 'test', without: noSsh },
   { name: 'ssh-keygen', package: 'openssh-client', use: 'test', without: noSsh },
+  { name: 'ssh-agent', package: 'openssh-client', use: 'peer', without: noSsh },
+  { name: 'ssh-add', package: 'openssh-client', use: 'peer', without: noSsh },
   { name: 'sshd', package: 'openssh-server', use: 'peer', without: noSsh },
   { name: 'sudo', package: 'sudo', use: 'peer', without: noSsh },
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
