@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 
 /** OpenSSH calls this function with the version that the server has sent. */
 const flag = '-oLogVerbose=*:compat_banner():*';
-const probeLimitMs = 2_000;
+const probeLimitMs = 10_000;
 
 export const greetingLines = /debug\d: \S*:compat_banner\(\):.*\n/g;
 

@@ -19,8 +19,9 @@ const lastWordsMs = 1_000;
 export const readyLine = 'tscluster-ready';
 /** The script travels as the first line of input, because login shells differ in their quoting. */
 const remoteCommand = `sh -c 'read -r line && eval "$(printf %b "$line")"'`;
-/** The shell outlives a killed client, and removes the folder. */
-export const wrapper = `folder=$1; shift; trap '[ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
+/** The shell outlives a killed client and a closed terminal, and removes the folder. */
+export const wrapper = `folder=$1; shift
+trap 'trap "" HUP INT TERM; [ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
 /bin/sh -c '[ -z "$1" ] || echo $$ >"$1/pid"; shift; exec ssh "$@"' sh "$folder" "$@"`;
 
 export interface Ending {
