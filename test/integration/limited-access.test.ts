@@ -411,6 +411,16 @@ describe('a limited access', () => {
     expect(await fails(ci, 'stack deploy --build other')).toMatch(/compose.yaml:\d: .* --stack-add other$/m);
   });
 
+  test('hears at once of the grant for a hostname that the deploy adds', async () => {
+    const queue = { image: 'rabbitmq', volumes: ['queue:/var/lib/rabbitmq'] };
+    const networks = { default: { name: 'bank_it', external: true } };
+    write('compose.yaml', JSON.stringify({ services: { queue }, networks, volumes: { queue: {} } }));
+    const said = await fails(ci, `${deploy} shop`);
+    expect(said).toMatch(/compose.yaml:1: .* --allow-add hostname=queue$/m);
+    await followAdvice(said);
+    await ok(ci, `${deploy} shop`);
+  });
+
   test('takes over no digest that another stack pulls or has pushed', async () => {
     const id = `sha256:${'c'.repeat(64)}`;
     await world.api.service(makeSpec({ Name: 'bank_new', labels: foreign, Image: `app@${id}` }));
