@@ -5,10 +5,26 @@ import type { Service } from './service.ts';
 
 type Aliased = Pick<Service, 'spec' | 'admittedAliases'>;
 
+/** An alias in a service's spec that does not count on this network. */
+export interface IdleAlias {
+  readonly serviceName: string;
+  readonly networkId: string;
+  readonly alias: string;
+}
+
 export function listAliases({ spec, admittedAliases }: Aliased, networkId: string): readonly string[] {
   return (spec.TaskTemplate.Networks ?? [])
     .flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
     .filter((alias) => admittedAliases?.[networkId]?.includes(alias) ?? true);
+}
+
+export function listIdleAliases(service: Aliased): readonly IdleAlias[] {
+  const { spec, admittedAliases = {} } = service;
+  return Object.keys(admittedAliases).flatMap((networkId) =>
+    listAliases({ spec }, networkId)
+      .filter((alias) => !listAliases(service, networkId).includes(alias))
+      .map((alias) => ({ serviceName: spec.Name, networkId, alias })),
+  );
 }
 
 /** Warns of the aliases that count on none of the service's networks. */

@@ -1,5 +1,6 @@
 /** Finds the names of a stack that a shared network leads to another stack. Pure. */
 
+import type { IdleAlias } from '../model/aliases.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 
@@ -16,11 +17,16 @@ export interface ForeignName {
  * Those in which `stack` has a part. `specs`: all services, with the same word for a network in
  * each. As in DNS, the first of the asker's networks that has a name decides.
  */
-export function foreignNames(stack: string, specs: readonly ServiceSpec[]): readonly ForeignName[] {
+export function foreignNames(
+  stack: string,
+  specs: readonly ServiceSpec[],
+  idleAliases: readonly IdleAlias[] = [],
+): readonly ForeignName[] {
+  const idle = new Set(idleAliases.map(({ serviceName, networkId, alias }) => `${serviceName} ${networkId} ${alias}`));
   const owners = new Map<string, ServiceSpec[]>();
   for (const spec of specs)
     for (const { Target, Aliases = [] } of networksOf(spec))
-      for (const alias of Aliases)
+      for (const alias of Aliases.filter((one) => !idle.has(`${spec.Name} ${Target} ${one}`)))
         owners.set(`${Target} ${alias}`, [...(owners.get(`${Target} ${alias}`) ?? []), spec]);
   const ownersOn = (network: string, name: string) => owners.get(`${network} ${name}`) ?? [];
   return specs.flatMap((asker) => {

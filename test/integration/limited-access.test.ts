@@ -295,7 +295,7 @@ describe('a way to a host or to another stack', () => {
       const isAllowed = ['any', 'stack'].includes(right);
       const mine = /^GET(?!.*logs)/.test(route) ? ['shop_it', 'shoptask'] : [];
       for (const id of isAllowed && route.includes(':id') ? [...ids, ...mine] : ['shop_it']) {
-        const asked = `${route.replace(':id', id)}?stdout=1&status=1&verbose=1&all=1&version=1&to=1`;
+        const asked = `${route.replace(':id', id).replace('images/*', 'images/app/json')}?stdout=1&status=1&verbose=1&all=1&version=1&to=1`;
         const { status, text } = await world.ask(ci, asked, route.startsWith('POST') ? body : undefined);
         expect(text, asked).not.toMatch(hidden);
         expect(isAllowed ? status < 500 : status === 403, `${asked}: ${text}`).toBe(true);
@@ -461,6 +461,18 @@ describe('a limited access', () => {
     write('compose.yaml', JSON.stringify({ services: { new: { image: 'app' } }, networks }));
     expect(await ok(ci, `${deploy} shop`)).toContain('the name "new" does not lead to shop_new');
     expect(listAliases('shop_new')).toEqual([]);
+  });
+
+  test('hears that a name leads to another stack only if that alias counts', async () => {
+    await ok(admin, 'access update ci --allow-add network=bank_it');
+    const app = { image: 'app', networks: ['default', 'bank_it'] };
+    write('compose.yaml', JSON.stringify({ services: { a: app, b: app }, networks: { bank_it: { external: true } } }));
+    for (const stack of ['pr-1', 'pr-2']) expect(await ok(ci, `${deploy} ${stack}`)).not.toContain('leads to');
+    expect(await ok(admin, `${deploy} shop`)).toContain('leads to shop_');
+    expect(await ok(ci, `${deploy} pr-3`)).toContain('leads to shop_');
+    const other = await world.give('other', false, { Stacks: ['other'], Allow: [] });
+    const answer = await world.ask(other, 'POST /tscluster/plan/check', {});
+    expect(answer).toMatchObject({ status: 200, text: expect.not.stringContaining('pr-1') });
   });
 
   test('is closed by a service or a task beyond its grants, and cannot roll back to one', async () => {

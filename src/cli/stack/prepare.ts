@@ -76,7 +76,8 @@ async function foreignNotices(ctx: Context, { stack, plan }: StackSource, deploy
     else specs.set(one.name, one.spec);
   }
   const names = networkNames(networks);
-  return foreignNames(stack, [...specs.values()]).map(({ asker, name, meant, reached, network }) => ({
+  const found = foreignNames(stack, [...specs.values()], deploy.checked.idleAliases);
+  return found.map(({ asker, name, meant, reached, network }) => ({
     kind: 'foreign-name',
     text: printable(
       `in ${asker.Name}, the name "${name}" leads to ${reached.Name} of another stack, on the network ${names.get(network) ?? network}: write ${meant.Name} in its place`,

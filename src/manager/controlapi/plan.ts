@@ -3,7 +3,9 @@
  * client knows that the cluster accepts the second service before it creates the first.
  */
 
+import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
+import { listIdleAliases } from '../../model/aliases.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { CheckedService, PlannedService, PlanRequest } from '../../model/messages/control.ts';
 import { dynamicPorts } from '../../model/network.ts';
@@ -11,6 +13,7 @@ import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { PlannedHomes } from '../../scheduler/index.ts';
 import { ClusterIndex, forecast } from '../../scheduler/index.ts';
+import { limitView } from '../../tasks/limits/view.ts';
 import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
@@ -65,7 +68,9 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
       forecast: forecast(tx, { spec, service, now: tx.now }, index, homes),
     };
   }
-  return { outdated: before.filter((id) => !after.has(id)), services };
+  const seen = plan.limitedTo === undefined ? tx : limitView(tx, plan.limitedTo);
+  const idleAliases = [...seen.list('service')].flatMap(listIdleAliases);
+  return { outdated: before.filter((id) => !after.has(id)), services, ...nonEmpty({ idleAliases }) };
 };
 
 function kindsOf(tx: Transaction, warnings: readonly string[], spec: ServiceSpec, before?: ServiceSpec): string[] {

@@ -6,6 +6,7 @@
 
 import type { Histogram } from '../../lib/histogram.ts';
 import type { Limit } from '../access.ts';
+import type { IdleAlias } from '../aliases.ts';
 import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { DataPathMode } from '../data-path.ts';
@@ -273,6 +274,8 @@ export interface PlanResult {
   /** Ids of the secrets and configs that the plan gives other content. */
   readonly outdated?: readonly string[];
   readonly services?: readonly CheckedService[];
+  /** Of all services that the caller sees, as they would be after the plan. */
+  readonly idleAliases?: readonly IdleAlias[];
 }
 
 export interface CheckedService {
