@@ -5,7 +5,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, stat } from 'node:fs/promises';
+import { mkdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
@@ -97,6 +97,32 @@ withDocker("a signal with read-only access does not end another client's attach"
   expect(await docker('owner', 'kill', '--signal', 'TERM', 'ticks.1')).toMatchObject({ code: 0 });
   await ended;
   await manager.ok(['service', 'rm', 'ticks']);
+});
+
+withDocker("Docker's client deploys, reads and removes only the stack of a limited access", async () => {
+  await give('ci', '--stack', 'shop');
+  const file = join(home, 'compose.yaml');
+  const deploy = async (more = {}) => {
+    const app = { image: 'busybox', command: 'tail -f /run/secrets/key', init: true, secrets: ['key'], ...more };
+    await writeFile(file, JSON.stringify({ services: { app }, secrets: { key: { file: 'key.txt' } } }));
+    return docker('ci', 'stack', 'deploy', '-c', file, 'shop');
+  };
+  const ask = (line: string) => docker('ci', ...line.split(' '));
+  await writeFile(join(home, 'key.txt'), 'a-key\n');
+  await manager.ok(['service', 'create', '-d', '--replicas', '0', '--name', 'other', 'busybox']);
+  expect(await deploy()).toMatchObject({ code: 0 });
+  await until('its task', async () => (await running(manager, 'shop_app'))[0]);
+  expect(await deploy()).toMatchObject({ code: 0 });
+  expect((await deploy({ ports: ['81:80'] })).stderr).toContain('tscluster access update ci --allow-add port=81');
+  expect((await ask('service ls --format {{.Name}}')).stdout).toBe('shop_app\n');
+  for (const name of ['shop_app', 'shop_default', 'shop_key'])
+    expect(await ask(`inspect ${name}`)).toMatchObject({ code: 0, stdout: expect.stringContaining(name) });
+  expect((await ask('image inspect busybox')).stderr).toContain('No such image');
+  expect((await ask('exec shop_app.1 cat /run/secrets/key')).stdout).toBe('a-key\n');
+  expect((await ask('service logs --raw shop_app')).stdout).toBe('a-key\n');
+  for (const line of ['inspect other', 'service rm other', 'swarm join-token worker'])
+    expect((await ask(line)).code).toBe(1);
+  expect(await ask('stack rm shop')).toMatchObject({ code: 0 });
 });
 
 withDocker('while the root rotates, contexts of both roots work; then the old one does not', async () => {

@@ -49,7 +49,7 @@ export const rights: Readonly<Record<string, Right>> = {
   'POST /exec/:id/resize': 'stack',
   'POST /exec/:id/start': 'stack',
   'GET /images/json': 'read',
-  'GET /images/*': 'read',
+  'GET /images/*': 'any', // a limited access finds none
   'GET /tscluster/images': 'read',
   'GET /tscluster/cluster-images': 'any',
   'DELETE /images/*': 'full',

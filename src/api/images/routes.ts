@@ -39,8 +39,12 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/images/*', async (request, reply) => {
     const path = (request.params as Readonly<Record<string, string>>)['*'] ?? '';
     if (!path.endsWith('/json') || context.node.manager() === undefined) return reply.callNotFound();
+    const name = path.slice(0, -'/json'.length);
+    // `docker inspect` tries images before services, and a refusal would end its search.
+    if (context.limited !== undefined)
+      throw new ClusterError('not_found', `No such image: ${name}: an access that is limited to stacks sees none`);
     const images = await list();
-    const image = findImage(imageDocuments(freshView(context), images), path.slice(0, -'/json'.length));
+    const image = findImage(imageDocuments(freshView(context), images), name);
     const details = detailsFor(request, images.details?.filter(({ digest }) => digest === image.Id) ?? []);
     const inspected = inspectedImage(image, details);
     // Images may have passwords built in.
