@@ -1,9 +1,11 @@
 /** A manager that stops at an entry would leave a cluster of one manager without a quorum. */
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, nodeTable } from './cluster.ts';
-import { type Host, Hosts, until } from './hosts.ts';
+import { execute, type Host, Hosts, until } from './hosts.ts';
 import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
 
 function planMount(host: Host, mount: string, more = '') {
@@ -66,3 +68,56 @@ test.skipIf(!releases.every(hasPreviousCommit))(
     expect(await old.ok(['service', 'ls', '-q'])).toBe('');
   },
 );
+
+if (isAll)
+  test.skipIf(!hasPreviousCommit(releases[5]))('0.4.0 never takes a limited access for a full one', async () => {
+    const hosts = await Hosts.up({ prefix: 'tsol', network: '10.204.94', count: 3 });
+    onTestFinished(() => hosts.down());
+    const [first, second, spare] = hosts.hosts;
+    const [program, api] = [await previousProgram(releases[5]), ['--api-addr', '0.0.0.0:2376']];
+    const listOldArgs = (host: Host) => [program, 'daemon', ...host.daemonFlags, ...api];
+    const run = (line: string) => runCommand(line.split(' '), { cwd: hosts.dir, env: {} });
+    const create = (host: Host, words: string) => run(`-H unix://${host.socket} access create ${words}`);
+    const askToken = (name: string) => run(`--context ./${name}.tar join-token -q manager`);
+    const expectLimited = () => expect.poll(async () => (await askToken('ci')).stderr).toContain('Only full access');
+    const startOld = (host: Host) => host.startEngine(process.execPath, listOldArgs(host));
+    await Promise.all([startOld(first), second.start(api), startOld(spare)]);
+    await formCluster(hosts, 2, 2);
+
+    // As the leader, whichever manager is asked.
+    for (const host of [first, second])
+      expect(await create(host, 'ci --stack shop')).toMatchObject({
+        code: 1,
+        stderr: expect.stringMatching(/upgrade|needs a newer/),
+      });
+    expect(await first.ok(['access', 'ls', '--format', '{{.Name}}'])).toBe('');
+    expect(await create(second, 'full')).toMatchObject({ code: 0 });
+    await first.stop();
+    await first.start(api);
+    await expect.poll(() => create(first, 'ci --stack shop')).toMatchObject({ code: 0 });
+    await expectLimited();
+    const token = (await askToken('full')).stdout.trim();
+    expect(token).toMatch(/^SWMTKN/);
+
+    // As a client, from a backup, and as a new manager.
+    const client = [program, '--context', join(hosts.dir, 'ci.tar'), 'join-token', 'manager'];
+    expect((await execute(process.execPath, client)).stderr).toContain('Only full access');
+    const refusal = { code: 1, stderr: expect.stringContaining('access limited to stacks') };
+    const backup = join(hosts.dir, 'cluster.backup');
+    await first.ok(['backup', backup]);
+    expect(await spare.cli(['restore', backup], token)).toMatchObject(refusal);
+    expect(await spare.cli(['join', '--token', token, `${first.address}:2377`])).toMatchObject(refusal);
+
+    // As a manager that was put back.
+    await first.stop();
+    await startOld(first).catch(() => {}); // it may stop before it opens its socket
+    await expect.poll(() => first.alive).toBe(false);
+    expect(first.logTail()).toContain('access limited to stacks');
+
+    // This version restores the limit.
+    await second.stop();
+    rmSync(join(first.dir, 'data'), { recursive: true });
+    await first.start(api);
+    await first.ok(['restore', backup], token);
+    await expectLimited();
+  });
