@@ -4,23 +4,20 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { parse } from 'yaml';
 import { commandsOf, sectionOf } from '../support/markdown.ts';
-import { isAll } from '../support/tier.ts';
 import { containers, running } from './cluster.ts';
 import { blocksIn, type Guide } from './guide.ts';
-import { Hosts, projectDir, type Result } from './hosts.ts';
+import { Hosts, projectDir } from './hosts.ts';
 import type { Laptop } from './laptop.ts';
 import { Product, serveProductImages } from './product.ts';
 import { lacksPrograms, setUpTutorial } from './tutorial.ts';
 import { visitDuring } from './visitor.ts';
+import { setUpWorkflow } from './workflow.ts';
 
 let hosts: Hosts;
 let guide: Guide;
 let laptop: Laptop;
 let product: Product;
-/** What the team has stored in its CI. */
-let secrets: Record<string, string>;
 
 const follow = (page: string, heading: string) => guide.follow(blocksIn(`docs/${page}.md`, heading));
 const read = (name: string) => readFileSync(join(laptop.dir, name), 'utf8').trim();
@@ -29,21 +26,6 @@ const readApi = (site: string) => laptop.ok(`curl -fsS -u "$(cat staging/login.t
 const query = (stack: string, text: string) => laptop.ok(`tscluster exec ${stack}_db psql -U postgres -Atc '${text}'`);
 const countOrders = (stack: string) => query(stack, 'select count(*) from orders');
 const listTasks = async (service: string) => (await running(hosts.host(1), service)).map(({ id }) => id).sort();
-
-/** Commits the project, and runs the workflow's scripts in a new clone until one fails, as GitHub does. */
-async function push(workflow: string): Promise<Result> {
-  await laptop.ok('git init && git add Dockerfile app .env *.yaml .gitignore .dockerignore');
-  await laptop.ok(
-    'git -c user.name=test -c user.email= commit --allow-empty -m release && rm -rf runner && git clone . runner',
-  );
-  // This laptop has the client already. test/releases/npm.test.ts installs its package.
-  const steps = parse(workflow).jobs.deploy.steps.filter(({ run }) => run && !run.startsWith('npm install'));
-  const scripts = steps.map(({ run, env = {} }) => {
-    const variables = Object.entries(env).map(([name, text]) => `${name}='${secrets[/secrets\.(\w+)/.exec(text)[1]]}'`);
-    return `(${[...variables, run].join('\n')})`;
-  });
-  return laptop.run(['set -e; cd runner; unset TSCLUSTER_HOST; RUNNER_TEMP=$HOME', ...scripts].join('\n'));
-}
 
 describe.skipIf(lacksPrograms)('the first month', () => {
   beforeAll(async () => {
@@ -130,22 +112,11 @@ describe.skipIf(lacksPrograms)('the first month', () => {
   });
 
   test('the workflow ships a good commit, and keeps a bad one from production', async () => {
-    await guide.follow(blocksIn('docs/remote-access.md', 'With a certificate').slice(0, 1));
-    const [access, workflow] = blocksIn('docs/staging.md', 'A CI workflow');
-    const printed = [];
-    for (const { line } of commandsOf(access)) printed.push(await laptop.ok(line));
-    secrets = {
-      CLUSTER_ACCESS: printed[1],
-      API_KEY: read('api_key.txt'),
-      DB_PASSWORD: read('db_password.txt'),
-      STAGING_API_KEY: read('staging/api_key.txt'),
-      STAGING_DB_PASSWORD: read('staging/db_password.txt'),
-      STAGING_LOGIN: read('staging/login.txt'),
-    };
+    const push = await setUpWorkflow(guide, laptop);
     const database = await listTasks('shop_db');
     await product.release('v2');
     const visits = await visitDuring([hosts.host(1).address], async () => {
-      const good = await push(workflow.text);
+      const good = await push();
       expect(good.code, good.stderr).toBe(0);
     });
     expect(visits).toMatchObject({ failed: [], releases: [['v1', 'v2']] });
@@ -154,8 +125,9 @@ describe.skipIf(lacksPrograms)('the first month', () => {
     expect(shipped).toContain((await laptop.ok('git rev-parse HEAD')).slice(0, 7));
 
     await product.release('v3', { api: 'crashes' });
-    const failure = { code: 1, stderr: expect.stringContaining('rolled back') };
-    expect(await push(workflow.text)).toMatchObject(failure);
+    const bad = await push();
+    expect(bad).toMatchObject({ code: 1, stderr: expect.stringContaining('rolled back') });
+    expect(bad.stderr).toContain('api of v3 is broken');
     expect([await readApi('staging'), await readApi('shop')]).toEqual(['v2 hello', 'v2 hello']);
     expect([await history(), await listTasks('shop_db')]).toEqual([shipped, database]);
     await product.release('v2');
@@ -170,34 +142,6 @@ describe.skipIf(lacksPrograms)('the first month', () => {
     expect(await laptop.ok(`${limited} service logs shop_db 2>&1`)).toContain('ready to accept connections');
     expect((await laptop.run(`${limited} join-token manager`)).stderr).toContain('Only full access');
   });
-
-  test.runIf(isAll)(
-    "the workflow ships a commit that uses another stack's database, once that is granted",
-    async () => {
-      // One server under the names of stacks/postgres, which needs three hosts.
-      const { compose } = product;
-      const primary = {
-        ...compose.services.db,
-        volumes: [],
-        tmpfs: ['/var/lib/postgresql/data'],
-        networks: ['clients'],
-      };
-      const database = { services: { primary }, networks: { clients: { internal: true } }, secrets: compose.secrets };
-      laptop.write({ 'postgres.json': JSON.stringify(database) });
-      await laptop.ok('tscluster stack deploy --wait -c postgres.json postgres');
-      product.usePostgresStack();
-      await product.release('v4');
-      const [, workflow] = blocksIn('docs/staging.md', 'A CI workflow');
-      const refused = await push(workflow.text);
-      expect(refused).toMatchObject({ code: 1, stderr: expect.not.stringContaining('Building') });
-      for (const [line] of refused.stderr.matchAll(/tscluster access update .*/g)) await laptop.ok(line);
-      const granted = await push(workflow.text);
-      expect(granted.code, granted.stderr).toBe(0);
-      expect(await readApi('shop')).toBe('v4 hello');
-      const journal = await laptop.ok(`tscluster exec postgres_primary psql -U postgres -Atc 'table journal'`);
-      expect(journal).toContain('worker started v4');
-    },
-  );
 
   test("each counterpart of Compose's commands works", async () => {
     const table = sectionOf(readFileSync(join(projectDir, 'docs/from-compose.md'), 'utf8'), 'Commands');

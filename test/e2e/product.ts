@@ -73,16 +73,19 @@ export class Product {
     this.save();
   }
 
-  /** Connects it to the stack `postgres`, as the page of `stacks/postgres` says. */
+  /** Replaces its database with the stack `postgres`, as the page of `stacks/postgres` says. */
   usePostgresStack(): void {
     this.compose.networks = { postgres_clients: { external: true } };
     this.compose.secrets.postgres_db_password = { external: true };
-    for (const key of ['api', 'worker', 'migrate'])
+    delete this.compose.services.db;
+    for (const key of ['api', 'worker', 'migrate']) {
+      delete this.compose.services[key].depends_on.db;
       Object.assign(this.compose.services[key], {
-        environment: { DB_HOST: 'postgres_primary' },
+        environment: { DB_HOST: 'postgres_primary', DB_USER: 'app' },
         networks: ['default', 'postgres_clients'],
         secrets: [{ source: 'postgres_db_password', target: 'db_password' }],
       });
+    }
   }
 
   save(): void {
