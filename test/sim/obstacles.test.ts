@@ -392,6 +392,14 @@ test('a new RabbitMQ gets a hostname without a warning, and keeps it until the f
   expect(hostnames).toEqual(['queue', 'queue', 'own']);
 });
 
+test('a RabbitMQ whose node name lacks a host is warned', async () => {
+  const project = await Project.make();
+  project.set('queue', { volumes: ['./queue:/var/lib/rabbitmq'], environment: { RABBITMQ_NODENAME: 'rabbit' } });
+  expect((await project.attempt('--dry-run')).stderr).toContain('from now on, write hostname: "queue"');
+  project.set('queue', { environment: { RABBITMQ_NODENAME: 'rabbit@localhost' } });
+  expect(await project.deployed()).not.toContain('hostname');
+});
+
 test('a renamed RabbitMQ is told the hostname that has its data', async () => {
   const project = await Project.make();
   const volumes = ['./queue:/var/lib/rabbitmq'];

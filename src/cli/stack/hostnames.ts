@@ -31,9 +31,8 @@ export async function settleHostnames(
     const existing = present.find(({ Spec }) => Spec.Name === service.spec.Name);
     const spec = file.services[key]?.hostname ? service.spec : addStableHostname(key, service.spec, existing?.Spec);
     services.push({ ...service, spec });
-    const warning = await (existing
-      ? describeMissingHostname(client, { key, spec }, existing)
-      : describeRenaming(client, service, dropped));
+    const renaming = existing ? undefined : await describeRenaming(client, service, dropped);
+    const warning = renaming ?? (await describeMissingHostname(client, { key, spec }, existing));
     if (warning !== undefined)
       notices.push({ kind: 'no-hostname', text: printable(`${spec.Name}: ${warning}`), services: [key] });
   }
@@ -43,11 +42,11 @@ export async function settleHostnames(
 async function describeMissingHostname(
   client: Client,
   { key, spec }: Pick<ServicePlan, 'key' | 'spec'>,
-  existing: ApiService,
+  existing: ApiService | undefined,
 ): Promise<string | undefined> {
   const risk = describeHostnameRisk(spec);
   if (risk === undefined) return undefined;
-  const last = await findLastHostname(client, existing);
+  const last = existing && (await findLastHostname(client, existing));
   const purpose = last === undefined ? 'To keep its data from now on' : 'To keep its present data';
   return `${risk}. ${purpose}, write hostname: ${JSON.stringify(last ?? deriveHostname(key))}`;
 }
