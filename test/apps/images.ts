@@ -41,7 +41,7 @@ const stageScript = `buildah build --format docker --layers --pull-never --isola
 
 /** Vitest's global set-up. Later, a build would take the cores from a running cluster. */
 export async function setup(): Promise<void> {
-  await buildImages(isAll ? [...stackNames, 'postgres', 'old-postgres'] : ['orders', 'postgres']);
+  await buildImages(isAll ? [...stackNames, 'postgres', 'old-postgres', 'updated-postgres'] : ['orders', 'postgres']);
 }
 
 /** Builds those that are missing or outdated. */

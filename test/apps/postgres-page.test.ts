@@ -9,7 +9,13 @@ import { type Host, until } from '../e2e/hosts.ts';
 import { PostgresSite, taskOf } from './postgres-site.ts';
 import { readStack } from './stacks.ts';
 
-const postgres = PostgresSite.run({ prefix: 'aph', network: '10.204.18', spares: 4, hasRegistry: false });
+const postgres = PostgresSite.run({
+  prefix: 'aph',
+  network: '10.204.18',
+  spares: 4,
+  hasRegistry: false,
+  dataPath: 'plain',
+});
 const ok = (...args: string[]) => postgres.site.manager.ok(args);
 
 const listInvoices = "SELECT string_agg(customer, ' ' ORDER BY customer) FROM invoices";

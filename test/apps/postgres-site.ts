@@ -42,13 +42,13 @@ export class PostgresSite {
   #managers: readonly Host[] = [];
   #keepaliveds: ChildProcess[] = [];
 
-  /** Sets everything up before the first test of the file. */
-  static run(options: SiteOptions, first: StackName = 'postgres'): PostgresSite {
+  /** Sets everything up before the first test of the file. It deploys the first of `stacks`. */
+  static run(options: SiteOptions, stacks: readonly StackName[] = ['postgres']): PostgresSite {
     const postgres = new PostgresSite();
     const report = async () => console.error(await postgres.#describe());
     beforeAll(async () => {
-      postgres.site = await Site.up(options, [...new Set([first, 'postgres'] as const)]);
-      await postgres.#setUp(first).catch((error) => report().then(() => Promise.reject(error)));
+      postgres.site = await Site.up(options, stacks);
+      await postgres.#setUp(stacks[0]).catch((error) => report().then(() => Promise.reject(error)));
     });
     afterEach(({ task }) => (task.result?.state === 'fail' ? report() : undefined));
     afterAll(async () => {
@@ -166,7 +166,7 @@ export class PostgresSite {
     for (const { command, shown } of commands) {
       const line = command.line
         .replace(/ +#.*/, '')
-        .replace(/--build( --wait)?/, '--detach=false')
+        .replace('--build', '--detach=false')
         .replace('restic.env', join(this.project, 'restic.env'))
         .replaceAll(/\bhost(\d)/g, (_, number) => cast[number - 1].name)
         .replaceAll(/192\.0\.2\.(\d)/g, (_, number) => cast[number - 1].address);

@@ -25,6 +25,8 @@ export interface SiteOptions extends Omit<HostsOptions, 'count'> {
   readonly spares?: number;
   /** False: the images are pushed to the managers. */
   readonly hasRegistry?: boolean;
+  /** By default encrypted, which takes much CPU where the kernel has no WireGuard. */
+  readonly dataPath?: 'plain' | 'encrypted';
 }
 
 export class Site {
@@ -42,16 +44,16 @@ export class Site {
     for (const spare of hosts.hosts.slice(3)) this.unreachable.add(spare);
   }
 
-  /** An encrypted cluster with nothing deployed, and a registry with the images of `stacks`. */
+  /** A cluster with nothing deployed, and a registry with the images of `stacks`. */
   static async up(
-    { spares = 0, hasRegistry = true, ...options }: SiteOptions,
+    { spares = 0, hasRegistry = true, dataPath = 'encrypted', ...options }: SiteOptions,
     stacks: readonly StackName[],
   ): Promise<Site> {
     await buildImages(stacks);
     const hosts = await Hosts.up({ ...options, count: 3 + spares });
     try {
       if (hasRegistry) hosts.mirrors = [await hosts.startRegistry()];
-      await formCluster(hosts, 3, 3, ['--data-path', 'encrypted']);
+      await formCluster(hosts, 3, 3, ['--data-path', dataPath]);
       await hosts.host(1).ok(beCalm);
       const push = async (registry: string) => {
         for (const stack of stacks) await pushImages(registry, stack);

@@ -1,6 +1,6 @@
 /** The stack files of the apps, as objects that a step can edit as a user would. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { projectDir } from '../e2e/hosts.ts';
@@ -8,8 +8,8 @@ import { projectDir } from '../e2e/hosts.ts';
 /** Those with a client of their own. `postgres` only serves other stacks. */
 export const stackNames = ['orders', 'blog', 'etcd'] as const;
 export type AppName = (typeof stackNames)[number];
-/** `old-postgres` is that stack as 0.4.0 had it. */
-export type StackName = AppName | 'postgres' | 'old-postgres';
+/** `old-postgres` is that stack as 0.4.0 had it, and `updated-postgres` has another date. */
+export type StackName = AppName | 'postgres' | 'old-postgres' | 'updated-postgres';
 
 export interface StackService {
   build: { target: string };
@@ -26,7 +26,17 @@ export interface StackFile {
 export type Edit = (file: StackFile) => void;
 
 export function folderOf(stack: StackName): string {
+  if (stack === 'updated-postgres') return copyWithNewDate();
   return stack === 'old-postgres' ? unpack('09dd4e66', 'postgres') : join(projectDir, 'stacks', stack);
+}
+
+/** Copies `postgres`, edits it as its page says for a minor update, and gives the folder. */
+function copyWithNewDate(): string {
+  const folder = join(projectDir, '.cache/stacks/updated-postgres');
+  const file = join(folder, 'Dockerfile');
+  cpSync(folderOf('postgres'), folder, { recursive: true });
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<=UPDATED=).*/, '2100-01-01'));
+  return folder;
 }
 
 /** Unpacks a release's stack from git, and gives its folder. */
