@@ -1,6 +1,6 @@
 /**
  * A stream between an agent and the manager in its own process, where TLS and gRPC would be most of
- * the cost. Frames are encoded and checked as between nodes, so the ends share no object.
+ * the cost. Frames are copied, and checked as between nodes, so the ends share no object.
  */
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
@@ -9,7 +9,7 @@ import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import { decodeManagerFrame, decodeNodeFrame } from './codec.ts';
 import { CheckedDuplex } from './duplex.ts';
 import type { Identity, ManagerService } from './port.ts';
-import { managerMethods } from './services.ts';
+import { noteSpent } from './spent-buffers.ts';
 
 type End = Pick<CheckedDuplex<object, unknown>, 'receive' | 'finish'>;
 
@@ -19,14 +19,13 @@ export function openLocalStream(
   caller: Identity,
   clock: Clock,
 ): Duplex<Frame<FromNode>, Frame<ToNode>> {
-  const { requestSerialize: serialize, requestDeserialize: deserialize } = managerMethods.stream;
   const createEnd = <Out extends object, In>(decode: (document: object) => In, getOther: () => End) =>
     new CheckedDuplex<Out, In>(decode, {
       write(frame, done) {
-        const bytes = serialize(frame);
+        const copy = copyFrame(frame as Frame<object>);
         clock.defer(() => {
           done();
-          getOther().receive(deserialize(bytes));
+          getOther().receive(copy);
         });
       },
       end: (error) => clock.defer(() => getOther().finish(error)),
@@ -35,4 +34,12 @@ export function openLocalStream(
   const manager = createEnd<Frame<ToNode>, Frame<FromNode>>(decodeNodeFrame, (): End => agent);
   service.stream(manager, caller);
   return agent;
+}
+
+function copyFrame(frame: Frame<object>): object {
+  if (frame.kind !== 'chunk') return JSON.parse(JSON.stringify(frame)) as object;
+  // Once for both ends. Otherwise a chunk outlives two minor collections in the window, and only a
+  // full one frees it.
+  noteSpent(frame.bytes.length);
+  return { kind: 'chunk', channel: frame.channel, bytes: Buffer.from(frame.bytes) };
 }
