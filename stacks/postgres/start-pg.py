@@ -21,6 +21,17 @@ draft = data.with_name("draft")
 archive = "http://archive:8080/latest"
 secrets = {"postgres": "admin_password", "app": "db_password"}
 
+# Patroni keeps each address for ten minutes, and has no setting for that. But a new task has a new address, and a
+# replica that cannot reach the other one is not elected. If a lookup fails, Patroni still takes the last address.
+patroni_with_fresh_addresses = """
+from functools import partialmethod
+from patroni.__main__ import main
+from patroni.dcs.etcd import DnsCachingResolver
+
+DnsCachingResolver.__init__ = partialmethod(DnsCachingResolver.__init__, cache_time=2)
+main()
+"""
+
 
 def read_secret(secret):
     return Path("/run/secrets", secret).read_text().rstrip("\n")
@@ -125,7 +136,7 @@ def start_patroni():
         del config["bootstrap"]  # it then waits for a primary to copy
     file = Path("/dev/shm/patroni.yml")
     file.write_text(yaml.safe_dump(config))
-    os.execvp("patroni", ["patroni", file])
+    os.execvp("python3", ["python3", "-c", patroni_with_fresh_addresses, file])
 
 
 os.umask(0o077)
