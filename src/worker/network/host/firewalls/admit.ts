@@ -99,9 +99,10 @@ function namesOurLinks(words: readonly string[]): boolean {
   );
 }
 
-/** Tells whether a rule logs packets, and was not written to watch ours. */
+/** Tells whether a rule logs packets, and was not written to watch certain ones. */
 function isGeneralLog(words: readonly string[]): boolean {
-  return ['LOG', 'NFLOG'].includes(valueOf('-j', words)) && !namesOurLinks(words);
+  const watches = namesOurLinks(words) || words.some((word) => /^(-[sd]|--[sd]?ports?|--match-set)$/.test(word));
+  return ['LOG', 'NFLOG'].includes(valueOf('-j', words)) && !watches;
 }
 
 /**

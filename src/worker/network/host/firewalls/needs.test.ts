@@ -110,6 +110,7 @@ test.each([
   [['-P FORWARD DROP', log], ['-I FORWARD 1']],
   [[log, '-A FORWARD -d 192.0.2.0/24 -j DROP', log, '-A FORWARD -j NFLOG', reject], ['-I FORWARD 3']],
   [['-A FORWARD -i tscg+ -j LOG', log, reject], ['-I FORWARD 2']],
+  [['-A FORWARD -p tcp -m tcp --dport 25 -j LOG', log, reject], ['-I FORWARD 2']],
   [[log], []],
   [[reject], ['-I FORWARD 1']],
   [['-A INPUT -i lo -j ACCEPT', '-A INPUT -m comment --comment "the rest" -j DROP'], ['-I INPUT 2']],
