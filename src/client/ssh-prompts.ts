@@ -23,6 +23,8 @@ until [ -e "$folder/turn" ]; do
   sleep 0.1
 done 2>/dev/null
 
+# Some systems keep ssh's default program off the PATH.
+PATH=$PATH:/usr/libexec/openssh:/usr/libexec/ssh:/usr/lib/ssh
 SSH_ASKPASS=\${TSCLUSTER_ASKPASS:-ssh-askpass} SSH_ASKPASS_REQUIRE=$TSCLUSTER_ASKPASS_REQUIRE
 modes=
 [ "$SSH_ASKPASS_PROMPT" = confirm ] || modes=$(stty -g 2>/dev/null </dev/tty)
