@@ -10,15 +10,17 @@ export const linuxOnly: readonly string[] = [
   'src/worker/network/dns/names-part.test.ts',
   'src/worker/storage/volumes.test.ts',
   'src/worker/system/run.test.ts',
-  // They bind 127.0.0.2.
+  // They bind other loopback addresses than 127.0.0.1.
   'src/node/member/membership.test.ts',
   'src/node/recovery/recovery.test.ts',
   'src/rpc/rpc.test.ts',
+  'src/worker/network/dns/server.test.ts',
   'src/worker/network/host/port-claims.test.ts',
-  // They need /dev/full, GNU tar or dpkg.
+  // They need /dev/full, setsid, GNU tar or dpkg.
   'src/api/containers/archive-check.test.ts',
   'src/cli/install/scripts.test.ts',
   'src/cli/volume/archives.test.ts',
   'src/lib/tar.test.ts',
+  'src/worker/containerd/api-relay.test.ts',
   'test/releases/package.test.ts',
 ];

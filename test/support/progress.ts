@@ -48,7 +48,9 @@ export class Progress implements Reporter {
   onTestModuleEnd(module: TestModule): void {
     const tests = [...module.children.allTests()];
     const isWhole = tests.every((test) => test.result().state === 'passed' || findReasonToSkip(test) !== undefined);
-    if (module.state() === 'passed' && isWhole) this.#passed.push(module);
+    // An error that names no file may come from any that had not ended by then.
+    const isInDoubt = this.#listBlamed().includes(undefined);
+    if (module.state() === 'passed' && isWhole && !isInDoubt) this.#passed.push(module);
     this.#save();
   }
 
@@ -56,10 +58,15 @@ export class Progress implements Reporter {
     this.#save();
   }
 
-  #save(): void {
-    // An unhandled error fails the run, although vitest counts its file as passed.
+  /** Lists the files of unhandled errors. These fail the run, although the files count as passed. */
+  #listBlamed(): readonly (string | undefined)[] {
     const errors = (this.#vitest?.state.getUnhandledErrors() ?? []) as { VITEST_TEST_PATH?: string }[];
-    const clean = this.#passed.filter(({ moduleId }) => !errors.some((one) => one.VITEST_TEST_PATH === moduleId));
+    return errors.map((error) => error.VITEST_TEST_PATH);
+  }
+
+  #save(): void {
+    const blamed = this.#listBlamed();
+    const clean = this.#passed.filter(({ moduleId }) => !blamed.includes(moduleId));
     const passed = clean.map((module) => ({
       project: module.project.name,
       file: module.relativeModuleId,
