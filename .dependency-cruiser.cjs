@@ -201,7 +201,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh-login|cli/container/cp|cli/stack/builder|cli/stack/git|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh-login|client/ssh-greeting|cli/container/cp|cli/stack/builder|cli/stack/git|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },
