@@ -6,7 +6,7 @@ import { findProgram, isNeeded, notInstalled, programs } from '../../src/worker/
 /** The bits of Linux's capability sets, as `/proc/PID/status` shows them. */
 const capabilities = { CAP_NET_ADMIN: 12n, CAP_SYS_ADMIN: 21n };
 
-export const isLinux = process.platform === 'linux' && existsSync('/proc/self');
+export const isLinux = process.platform === 'linux' && existsSync('/proc/self/fd');
 
 /** The missing privilege for creating hosts with containers, if any. */
 export function missingRight(): string | undefined {
