@@ -7,11 +7,9 @@ import { answersText, certificateText, describeAccess, routeWarnings, targetText
 import { sortedByName } from '../live/select.ts';
 import { shortenCommit } from '../live/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
-import { backupSettings } from '../model/backup-settings.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
-import { notifySettings } from '../model/notify.ts';
-import { routeSettings } from '../model/route-settings.ts';
 import { routesOf } from '../model/routing.ts';
+import { secretSettings } from '../model/secret-settings.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
 import { anonymousLabel } from '../model/volume.ts';
@@ -104,14 +102,6 @@ function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {
   return NodeDown === true || Claim?.State === 'missing';
 }
 
-/** The settings of the cluster that name a secret, by their purpose. */
-const secretSettings = Object.entries({
-  'backups (--backup-to)': backupSettings.backupTo,
-  'notifications (--notify)': notifySettings.notify,
-  'the ping (--notify-ping)': notifySettings.notifyPing,
-  'certificates (--acme-eab)': routeSettings.acmeEab,
-});
-
 /** Never their content. */
 async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listing> {
   const [all, services] = await Promise.all([client[kind].list(), client.services.list()]);
@@ -125,7 +115,9 @@ async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listi
         routesOf(spec).some(({ auth, certificate }) => [auth, certificate].includes(Name))
       );
     });
-    const purposes = secretSettings.flatMap(([purpose, { read }]) => (read(labels) === Name ? purpose : []));
+    const purposes = secretSettings
+      .filter(({ label }) => label.read(labels) === Name)
+      .map(({ purpose, flag }) => `${purpose} (${flag})`);
     const usedBy = purposes.length === 0 ? users : [...purposes, users.text].filter(Boolean).join(', ');
     return { id: ID, name: Name, cells: { 'Used by': usedBy, Updated: age(UpdatedAt), Created: age(CreatedAt) } };
   });

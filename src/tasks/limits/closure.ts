@@ -12,12 +12,10 @@ import {
   ownsRepository,
   stateOf,
 } from '../../model/access.ts';
-import { backupSettings } from '../../model/backup-settings.ts';
-import { notifySettings } from '../../model/notify.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import { findSourceRevision } from '../../model/rollback.ts';
-import { routeSettings } from '../../model/route-settings.ts';
+import { secretSettings } from '../../model/secret-settings.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -36,12 +34,6 @@ interface Cause {
 }
 
 const causesShownMax = 5;
-const secretSettings = [
-  routeSettings.acmeEab,
-  notifySettings.notify,
-  notifySettings.notifyPing,
-  backupSettings.backupTo,
-];
 
 /** Errors: `permission_denied`. */
 export function checkOpen(view: ClusterView, access: LimitedAccess, now: number): void {
@@ -145,7 +137,7 @@ function judgeSpec(view: ClusterView, limit: Limit, spec: ServiceSpec, subject =
 }
 
 function judgeSettings(view: ClusterView, limit: Limit, labels: Labels | undefined): readonly Cause[] {
-  return secretSettings.flatMap((setting) => {
+  return secretSettings.flatMap(({ label: setting }) => {
     const secret = view.secretByName(setting.read(labels));
     if (secret === undefined || !owns(limit, secret.spec)) return [];
     const what = `the setting ${setting.name.replace('tscluster.', '--')}`;
