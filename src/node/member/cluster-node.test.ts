@@ -72,7 +72,7 @@ async function expire({ identityPath }: { identityPath: string }, root: Authorit
 describe('address plan', () => {
   test('what is asked for at init is kept in the cluster; the rest suits this host', async () => {
     const { node } = await host();
-    const network = { addressPools: ['10.201.0.0/16'], subnetSize: 26, ingressPool: '10.202.0.0/16' };
+    const network = { addressPools: ['10.221.0.0/16'], subnetSize: 26, ingressPool: '10.222.0.0/16' };
     await node.init({ ...initRequest, network });
     expect(node.manager()?.view.cluster()?.network).toMatchObject({ ...network, dataPathPort: 4789 });
   });
