@@ -47,8 +47,9 @@ export function listOvertaken(kept: readonly Task[], context: Nodes & Pick<SlotC
   const fresh = kept.findLast((task) => isWanted(task) && listOldTasks(task, kept).length > 0);
   if (fresh === undefined || !isOutdated(fresh, service, nodeOf(fresh.nodeId))) return [];
   const old = listOldTasks(fresh, kept);
-  const serves = (task: Task) => isServingOn(task, nodeOf(task.nodeId));
-  return serves(fresh) && !old.some(serves) ? old : [fresh];
+  // A task on a silent node may still serve, which is more than one that has crashed does.
+  const rank = (task: Task) => Number(isServing(task)) + Number(isServingOn(task, nodeOf(task.nodeId)));
+  return old.every((task) => rank(task) < rank(fresh)) ? old : [fresh];
 }
 
 /** Replaces an old task that has ended or is lost, by the usual rules, and starts its stand-in. */

@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import { TaskState } from '../../../model/task-state.ts';
+import { listOvertaken } from './old-release.ts';
+
+const templateOf = (version) => ({ ContainerSpec: { Image: `web:${version}` } });
+const service = { specVersion: 3, spec: { Labels: {}, Mode: { Replicated: {} }, TaskTemplate: templateOf(3) } };
+const nodeOf = (state) => ({ id: state, spec: { Availability: 'active' }, status: { state } });
+
+function makeTask(id, specVersion, condition) {
+  return {
+    id,
+    specVersion,
+    spec: templateOf(specVersion),
+    serviceLabels: {},
+    nodeId: condition === 'is silent' ? 'down' : 'ready',
+    desired: TaskState.running,
+    status: { state: condition === 'has crashed' ? TaskState.failed : TaskState.running },
+  };
+}
+
+test.each([
+  ['serves', 'serves', 'new'],
+  ['serves', 'is silent', 'new'],
+  ['serves', 'has crashed', 'new'],
+  ['is silent', 'serves', 'old'],
+  ['is silent', 'is silent', 'new'],
+  ['is silent', 'has crashed', 'new'],
+  ['has crashed', 'serves', 'old'],
+  ['has crashed', 'is silent', 'old'],
+  ['has crashed', 'has crashed', 'new'],
+])('if the old task %s and the new one %s, a later change stops the %s one', (old, fresh, id) => {
+  const kept = [makeTask('old', 1, old), { ...makeTask('new', 2, fresh), handover: 'start-first', updateBegunAt: 0 }];
+  expect(listOvertaken(kept, { service, nodeOf })).toMatchObject([{ id }]);
+});
