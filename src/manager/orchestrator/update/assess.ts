@@ -67,9 +67,11 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
     running: kept.some((task) => isRunning(task, context)),
     ...defined({ failure }),
   };
-  const current = kept.findLast(
+  const upToDate = kept.filter(
     (task) => isWanted(task) && !isOutdated(task, context) && !isStateUnknown(task, context),
   );
+  // A stand-in may meet a new placement too, but the task beside it is the one that takes over.
+  const current = upToDate.findLast((task) => task.isStandIn !== true) ?? upToDate.at(-1);
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
     return { ...common, isOverlapping, ...progressOfMissing(current, context) };
