@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { listBackends } from '../../src/model/network.ts';
 import { createAuthority } from '../../src/pki/root.ts';
@@ -287,6 +288,20 @@ test('a further attempt of an update owes the port too, also while the old task 
   old.host.executor.exit(old.id, 1);
   site.containers[0].host.powerOff();
   await site.reach('rollback_completed', 'good');
+});
+
+test('a crash during a pause does not bring back a release that was overtaken', async () => {
+  const site = await openSite('good:1', { update_config: { ...pausing, monitor: '20s' } });
+  const [old] = site.containers;
+  await site.begin('good:2');
+  for (const { executor } of site.world.agents)
+    executor.failImage('missing:latest', new ClusterError('not_found', 'No such image'));
+  await site.begin('missing');
+  await site.reach('paused', 'good:1');
+  await site.world.pass(1_000);
+  old.host.executor.exit(old.id, 1);
+  await site.world.pass(10_000);
+  expect(site.containers).toMatchObject([{ image: 'good:1' }]);
 });
 
 test('scaling down keeps the replica that serves', async () => {

@@ -9,7 +9,7 @@ import type { ClusterView } from '../../../model/view.ts';
 import { migrationsOf } from '../../../tasks/migration.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
-import { endedByItself, mayHaveStarted } from '../../../tasks/task.ts';
+import { endedByItself, isWanted, mayHaveStarted } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import type { SlotContext } from './action.ts';
 import { awaitsUpdateLoop } from './handover.ts';
@@ -27,6 +27,8 @@ export function findFallback(kept: readonly Task[], context: SlotContext): Task 
   const lastStarted = findLastRelease(kept, service);
   if (lastStarted === undefined || !(endedByItself(lastStarted) ? shouldRestart(lastStarted) : mayMove(lastStarted)))
     return undefined;
+  // Both releases were withdrawn, so the slot still has the one that they were to replace.
+  if (!isWanted(rejected) && !isWanted(lastStarted) && kept.some(isWanted)) return undefined;
   return mayHaveNewData(lastStarted, service, view) ? undefined : lastStarted;
 }
 
