@@ -36,7 +36,9 @@ export class GroupTimes implements Reporter {
     for (const [group, { from, to }] of this.#spans) {
       const wallMs = Math.max(1, to.wallMs - from.wallMs);
       const busy = Math.round(100 * (1 - (to.idleMs - from.idleMs) / wallMs));
-      process.stdout.write(`time: ${Math.round(wallMs / 1000)} s for ${this.#names[group]} (cores ${busy} % busy)\n`);
+      // Without /proc, Node.js on Linux lists no cores.
+      const load = Number.isNaN(busy) ? '' : ` (cores ${busy} % busy)`;
+      process.stdout.write(`time: ${Math.round(wallMs / 1000)} s for ${this.#names[group]}${load}\n`);
     }
   }
 }
