@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { beCalm, beQuick, containers, leaderOf, nodeTable, running } from '../e2e/cluster.ts';
+import { beCalm, beQuick, containers, leaderOf, nodeTable, running, taskTable } from '../e2e/cluster.ts';
 import { type Host, projectDir, until } from '../e2e/hosts.ts';
 import { urls } from './clients.ts';
 import { withoutDatabase, withoutHost } from './messages.ts';
@@ -93,6 +93,10 @@ test('a web replica on a dead host loses its lock in the database', async () => 
   const { site } = apps;
   const [home] = await site.hostsOf('orders_db');
   await site.manager.ok(['service', 'update', '--constraint-add', `node.hostname!=${home.name}`, 'orders_web']);
+  // An update ends when its last old task is told to stop. That one could still take the lock.
+  await expect
+    .poll(async () => (await taskTable(site.manager, 'orders_web')).filter(({ state }) => state.startsWith('Running')))
+    .toHaveLength(2);
   const order = (reference: string, seconds: number, limitMs: number) => {
     const body = JSON.stringify({ reference, item: 'the last one', payment_seconds: seconds });
     return site.ask(`${urls.orders}/orders`, { method: 'POST', body, limitMs, via: home });
@@ -104,7 +108,8 @@ test('a web replica on a dead host loses its lock in the database', async () => 
   await expect.poll(holder).not.toBe('');
   const name = await site.exec('orders_db', 'getent', 'hosts', await holder());
   const task = (await running(site.manager, 'orders_web')).find(({ id }) => name.includes(id));
-  const [host] = site.reachable.filter((one) => one.name === task?.node);
+  expect(task, `the lock's holder ${name}`).toBeDefined();
+  const [host] = site.reachable.filter((one) => one.name === task.node);
 
   const earlier = apps.messages.problems.length;
   await without(host, 'power', async () => {
