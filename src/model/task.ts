@@ -38,7 +38,7 @@ export interface Task extends StoreObject {
    * since the epoch.
    */
   readonly notBefore?: number;
-  /** The task that this one replaces, until it has stopped. */
+  /** The task that this one replaces, until it has stopped. A handover may change it. */
   readonly replaces?: string;
   /**
    * The task in `replaces` still runs. It stops once this one is prepared (stop-first) or runs

@@ -151,7 +151,7 @@ class PlacementLoop extends CommitLoop {
     if (this.#hasFollowers && after?.status.state === TaskState.assigned) this.#noteFreed(after.nodeId);
     // From now on the old task does not count for spreading, and its successor may take its place.
     const over = after?.handover === undefined ? undefined : this.#index.infoOfTask(after.replaces ?? '');
-    if (over !== undefined && before === undefined) this.#noteFreed(over.node.id);
+    if (over !== undefined && before?.replaces !== after?.replaces) this.#noteFreed(over.node.id);
   }
 
   #noteFreed(nodeId: string): void {

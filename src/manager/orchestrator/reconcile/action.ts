@@ -38,6 +38,8 @@ export type Action =
   | { readonly kind: 'start'; readonly taskId: string }
   /** Makes its handover wait for these ports too, and begins its monitor period again. */
   | { readonly kind: 'await'; readonly taskId: string; readonly ports: readonly number[] }
+  /** Makes its handover take over from another task. */
+  | { readonly kind: 'pair'; readonly taskId: string; readonly replaces: string }
   /** Ends its request to leave. */
   | { readonly kind: 'stay'; readonly taskId: string }
   /** Its node was removed, so no agent will report that it stopped. */

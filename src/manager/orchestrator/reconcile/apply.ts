@@ -64,6 +64,8 @@ export function applyAction(tx: Transaction, service: Service, { slot, action, r
       return start(tx, action.taskId);
     case 'await':
       return awaitPorts(tx, action.taskId, action.ports);
+    case 'pair':
+      return pair(tx, action.taskId, action.replaces);
     case 'stay':
       return cancelLeave(tx, action.taskId);
     case 'orphan':
@@ -141,6 +143,13 @@ function awaitPorts(tx: Transaction, taskId: string, ports: readonly number[]): 
   if (task === undefined) return;
   const { meta: _, acceptingSince: __, awaitedPorts = [], ...draft } = task;
   tx.update('task', { ...draft, awaitedPorts: [...new Set([...awaitedPorts, ...ports])] });
+}
+
+function pair(tx: Transaction, taskId: string, replaces: string): void {
+  const task = tx.get('task', taskId);
+  if (task === undefined) return;
+  const { meta: _, ...draft } = task;
+  tx.update('task', { ...draft, replaces });
 }
 
 export function orphan(tx: Transaction, taskId: string, message: string): void {

@@ -21,7 +21,7 @@ import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, waitOf } from '.
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { findFailedMove } from '../../../volumes/moves.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
-import type { Creation, SlotContext, SlotDecision } from './action.ts';
+import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { findStandby, keepOldRelease, listOldTasks, pickOldTask } from './old-release.ts';
 
@@ -59,7 +59,16 @@ export function decideHandover(kept: readonly Task[], context: SlotContext): Slo
   const standby = findStandby(listOldTasks(fresh, kept), old, context);
   const others = kept.filter((task) => isWanted(task) && ![old, fresh, standby].includes(task));
   const { actions, ...waits } = decideBoth(pair, context);
-  return { actions: [...others.map((task) => stop(task, context)), ...actions], ...waits };
+  return { actions: [...others.map((task) => stop(task, context)), ...recordPair(pair), ...actions], ...waits };
+}
+
+/**
+ * Placement lets two tasks share a volume or a place only if one names the other. The task that the
+ * new one was created for may have given way to another of the old release.
+ */
+function recordPair({ old, fresh }: Pair): readonly Action[] {
+  const isRecorded = fresh.replaces === old.id || old.replaces === fresh.id;
+  return isRecorded ? [] : [{ kind: 'pair', taskId: fresh.id, replaces: old.id }];
 }
 
 /** Finds a new task and the task that it is about to replace. A move keeps the old spec. */
