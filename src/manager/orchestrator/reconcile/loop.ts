@@ -9,7 +9,7 @@ import { sameSpec } from '../../../model/equal.ts';
 import { isBetweenRuns } from '../../../model/job.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isStopped } from '../../../model/stopped.ts';
-import type { ChangeEvent } from '../../../model/view.ts';
+import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
@@ -87,7 +87,7 @@ export class ReconcileLoop extends CommitLoop {
   #record(events: readonly ChangeEvent[]): boolean {
     for (const { table, before, after } of events) {
       if (table === 'service') this.#recordService(before, after);
-      else if (table === 'task') this.#recordTask(after ?? before);
+      else if (table === 'task') this.#recordTask(before, after);
       else if (table === 'node') this.#recordNode(before, after);
     }
     return this.#services.size > 0 || this.#slots.size > 0 || this.#openJobs.size > 0;
@@ -104,8 +104,11 @@ export class ReconcileLoop extends CommitLoop {
     this.#globalFollowers.set(service.id, this.#globals.has(service.id) ? after : undefined);
   }
 
-  #recordTask(task: Task | undefined): void {
+  #recordTask(before: Task | undefined, after: Task | undefined): void {
+    const task = after ?? before;
     if (task === undefined) return;
+    const joinsOrLeaves = before === undefined || isKept(before) !== isKept(task);
+    if (joinsOrLeaves && mayBeSurplus(this.#options.store.view, task)) this.#services.add(task.serviceId);
     for (const id of this.#globalFollowers.listFollowing(task)) this.#services.add(id);
     this.#updateJob(task.serviceId, slotOf(task));
     this.#mark(task.serviceId, slotOf(task));
@@ -238,6 +241,16 @@ export class ReconcileLoop extends CommitLoop {
     const { maxConcurrent, totalCompletions } = jobSizeOf(service.spec);
     return progress.firstFree(maxConcurrent - progress.active, totalCompletions);
   }
+}
+
+/**
+ * Whether the slot has nothing but a task from an update. The update loop may have created it while
+ * this loop scaled the slot away: the two writes share no object, so the store accepts both.
+ */
+function mayBeSurplus(view: ClusterView, { serviceId, slot, pinned }: Task): boolean {
+  if (pinned === true) return false;
+  const [only, second] = tasksInSlot(view, serviceId, slot).filter(isKept);
+  return second === undefined && (only?.updateBegunAt !== undefined || only?.isStandIn === true);
 }
 
 /** Compares specs and job iterations. The update status is the update loop's concern. */
