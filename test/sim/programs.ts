@@ -14,7 +14,7 @@ export class Programs {
   readonly #clock: Clock;
   readonly #executor: MemoryExecutor;
   /** By task, also those that have ended. */
-  readonly starts = new Map<string, { readonly task: AssignedTask; readonly listensAt: number }>();
+  readonly starts = new Map<string, { readonly task: AssignedTask; readonly at: number; readonly listensAt: number }>();
   /** The tasks that have accepted a connection. */
   readonly answered = new Set<string>();
   /** The host's firewall drops its own connections to containers. */
@@ -30,7 +30,8 @@ export class Programs {
     const [, kind = ''] = /\b(deaf|slow|late|crashing)\b/.exec(Image) ?? [];
     const afterMs = listensAfterMs[kind] ?? 0;
     if (kind === 'crashing') this.#clock.timer(crashMs, () => this.#executor.exit(task.id, 1));
-    this.starts.set(task.id, { task, listensAt: this.#clock.monotonic() + afterMs });
+    const at = this.#clock.monotonic();
+    this.starts.set(task.id, { task, at, listensAt: at + afterMs });
   }
 
   /** Lists the tasks that run, and do not listen. */

@@ -26,6 +26,10 @@ export class Releases {
   readonly #ran = new Map<string, Task>();
   /** The tasks that were free to start, unless their node has denied that they did. */
   readonly #freed = new Map<string, Task>();
+  /** The tasks that this history has had. A recovery forgets those that followed its backup. */
+  readonly #known = new Set<string>();
+  /** When each node's return was committed, by the leader's clock. */
+  readonly #returnedAt = new Map<string, number>();
 
   constructor(world: World) {
     this.#world = world;
@@ -40,6 +44,8 @@ export class Releases {
         after?.updateStatus?.state === 'completed'
       )
         this.#completed(after, view);
+      if (table === 'node' && before?.status.state !== 'ready' && after?.status.state === 'ready')
+        this.#returnedAt.set(after.id, this.#world.leader()?.clock?.now() ?? 0);
       if (table !== 'task' || after === undefined) continue;
       this.#note(before, after);
       const service = view.get('service', after.serviceId);
@@ -71,6 +77,7 @@ export class Releases {
   #note(before: Task | undefined, task: Task): void {
     const { id, status, specVersion } = task;
     const key = keyOf(task);
+    this.#known.add(id);
     if (status.routed?.open.includes(listenPort)) this.#answering.set(key, specVersion);
     const answering = this.#answering.get(key) ?? specVersion;
     if (
@@ -89,7 +96,7 @@ export class Releases {
   #startsIn(task: Task) {
     return [...this.#hosts].flatMap((host) =>
       [...host.programs.starts.values()].flatMap((start) =>
-        keyOf(start.task) === keyOf(task) ? { host, ...start.task } : [],
+        keyOf(start.task) === keyOf(task) ? { host, at: start.at, ...start.task } : [],
       ),
     );
   }
@@ -113,6 +120,8 @@ export class Releases {
     for (const task of view.tasksOfService(service.id)) {
       if (!isKept(task) || task.specVersion !== service.specVersion || task.updateBegunAt === undefined) continue;
       if (task.pinned && (!isWanted(task) || view.get('node', task.nodeId)?.status.state !== 'ready')) continue;
+      // The leader decides on what is committed, which stalled disks delay.
+      if (task.pinned && this.#returnedAt.get(task.nodeId) >= service.updateStatus.completedAt) continue;
       const lacks = this.#lacks(task, service);
       if (lacks)
         this.#world.fail(
@@ -130,12 +139,22 @@ export class Releases {
     if (lacks) this.#world.fail(`task ${old.id} is stopped for a release that has never ${lacks}`);
   }
 
+  /** A release that a recovery has undone counts until the recovered one has started again. */
+  #hasRunNewerCode(task: Task): boolean {
+    const starts = this.#startsIn(task);
+    const own = starts.filter(({ id, specVersion }) => this.#known.has(id) && specVersion === task.specVersion);
+    return starts.some(
+      ({ id, at, specVersion }) =>
+        specVersion > task.specVersion && (this.#known.has(id) || own.every((start) => start.at <= at)),
+    );
+  }
+
   #followed(rejected: Task, next: Task, service: Service, view: ClusterView): void {
     if (service.updateStatus?.state !== 'paused' || rejected.specVersion !== service.specVersion) return;
     const slot = `${service.spec.Name}.${slotOf(next)}`;
     const hasMigration = service.spec.Labels['tscluster.depends-on']?.includes('completed') === true;
     if (next.specVersion < service.specVersion) {
-      if (hasMigration || this.#startsIn(next).some(({ specVersion }) => specVersion > next.specVersion))
+      if (hasMigration || this.#hasRunNewerCode(next))
         this.#world.fail(`${slot} returns to its old release, although newer code has run`);
       return;
     }

@@ -29,6 +29,10 @@ export class BackupCommands {
     return newest !== undefined && newest.copiedAt > since && !files.mayStartEmpty(volume) ? newest : undefined;
   }
 
+  findLastCopied(volume: string, until: number): Archive | undefined {
+    return this.#repository.archives(volume).findLast(({ copiedAt }) => copiedAt <= until);
+  }
+
   restore(volume: string): Promise<unknown> {
     const terminal = this.#terminal;
     if (terminal.oneIn(6)) return this.work({ kind: 'restore', of: 'all' });

@@ -19,12 +19,15 @@ export class Outcomes {
 
   /** Returns what to call if the restore succeeds. */
   beginRestore(volume: string): () => void {
-    const { files, restores } = this.#world;
+    const { files, restores, clock } = this.#world;
+    const begunAt = clock.now();
     const newest = this.#backups.newestOf(volume);
     const [holder] = this.#isLost(volume) ? [] : files.holdersOf(volume);
     return () => {
       if (holder !== undefined) this.#object(`a restore of "${volume}", although ${holder.name} has its last write`);
-      if (newest !== undefined && restores.lastText(volume) !== newest.text)
+      // A backup that had already copied the files may have been completed since.
+      const later = this.#backups.findLastCopied(volume, begunAt) ?? newest;
+      if (newest !== undefined && ![newest.text, later.text].includes(restores.lastText(volume)))
         this.#object(`"${volume}" gets ${restores.lastText(volume)}, and a backup has ${newest.text}`);
     };
   }
