@@ -21,8 +21,8 @@ function repeatOnOtherNodes(args: readonly string[]): readonly Run[] {
 }
 
 const quick = selectProjects('unit', 'sim', 'contract', 'e2e');
-/** A whole cluster from the bundle, the command line from the sources, and hijacked connections. */
-const brief = [...quick, 'integration/dev.test', 'src/cli/run.test', 'src/api/exec/'];
+/** A whole cluster from the bundle, the command line from the sources, and the streams that differ by version. */
+const brief = [...quick, 'integration/dev.test', 'src/cli/run.test', 'src/api/exec/', 'system/gather.test'];
 const slow = ['addresses', 'backups', 'data-path', 'doctor', 'own-volume', 'week'].map((name) => `e2e/${name}.test`);
 
 export const selections: Readonly<Record<string, readonly Run[]>> = {

@@ -1,4 +1,6 @@
-import { PassThrough } from 'node:stream';
+import { randomBytes } from 'node:crypto';
+import { PassThrough, Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { gather, gatheredBytes } from './gather.ts';
 
@@ -40,4 +42,26 @@ test('a full socket does not wait for the clock', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => void vi.useRealTimers());
   expect(await measureSecondPiece(gatheredBytes / 2)).toBe(gatheredBytes);
+});
+
+test('a slow reader gets every byte in order, in pieces that do not grow', async () => {
+  const readBytesMax = 64 * 1024;
+  const sent = randomBytes(4 * 1024 * 1024);
+  let [offset, readCount] = [0, 0];
+  const socket = new Readable({
+    highWaterMark: gatheredBytes,
+    read() {
+      const part = sent.subarray(offset, offset + (readCount++ % 4 === 0 ? 100 : readBytesMax));
+      offset += part.length;
+      process.nextTick(() => this.push(part.length > 0 ? part : null));
+    },
+  });
+  const pieces = [];
+  for await (const piece of gather(socket)) {
+    pieces.push(piece);
+    await setImmediate();
+  }
+  expect(Buffer.concat(pieces).equals(sent)).toBe(true);
+  expect(Math.max(...pieces.map((piece) => piece.length))).toBeLessThanOrEqual(gatheredBytes + readBytesMax);
+  expect(socket.readableHighWaterMark).toBe(gatheredBytes);
 });

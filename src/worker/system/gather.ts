@@ -13,10 +13,26 @@ const fillLimitMs = 5;
  * message between nodes, which costs far more than its bytes.
  */
 export async function* gather(socket: Readable): AsyncGenerator<Buffer> {
-  for await (const bytes of socket as AsyncIterable<Buffer>) {
+  for await (const first of socket as AsyncIterable<Buffer>) {
+    const bytes = joinBuffered(first, socket);
     yield bytes;
     if (bytes.length >= bulkBytesMin && !isFull(socket)) await letFill(socket);
   }
+}
+
+/**
+ * Appends what the socket has read already, since Node.js 26 hands that out read by read. Asking
+ * for it by its size would raise the socket's `highWaterMark`, and a slow reader's memory with it.
+ */
+function joinBuffered(first: Buffer, socket: Readable): Buffer {
+  const parts = [first];
+  for (let size = first.length; size < gatheredBytes && socket.readableLength > 0; ) {
+    const part = socket.read() as Buffer | null;
+    if (part === null) break;
+    parts.push(part);
+    size += part.length;
+  }
+  return parts.length === 1 ? first : Buffer.concat(parts);
 }
 
 function isFull(socket: Readable): boolean {

@@ -13,7 +13,7 @@ import { DialledStream, keepaliveMs, readFrames, writeFrame } from '../../src/tr
 function bytesOf(frames: readonly Uint8Array[]): Buffer {
   const socket = new PassThrough();
   for (const frame of frames) writeFrame(socket, asBuffer(frame));
-  return (socket.read() as Buffer | null) ?? Buffer.alloc(0);
+  return (socket.read(socket.readableLength) as Buffer | null) ?? Buffer.alloc(0);
 }
 
 describe('frames', () => {
