@@ -98,7 +98,9 @@ export class HostCommands {
     if (host === undefined || this.#dead.length === deadMax) return;
     world.trace(`${host.name} dies for good`);
     const volumes = world.files.volumes.filter((one) => host.volumes.disk.contents.has(one));
-    this.#dead.push({ name: host.name, volumes });
+    // A disk that is not mounted dies with its host, too.
+    const unmounted = [...this.#unmounted].flatMap(([volume, disk]) => (disk.host === host ? volume : []));
+    this.#dead.push({ name: host.name, volumes: [...new Set([...volumes, ...unmounted])] });
     for (const name of volumes) world.files.destroyed(name, host);
     world.scrap(host);
     this.#excuseUnknown();
