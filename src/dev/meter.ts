@@ -2,6 +2,7 @@
  * Embedded tasks have no processes of their own. Each node reports what this process uses, and
  * divides it evenly among its tasks.
  */
+import { measureMemory } from '../lib/memory.ts';
 import type { Meter } from '../worker/executor/port.ts';
 
 export function processMeter(running: () => readonly string[]): Meter {
@@ -9,7 +10,7 @@ export function processMeter(running: () => readonly string[]): Meter {
   let dividedNs = 0;
   const host = () => {
     const { user, system } = process.cpuUsage();
-    return { cpuNs: (user + system) * 1_000, workingSetBytes: process.memoryUsage.rss() };
+    return { cpuNs: (user + system) * 1_000, workingSetBytes: measureMemory() };
   };
   const task = (taskId: string) => {
     const tasks = running();

@@ -8,6 +8,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
+import { measureMemory } from '../lib/memory.ts';
 import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
 import { type RouteAnswers, statusClasses } from '../model/proxy.ts';
 import { factsOf } from '../problems/facts.ts';
@@ -117,7 +118,7 @@ function ownMetrics(node: MetricsOptions['node']): string {
     gauge('swarm_node_manager', '1 if this node is a manager.', Number(node.manager() !== undefined)),
     gauge('tscluster_open_streams', 'Streams to containers of this node.', streams),
     counter('process_cpu_seconds_total', 'CPU time of the daemon.', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Memory of the daemon.', process.memoryUsage.rss()),
+    gauge('process_resident_memory_bytes', 'Memory of the daemon.', measureMemory()),
   ].join('');
 }
 

@@ -5,11 +5,12 @@ import { expect, test } from 'vitest';
 /** Passes 200 MB on, as a leader does in a move, and prints the most that buffers took. */
 const relay = `
 const { stream } = (await import(${JSON.stringify(new URL('services.ts', import.meta.url))})).managerMethods;
-const before = process.memoryUsage().arrayBuffers;
+const { getHeapStatistics } = await import('node:v8');
+const before = getHeapStatistics().external_memory;
 let peak = 0;
 for (let chunk = 0; chunk < 3200; chunk++) {
   stream.responseSerialize(stream.requestDeserialize(Buffer.alloc(65536)));
-  peak = Math.max(peak, process.memoryUsage().arrayBuffers - before);
+  peak = Math.max(peak, getHeapStatistics().external_memory - before);
 }
 process.stdout.write(String(peak));`;
 

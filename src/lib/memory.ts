@@ -1,0 +1,11 @@
+/**
+ * Returns the resident bytes of this process. On Linux, Node.js reads them from `/proc`, and throws
+ * if that is hidden or no descriptor is free. The peak needs no file, and then stands in.
+ */
+export function measureMemory(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return process.resourceUsage().maxRSS * 1024;
+  }
+}
