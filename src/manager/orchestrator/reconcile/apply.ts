@@ -11,7 +11,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { imageOriginOf } from '../../../tasks/cluster-images.ts';
-import { listPortsToExpect } from '../../../tasks/serving.ts';
+import { isServing, listPortsToExpect } from '../../../tasks/serving.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { slotKey, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept, isWanted, mayRunOn } from '../../../tasks/task.ts';
@@ -45,16 +45,34 @@ export function applySlot(tx: Transaction, { serviceId, slot, intent, turn }: Sl
   const { actions } = decideSlot(tasks, context, intent);
   const created = actions.filter(({ kind }) => kind === 'create').length;
   if (!checkStored(created <= 1, `slot ${slotKey(serviceId, slot)} would get ${created} tasks at once`)) return;
-  for (const action of actions) applyAction(tx, service, { slot, action, random });
+  applyActions(tx, service, { slot, actions, random });
 }
 
-export interface SlotAction {
+export interface SlotActions {
   readonly slot: Slot;
-  readonly action: Action;
+  readonly actions: readonly Action[];
   readonly random: Random;
 }
 
-export function applyAction(tx: Transaction, service: Service, { slot, action, random }: SlotAction): void {
+/**
+ * Writes the actions. If they stop a task that serves, it also writes those of the slot that go on
+ * serving, unchanged. The store checks only the versions of what is written, and the report of
+ * their crash may be ahead in the log.
+ */
+export function applyActions(tx: Transaction, service: Service, { slot, actions, random }: SlotActions): void {
+  const listServing = () => tasksInSlot(tx, service.id, slot).filter((task) => isWanted(task) && isServing(task));
+  const servingCount = listServing().length;
+  for (const action of actions) applyAction(tx, service, action, { slot, random });
+  const staying = servingCount > 1 ? listServing() : [];
+  if (staying.length < servingCount) for (const { meta: _, ...draft } of staying) tx.update('task', draft);
+}
+
+function applyAction(
+  tx: Transaction,
+  service: Service,
+  action: Action,
+  { slot, random }: Omit<SlotActions, 'actions'>,
+): void {
   switch (action.kind) {
     case 'create':
       return create(tx, service, action, { id: newId(random), slot });

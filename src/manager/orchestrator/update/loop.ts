@@ -20,7 +20,7 @@ import type { Step } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
 import type { Transaction } from '../../store/port.ts';
 import type { OrchestratorOptions } from '../options.ts';
-import { applyAction, applySlot } from '../reconcile/apply.ts';
+import { applyActions, applySlot } from '../reconcile/apply.ts';
 import { intentAt } from '../reconcile/mode.ts';
 import { decideBegin } from './begin.ts';
 import { applyChange } from './change.ts';
@@ -241,7 +241,7 @@ export class UpdateLoop extends CommitLoop {
     const { order } = updateConfigOf(service);
     const context = { now: tx.now, service, order, view: tx, nodeOf: (id: string) => tx.get('node', id) };
     const actions = decideBegin(tasksInSlot(tx, service.id, slot).filter(isKept), context);
-    for (const action of actions) applyAction(tx, service, { slot, action, random: this.#options.random });
+    applyActions(tx, service, { slot, actions, random: this.#options.random });
   }
 
   #handOver(tx: Transaction, service: Service, slot: Slot): void {

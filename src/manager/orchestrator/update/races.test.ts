@@ -60,3 +60,30 @@ test.each([
   expect(world.get('web').updateStatus.state).toBe('completed');
   await stays(world);
 });
+
+test('the old task stays if the crash of the new one is on its way into the log', async () => {
+  const world = await worldOf(1);
+  const { store } = world;
+  await world.spec('web', { UpdateConfig: { Order: 'start-first', Monitor: 3e9 } });
+  await world.service('web', 1, nginx({}, 'nginx:2'));
+  const [old, fresh] = world.running('web');
+  await world.advance(2_900);
+
+  // The monitor period ends before the report is committed.
+  let release;
+  const disk = new Promise((resolve) => (release = resolve));
+  store.setProposer({
+    async propose(changes, now) {
+      const entry = store.encode(changes, now);
+      await disk;
+      const version = store.view.version + 1;
+      return { version, applied: store.apply(version, entry) };
+    },
+  });
+  const report = world.report(fresh.id, TaskState.failed);
+  await world.advance(100);
+  release();
+  await report;
+  await world.settle();
+  expect(world.running('web').map(({ id }) => id)).toEqual([old.id]);
+});
