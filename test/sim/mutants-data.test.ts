@@ -12,6 +12,7 @@ import { isOnNode } from '../../src/tasks/task.ts';
 import * as home from '../../src/volumes/home.ts';
 import { DependencyStore } from '../../src/worker/agent/assignments.ts';
 import { NodeTasks } from '../../src/worker/agent/node-tasks.ts';
+import { VolumeReports } from '../../src/worker/agent/volume-reports.ts';
 import { BackupRun } from './backup-run.ts';
 import { BackupCommands } from './operator/backups.ts';
 import { Bystanders } from './operator/bystanders.ts';
@@ -156,6 +157,31 @@ const mutants: readonly Mutant[] = [
     mutate: (run) => run.host('a1').volumes.disk.moves.mark('data', undefined),
     scenario: (run) => run.remove('a2'),
     complaint: /^files: .* sees write \d+ on a1/,
+  },
+  {
+    name: 'a recovery that takes back an import of two seconds before',
+    async prepare(run) {
+      run.world.run(run.services.act('stop', run.view.serviceByName('db')));
+      await run.until('it has stopped', () => run.at() === undefined);
+      await run.world.pass(4_000);
+      run.world.run(run.hosts.backUp());
+      await run.powerOff('a1');
+    },
+    mutate: () => vi.spyOn(VolumeReports.prototype, 'setStamps').mockReturnValue(),
+    async scenario(run) {
+      const consent = run.world.files.giveUp('data', { text: 'the archive' });
+      run.host('a2').volumes.disk.import('data', 'the archive');
+      await run.until('a2 reports it', () => run.view.get('node', 'a2').volumes?.length);
+      expect(await run.call('volume.adopt', { name: 'data', node: 'a2' })).toBe('');
+      consent.replaced();
+      await run.world.pass(2_000);
+      run.world.run(run.hosts.restore('file'));
+      run.host('a1').start();
+      await run.world.pass(10_000);
+      run.world.run(run.services.act('start', run.view.serviceByName('db')));
+      await run.until('it runs', () => run.at());
+    },
+    complaint: /^files: .* sees write \d+ on a1 in "data" instead of the archive/,
   },
   {
     name: 'a restore that stops all tasks of its node',
