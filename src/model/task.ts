@@ -77,7 +77,7 @@ export interface Task extends StoreObject {
   readonly failures?: number;
   /** When it was first seen running, by the leader's clock, ms since the epoch. */
   readonly runningSince?: number;
-  /** Its `meta.updatedAt` before the report of a failing check, which is no step of a start. */
+  /** Its `meta.updatedAt` before a write that is no step of a start, such as a failing check. */
   readonly lastStepAt?: number;
   /** When the leader first asked it to stop, by the leader's clock, ms since the epoch. */
   readonly stopAskedAt?: number;

@@ -56,15 +56,16 @@ export interface SlotActions {
 
 /**
  * Writes the actions. If they stop a task that serves, it also writes those of the slot that go on
- * serving, unchanged. The store checks only the versions of what is written, and the report of
- * their crash may be ahead in the log.
+ * serving. The store checks only the versions of what is written, and the report of their crash
+ * may be ahead in the log.
  */
 export function applyActions(tx: Transaction, service: Service, { slot, actions, random }: SlotActions): void {
   const listServing = () => tasksInSlot(tx, service.id, slot).filter((task) => isWanted(task) && isServing(task));
   const servingCount = listServing().length;
   for (const action of actions) applyAction(tx, service, action, { slot, random });
   const staying = servingCount > 1 ? listServing() : [];
-  if (staying.length < servingCount) for (const { meta: _, ...draft } of staying) tx.update('task', draft);
+  if (staying.length === servingCount) return;
+  for (const { meta, lastStepAt = meta.updatedAt, ...draft } of staying) tx.update('task', { ...draft, lastStepAt });
 }
 
 function applyAction(
