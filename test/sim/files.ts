@@ -183,18 +183,6 @@ export class Files {
     };
   }
 
-  /**
-   * Call when the managers lose their state. Files that are so new that their host may not have
-   * heard of their claim, and that no container has written, can give way to those before them.
-   */
-  excuseUnheard(): void {
-    for (const [volume, histories] of this.#histories) {
-      const [before, last] = histories.filter(({ isReal }) => isReal).slice(-2);
-      if (last === undefined || last.realSince + newsMs < this.#now || this.#writes.includes(last)) continue;
-      this.giveUp(volume, { text: before.text });
-    }
-  }
-
   /** Call before this host loses the files, which allows no task to start without them. The result undoes it. */
   destroyed(volume: string, { volumes }: AgentHost): () => void {
     const found = volumes.disk.contents.get(volume);

@@ -141,7 +141,6 @@ export class HostCommands {
     this.#hasRestored = true;
     await world.faults.sparingManagers(async () => {
       for (const manager of world.managers) manager.crash();
-      world.files.excuseUnheard();
       await sleep(world.clock, 100); // a restart that was under way starts its manager once more
       for (const manager of world.managers) {
         manager.crash();
