@@ -478,7 +478,8 @@ export class Hosts {
 
   /**
    * Starts a containerd with its files in `dir`, the folder of all hosts or of one; gives its
-   * socket.
+   * socket. It gets an empty network namespace: releases up to 0.5.0 can take containerd's for a
+   * task's, and would then replace this machine's default route.
    */
   async startContainerd(dir: string): Promise<string> {
     mkdirSync(dir, { recursive: true, mode: 0o755 });
@@ -496,7 +497,8 @@ export class Hosts {
         '',
       ].join('\n'),
     );
-    this.containerdPids.push(this.#start('containerd', ['--config', config], join(dir, 'containerd.log')));
+    const command = ['--net', 'containerd', '--config', config];
+    this.containerdPids.push(this.#start('unshare', command, join(dir, 'containerd.log')));
     await appearance(socket, 15_000);
     return socket;
   }
