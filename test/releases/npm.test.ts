@@ -136,7 +136,7 @@ test('the library has types', async () => {
   writeFiles(project, { 'example.mts': `${example?.text}// @ts-expect-error\nclient.services.create({ Name: 1 });` });
   await ok(project, `npm install --offline --prefix . ${packed}`);
   const flags = `--noEmit --strict --module nodenext --lib es2023 --types node --typeRoots ${clone}/node_modules/@types`;
-  expect(await ok(project, `${clone}/node_modules/.bin/tsc ${flags} example.mts`)).toBe('');
+  expect(await ok(project, `${clone}/node_modules/typescript/bin/tsc ${flags} example.mts`)).toBe('');
 });
 
 test('raft-ts is built when it is packed, and loads alone', async () => {
