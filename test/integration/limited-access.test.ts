@@ -22,7 +22,7 @@ import { tableNames } from '../../src/model/objects.ts';
 import { serviceRules } from '../../src/model/rules/service.ts';
 import { ownLabels, stackLabel } from '../../src/model/service-labels.ts';
 import { createRequest, generateKey } from '../../src/pki/certificate.ts';
-import { fileVerdicts, labelVerdicts, networkVerdicts, serviceVerdicts } from '../../src/tasks/limits/verdicts.ts';
+import { fileVerdicts, labelVerdicts, networkVerdicts, serviceVerdicts } from '../../src/tasks/access/verdicts.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { Product } from '../e2e/product.ts';
 

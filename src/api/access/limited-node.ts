@@ -4,8 +4,8 @@ import { ownsName } from '../../model/access.ts';
 import type { BackupRun } from '../../model/messages/backups.ts';
 import type { ClusterImages } from '../../model/messages/cluster-images.ts';
 import type { ControlResponse, ManagerBackend, NodeBackend } from '../../model/messages/control.ts';
-import { needImage } from '../../tasks/limits/needs.ts';
-import { limitView, readLimit, seesVolume } from '../../tasks/limits/view.ts';
+import { needImage } from '../../tasks/access/needs.ts';
+import { limitView, readLimit, seesVolume } from '../../tasks/access/view.ts';
 
 function refuse(): never {
   throw new ClusterError('permission_denied', 'this access is limited to stacks. Only full access may do that');

@@ -5,9 +5,9 @@ import type { AccessRefusal } from '../../model/messages/api-types.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { checkOpen, toServiceSpec } from '../../tasks/limits/closure.ts';
-import { describeRefusal, listServiceNeeds, needGrant } from '../../tasks/limits/needs.ts';
-import { listRefusals } from '../../tasks/limits/plan.ts';
+import { checkOpen, toServiceSpec } from '../../tasks/access/closure.ts';
+import { describeRefusal, listServiceNeeds, needGrant } from '../../tasks/access/needs.ts';
+import { listRefusals } from '../../tasks/access/plan.ts';
 import { type ApiContext, freshView } from '../context.ts';
 
 /** Returns the access with the whole store. Undefined: this API serves no limited access. */

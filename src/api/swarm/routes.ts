@@ -8,7 +8,7 @@ import type { JoinBody } from '../../model/messages/api-types.ts';
 import type { AddressRequest, EntryRequest, RaftMemberInfo } from '../../model/messages/control.ts';
 import { hasReceiver, notifyKind } from '../../model/notify.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
-import { warnOfClosingSettings } from '../../tasks/limits/closure.ts';
+import { warnOfClosingSettings } from '../../tasks/access/closure.ts';
 import { controlOf } from '../access/rights.ts';
 import { prepareBackups } from '../backups/routes.ts';
 import { decodeBody } from '../body.ts';

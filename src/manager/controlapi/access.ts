@@ -9,8 +9,8 @@ import type { ControlRequest, ControlResponse } from '../../model/messages/contr
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { checkFileName } from '../../model/values/names.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { warnOfLimit } from '../../tasks/access/overlaps.ts';
 import { pushedImage } from '../../tasks/cluster-images.ts';
-import { warnOfLimit } from '../../tasks/limits/overlaps.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 

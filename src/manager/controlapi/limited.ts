@@ -7,10 +7,10 @@ import { hasStack, type LimitedAccess, ownsName } from '../../model/access.ts';
 import { lookup, type NamedTables } from '../../model/lookup.ts';
 import type { ControlMethod, ControlRequest, PlanRequest } from '../../model/messages/control.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { checkOpen } from '../../tasks/limits/closure.ts';
-import { needImage } from '../../tasks/limits/needs.ts';
-import { listRefusals } from '../../tasks/limits/plan.ts';
-import { limitView } from '../../tasks/limits/view.ts';
+import { checkOpen } from '../../tasks/access/closure.ts';
+import { needImage } from '../../tasks/access/needs.ts';
+import { listRefusals } from '../../tasks/access/plan.ts';
+import { limitView } from '../../tasks/access/view.ts';
 import { guardStore, refuseNeeds, requireLimited } from '../store/guard.ts';
 import type { Store } from '../store/port.ts';
 

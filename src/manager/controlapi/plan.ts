@@ -13,7 +13,7 @@ import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { PlannedHomes } from '../../scheduler/index.ts';
 import { ClusterIndex, forecast } from '../../scheduler/index.ts';
-import { limitView } from '../../tasks/limits/view.ts';
+import { limitView } from '../../tasks/access/view.ts';
 import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';

@@ -5,8 +5,7 @@ import { listAliases } from '../../model/aliases.ts';
 import { networksOf } from '../../model/network.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { usersByDigest } from '../../tasks/cluster-images.ts';
-import { checkOpen, listBorrowed, listLimited, listWaysBack } from '../../tasks/limits/closure.ts';
+import { checkOpen, listBorrowed, listLimited, listWaysBack } from '../../tasks/access/closure.ts';
 import {
   adviseOnNeeds,
   describeRefusal,
@@ -16,7 +15,8 @@ import {
   nameNeeds,
   needImage,
   needOwnership,
-} from '../../tasks/limits/needs.ts';
+} from '../../tasks/access/needs.ts';
+import { usersByDigest } from '../../tasks/cluster-images.ts';
 import { isLive } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';
 import type { Draft, Store, Transaction } from './port.ts';
