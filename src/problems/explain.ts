@@ -26,7 +26,7 @@ import { imaginedTask } from '../tasks/imagined.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';
-import { findReleaseWait } from '../tasks/release-order.ts';
+import { findReleaseWait } from '../tasks/releases/order.ts';
 import { mayMove } from '../tasks/restarts.ts';
 import { isServingOn, listRefusedPorts } from '../tasks/serving.ts';
 import { currentTask, isGlobal, slotOf, tasksInSlot } from '../tasks/slot.ts';

@@ -3,9 +3,9 @@
 import { type Task } from '../model/objects.ts';
 import { isStopped } from '../model/stopped.ts';
 import { type ClusterView } from '../model/view.ts';
-import { isMigration, isSetAside, migrationsOf } from '../tasks/migration.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
-import { findReleaseWait } from '../tasks/release-order.ts';
+import { isMigration, isSetAside, migrationsOf } from '../tasks/releases/migration.ts';
+import { findReleaseWait } from '../tasks/releases/order.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
 /** The codes under which a migration's own failure appears. */

@@ -23,9 +23,9 @@ import {
   isReady,
   prepareAdvice,
 } from '../scheduler/index.ts';
-import { findMigrationWait, isMigration, migrationsOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
+import { findMigrationWait, isMigration, migrationsOf } from '../tasks/releases/migration.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
 import { currentTask, isGlobal, isJob, slotsOf } from '../tasks/slot.ts';

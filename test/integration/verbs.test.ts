@@ -11,7 +11,7 @@ import { stackLabel } from '../../src/model/service-labels.ts';
 import type { ContainerSpec, ServiceSpec } from '../../src/model/spec.ts';
 import type { Verb } from '../../src/model/stopped.ts';
 import { TaskState } from '../../src/model/task-state.ts';
-import { findMigrationWait } from '../../src/tasks/migration.ts';
+import { findMigrationWait } from '../../src/tasks/releases/migration.ts';
 import { listTaskVolumes } from '../../src/tasks/volumes.ts';
 
 const File = { Name: 'pw', UID: '0', GID: '0', Mode: 292 };

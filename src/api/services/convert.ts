@@ -17,9 +17,9 @@ import { findTakenBack } from '../../model/taken-back.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countTasks } from '../../tasks/count.ts';
-import { isSetAside } from '../../tasks/migration.ts';
 import { serviceOutcome } from '../../tasks/outcome.ts';
-import { findReleaseWait } from '../../tasks/release-order.ts';
+import { isSetAside } from '../../tasks/releases/migration.ts';
+import { findReleaseWait } from '../../tasks/releases/order.ts';
 import { head, time } from '../common.ts';
 import { scheduleFields } from './schedule.ts';
 

@@ -12,9 +12,9 @@ import { currentRevision, findBuild, revisionsOf, withPresentNetworks } from '..
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listCommits } from '../../tasks/cluster-images.ts';
-import { findReleaseWait } from '../../tasks/release-order.ts';
+import { findReleaseWait } from '../../tasks/releases/order.ts';
+import { findSkip } from '../../tasks/releases/trial.ts';
 import { isRunningOn } from '../../tasks/task.ts';
-import { findSkip } from '../../tasks/trial.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';

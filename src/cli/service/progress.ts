@@ -6,8 +6,8 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
-import { migrationsOf } from '../../tasks/migration.ts';
 import { hasRestartLimit } from '../../tasks/outcome.ts';
+import { migrationsOf } from '../../tasks/releases/migration.ts';
 import type { Context } from '../context.ts';
 import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';

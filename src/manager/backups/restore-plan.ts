@@ -13,8 +13,8 @@ import type { ClusterView } from '../../model/view.ts';
 import { listHeldNodeIds, type VolumeHold } from '../../model/volume-hold.ts';
 import { chooseRestoreTarget, findRestoreRefusal } from '../../scheduler/index.ts';
 import { imaginedTask } from '../../tasks/imagined.ts';
-import { isMigration } from '../../tasks/migration.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { isMigration } from '../../tasks/releases/migration.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { findDefinition, isRemote, listMounts } from '../../tasks/volumes.ts';
 import {

@@ -13,7 +13,7 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isPaused, isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { hasRun, migrationsOf } from '../../tasks/migration.ts';
+import { hasRun, migrationsOf } from '../../tasks/releases/migration.ts';
 import { isJob, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { endedByItself, isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';

@@ -2,9 +2,9 @@
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { describeKeptCode, findTakenBack, getRunNumber, hasChanged } from '../../model/taken-back.ts';
-import { hasRunBefore, isMigration, listDependants, migrationsOf } from '../../tasks/migration.ts';
 import { completionOf } from '../../tasks/outcome.ts';
-import { sameDeploy } from '../../tasks/release-order.ts';
+import { hasRunBefore, isMigration, listDependants, migrationsOf } from '../../tasks/releases/migration.ts';
+import { sameDeploy } from '../../tasks/releases/order.ts';
 import type { Transaction } from './port.ts';
 
 /**

@@ -30,7 +30,7 @@ import type { Change, ClusterView } from '../../model/view.ts';
 import type { OpenedBackup } from '../../pki/backup.ts';
 import { newJoinToken } from '../../pki/join-token.ts';
 import { createAuthority } from '../../pki/root.ts';
-import { isMigration } from '../../tasks/migration.ts';
+import { isMigration } from '../../tasks/releases/migration.ts';
 import { findDefinition, isDefined, isRemote } from '../../tasks/volumes.ts';
 
 /** What a rehearsal does not take from the backup. */

@@ -7,7 +7,7 @@ import type { Task } from '../../model/objects.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { deployStepMs } from '../../tasks/release-order.ts';
+import { deployStepMs } from '../../tasks/releases/order.ts';
 import { isGlobal } from '../../tasks/slot.ts';
 import { isLive, isOnNode } from '../../tasks/task.ts';
 import { isOneNode, isPerSlot, writesTo } from '../../tasks/volumes.ts';

@@ -24,8 +24,8 @@ import { shownImageName } from '../../model/values/image-reference.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isNamedVolume } from '../../model/volume.ts';
+import { judgeTrial } from '../releases/trial.ts';
 import { isLive } from '../task.ts';
-import { judgeTrial } from '../trial.ts';
 import { adviseOnNeeds, listFiles, listServiceNeeds, type Need, nameNeeds, needOwnership } from './needs.ts';
 
 interface Cause {

@@ -2,7 +2,7 @@
 import { hasEnded } from '../../../src/model/move.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
-import { findMigrationWait } from '../../../src/tasks/migration.ts';
+import { findMigrationWait } from '../../../src/tasks/releases/migration.ts';
 import { mountsOf } from '../files.ts';
 import type { Terminal } from './terminal.ts';
 

@@ -6,7 +6,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { migrationsOf } from '../../../tasks/migration.ts';
+import { migrationsOf } from '../../../tasks/releases/migration.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { endedByItself, isWanted, mayHaveStarted } from '../../../tasks/task.ts';

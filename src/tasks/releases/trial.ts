@@ -3,22 +3,22 @@
  * A rollback skips such revisions. An update opens the record, and a task that serves ends it.
  * Pure.
  */
-import { defined } from '../lib/defined.ts';
-import { effectiveUpdateConfig } from '../model/defaults.ts';
-import { sameTaskSpec } from '../model/equal.ts';
-import { networksOf } from '../model/network.ts';
-import type { Revision, Service, Task } from '../model/objects.ts';
-import { revisionsOf, withPresentNetworks } from '../model/revisions.ts';
-import { findSourceRevision, keepAccessRules } from '../model/rollback.ts';
-import type { Skip, Trial } from '../model/service.ts';
-import type { ServiceSpec } from '../model/spec.ts';
-import { TaskState } from '../model/task-state.ts';
-import type { ClusterView } from '../model/view.ts';
-import { isOneShot } from './progress.ts';
-import { workedSince } from './proof.ts';
-import { isServing } from './serving.ts';
-import { slotsOf } from './slot.ts';
-import { isWanted, mayHaveStarted } from './task.ts';
+import { defined } from '../../lib/defined.ts';
+import { effectiveUpdateConfig } from '../../model/defaults.ts';
+import { sameTaskSpec } from '../../model/equal.ts';
+import { networksOf } from '../../model/network.ts';
+import type { Revision, Service, Task } from '../../model/objects.ts';
+import { revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
+import { findSourceRevision, keepAccessRules } from '../../model/rollback.ts';
+import type { Skip, Trial } from '../../model/service.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { isOneShot } from '../progress.ts';
+import { workedSince } from '../proof.ts';
+import { isServing } from '../serving.ts';
+import { slotsOf } from '../slot.ts';
+import { isWanted, mayHaveStarted } from '../task.ts';
 
 /** A leader of an earlier release leaves the record of a replaced spec behind. */
 export function getTrial({ trial, specVersion }: Service): Trial | undefined {

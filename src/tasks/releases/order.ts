@@ -3,16 +3,23 @@
  * stays held if one of those fails. A start, a restart or a rollback waits for a bounded time,
  * since no dependency may keep old code down. `Service.hold` says which failures count. Pure.
  */
-import { autoscaleOf } from '../model/autoscale.ts';
-import { sameSpec } from '../model/equal.ts';
-import { hasSchedule } from '../model/job.ts';
-import type { Service, Task } from '../model/objects.ts';
-import type { Hold } from '../model/service.ts';
-import { ownLabels, stackLabel } from '../model/service-labels.ts';
-import { isStopped } from '../model/stopped.ts';
-import { TaskState } from '../model/task-state.ts';
-import { isPaused, isRollback, isScaled, isUpdating } from '../model/update.ts';
-import type { ClusterView } from '../model/view.ts';
+import { autoscaleOf } from '../../model/autoscale.ts';
+import { sameSpec } from '../../model/equal.ts';
+import { hasSchedule } from '../../model/job.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import type { Hold } from '../../model/service.ts';
+import { ownLabels, stackLabel } from '../../model/service-labels.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { TaskState } from '../../model/task-state.ts';
+import { isPaused, isRollback, isScaled, isUpdating } from '../../model/update.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { completionOf, givenUpTasks } from '../outcome.ts';
+import { isOneShot } from '../progress.ts';
+import { endOf } from '../restarts.ts';
+import { isServing } from '../serving.ts';
+import { currentTask, isJob, slotsOf } from '../slot.ts';
+import { endedByItself, isLive, isLiveOn, isWanted } from '../task.ts';
+import { isUpToDate } from '../up-to-date.ts';
 import { type Dependency, describeDependency, listDependencies, mustComplete } from './dependencies.ts';
 import { getHold, hasBegun } from './hold.ts';
 import type { StartWait } from './migration.ts';
@@ -28,13 +35,6 @@ import {
   sameCode,
   sentAt,
 } from './migration.ts';
-import { completionOf, givenUpTasks } from './outcome.ts';
-import { isOneShot } from './progress.ts';
-import { endOf } from './restarts.ts';
-import { isServing } from './serving.ts';
-import { currentTask, isJob, slotsOf } from './slot.ts';
-import { endedByItself, isLive, isLiveOn, isWanted } from './task.ts';
-import { isUpToDate } from './up-to-date.ts';
 
 /** How long old code waits for a dependency, beyond the start period of that one's health check. */
 const patienceMs = 120_000;

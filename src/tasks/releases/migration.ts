@@ -3,17 +3,17 @@
  * that is new to the dependant waits until the migration's current spec has succeeded. Code that
  * has run before never waits, so a failed migration keeps no service down. Pure.
  */
-import { sameTaskSpec } from '../model/equal.ts';
-import type { Service, Task } from '../model/objects.ts';
-import { ownLabels } from '../model/service-labels.ts';
-import type { Labels, TaskSpec } from '../model/spec.ts';
-import { isStopped } from '../model/stopped.ts';
-import { findTakenBack, staysOffRelease } from '../model/taken-back.ts';
-import { TaskState } from '../model/task-state.ts';
-import type { ClusterView } from '../model/view.ts';
+import { sameTaskSpec } from '../../model/equal.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import type { Labels, TaskSpec } from '../../model/spec.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { findTakenBack, staysOffRelease } from '../../model/taken-back.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { completionOf } from '../outcome.ts';
 import { listDependencies, mustComplete } from './dependencies.ts';
 import { getHold } from './hold.ts';
-import { completionOf } from './outcome.ts';
 
 /** A client may send the migration's update this long after that of its dependant. */
 const reorderMs = 2_000;

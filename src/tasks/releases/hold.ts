@@ -1,8 +1,8 @@
 /** Reads the record of code that was asked for, and has yet to get its first task. Pure. */
-import type { Service, Task } from '../model/objects.ts';
-import type { Hold } from '../model/service.ts';
-import type { ClusterView } from '../model/view.ts';
-import { endedByItself, isOnNode } from './task.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import type { Hold } from '../../model/service.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { endedByItself, isOnNode } from '../task.ts';
 
 /** A leader of an earlier release leaves the record of a replaced revision behind. */
 export function getHold(view: ClusterView, service: Service): Hold | undefined {

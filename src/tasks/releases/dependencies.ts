@@ -1,8 +1,8 @@
 /** Which services a service waits for, by their labels. Pure. */
-import { hasSchedule } from '../model/job.ts';
-import type { Service } from '../model/objects.ts';
-import { ownLabels, type StartCondition } from '../model/service-labels.ts';
-import type { ClusterView } from '../model/view.ts';
+import { hasSchedule } from '../../model/job.ts';
+import type { Service } from '../../model/objects.ts';
+import { ownLabels, type StartCondition } from '../../model/service-labels.ts';
+import type { ClusterView } from '../../model/view.ts';
 
 export interface Dependency {
   readonly service: Service;
