@@ -16,6 +16,7 @@ import { ownLabels } from '../../src/model/service-labels.ts';
 import { formatDuration } from '../../src/model/values/duration.ts';
 import { daemonFlags, parseDaemonOptions } from '../../src/node/daemon-options.ts';
 import { portOf } from '../../src/node/member/system.ts';
+import { problemMeanings } from '../../src/problems/codes.ts';
 import { fileShape, type Shape } from '../../src/stack/schema.ts';
 import { dnsPort } from '../../src/worker/network/host/names.ts';
 
@@ -25,6 +26,7 @@ type Row = readonly string[];
 export async function referencePages(): Promise<Readonly<Record<string, string>>> {
   return {
     'docs/reference/commands.md': page('Commands', commands(await commandTree())),
+    'docs/reference/problem-codes.md': page('Problem codes', listProblemCodes()),
     'docs/reference/settings.md': page('Settings and ports', [...settings(), ...ports()]),
     'docs/reference/stack-files.md': page('Stack files', stackFiles()),
   };
@@ -157,6 +159,14 @@ function commandSection(command: CommandInfo, root: CommandInfo): readonly strin
     ...groups.map((group) => table([group, 'Meaning'], flags.filter((flag) => flag.group === group).map(row))),
     ...notes,
     ...(examples.length === 0 ? [] : [['```sh', ...examples, '```'].join('\n')]),
+  ];
+}
+
+function listProblemCodes(): readonly string[] {
+  const rows = Object.entries(problemMeanings).map(([name, meaning]) => [code(name), meaning]);
+  return [
+    'Each [problem](problems.md) has one of these codes. It is `code` in JSON, and a label of the\n[metric](metrics.md) `tscluster_problems`. Use it in scripts and alerts, because the texts may change.',
+    table(['Code', 'Meaning'], rows),
   ];
 }
 

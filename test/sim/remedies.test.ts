@@ -8,7 +8,7 @@ import { outlineProblem } from '../../src/model/outline.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
 import { stepText } from '../../src/model/problem.ts';
 import { createRequest, generateKey } from '../../src/pki/certificate.ts';
-import { problemCodes } from '../../src/problems/codes.ts';
+import { problemMeanings } from '../../src/problems/codes.ts';
 import { bootClone, cloneHost } from './clone.ts';
 import { Scene } from './scene.ts';
 import { cutOff } from './storms.ts';
@@ -574,7 +574,7 @@ function firstCommand({ remedy, text }: Problem): RemedyStep | undefined {
 }
 
 test('each kind of problem has a row', () => {
-  expect(Object.keys(rows).sort()).toEqual(problemCodes.toSorted());
+  expect(Object.keys(rows).sort()).toEqual(Object.keys(problemMeanings).sort());
 });
 
 test.each(Object.entries(rows))('the remedy of %s ends it, and keeps the data', async (code, row) => {
