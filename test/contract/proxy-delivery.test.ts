@@ -11,6 +11,7 @@ import { execute } from '../e2e/hosts.ts';
 import { listen, Rig, root } from './proxy-rig.ts';
 
 const isVersion3 = !/version 2\./.test((await execute('haproxy', ['-v'])).stdout);
+const hasHttp2 = (await execute('haproxy', ['-cc', 'version_atleast(2.8.15)'])).code === 0;
 
 /** Long enough for gzip. */
 const text = 'half '.repeat(400);
@@ -123,7 +124,7 @@ describe.each([
     });
 
     test('a cut answer is an error', async ({ skip }) => {
-      skip(!isVersion3 && version === '--http2' && base.includes('rpc'), 'HAProxy 2 cannot, as the manual says');
+      skip(!hasHttp2 && version === '--http2' && base.includes('rpc'), 'HAProxy 2 cannot, as the manual says');
       const { curl, count } = await shop(keys);
       for (const flags of ['-X GET', '-d x'])
         expect((await curl(version, ...warm, `${flags} ${base}/cut`)).at(-1)).toMatch(/^\d+ [1-9]/);
@@ -150,11 +151,11 @@ describe.each([
       .then((answer) => answer.text().then(() => answer.status)).catch(() => 'error')`);
       for (const host of ['a.test', 'rpc.test']) {
         await page.goto(`https://${host}:${rig.ports.https}/`);
-        const isHttp2 = flags.length === 0 && (isVersion3 || host === 'rpc.test');
+        const isHttp2 = flags.length === 0 && (hasHttp2 || host === 'rpc.test');
         expect(await page.evaluate('performance.getEntries()[0].nextHopProtocol')).toBe(isHttp2 ? 'h2' : 'http/1.1');
         expect([await outcome(`/die/${host}`, 'POST'), count(`POST /die/${host}`)]).toEqual([502, 1]);
         expect([await outcome(`/die/${host}`, 'GET'), count(`GET /die/${host}`)]).toEqual([502, 2]);
-        if (isVersion3 || !isHttp2) expect(await outcome('/cut', 'GET')).toBe('error');
+        if (hasHttp2 || !isHttp2) expect(await outcome('/cut', 'GET')).toBe('error');
       }
     },
   );

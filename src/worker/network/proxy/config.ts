@@ -130,6 +130,12 @@ ${twinNames.flatMap((name) => [...backend(name), ...byHash]).join('\n')}
 }
 
 /**
+ * The oldest HAProxy that is known to show a cut answer over HTTP/2, and to compress a stream
+ * without delaying it. Ubuntu 24.04 has a later one among its updates.
+ */
+const http2Version = '2.8.15';
+
+/**
  * Holds the clients' connections, and passes each request to a router. A client takes up to four
  * files, and `maxconn` leaves the routers their share.
  */
@@ -151,7 +157,7 @@ frontend web
   maxconn ${Math.floor(files / 4)}
   ${bind(ports.http)} name http
   # Over HTTP/2, HAProxy 2.6 ends a cut answer like a whole one.
-.if version_atleast(3.0)
+.if version_atleast(${http2Version})
   ${secure} alpn h2,http/1.1
 .else
   ${secure} alpn http/1.1
@@ -166,7 +172,7 @@ ${hasBody}
   compression type ${gzipMark}
   http-request set-header ${gzipMark} 1
   # Over HTTP/2, only its length shows there that an answer was cut.
-.if version_before(3.0)
+.if version_before(${http2Version})
   http-request del-header ${gzipMark} if { req.ver 2.0 }
 .endif
   http-response replace-header content-type ^${gzipMark}(.*) '\\1' if { res.fhdr(content-type) -m beg ${gzipMark} }
@@ -191,7 +197,7 @@ function hop({ silenceMs }: ProxySetup, scheme: string): string {
   server first /first-${scheme}.sock send-proxy-v2 weight 0 pool-max-conn 1024 pool-purge-delay 1s
   server last /${scheme}.sock send-proxy-v2 pool-max-conn 0
   # To HAProxy 2.6, no stream of HTTP/2 is on a new connection.
-.if version_atleast(3.0)
+.if version_atleast(${http2Version})
   use-server grpc if { req.ver 2.0 } { req.fhdr(content-type) ${isGrpc} }
   server grpc /${scheme}.sock send-proxy-v2 weight 0 proto h2 max-reuse 0 pool-max-conn 0
 .endif`;
@@ -306,7 +312,7 @@ function gzipRules(): string {
   http-response allow if !{ status 200 } || { res.hdr_val(content-length) lt 1024 } || !{ res.fhdr(content-type) -i -m reg '${textTypes}' }
   http-response allow if { res.hdr(content-encoding) -m found } || { res.hdr(cache-control) -i no-transform }
   # There the end of each piece of a stream may wait for the next.
-.if version_before(3.0)
+.if version_before(${http2Version})
   http-response allow if !{ res.hdr(content-length) -m found }
 .endif
   http-response add-header vary Accept-Encoding if !{ var(txn.gzip) -m bool } !{ res.hdr(vary) -i accept-encoding }
@@ -350,7 +356,7 @@ ${headerRules()}
   http-request set-header x-forwarded-prefix %[req.fhdr(x-forwarded-prefix),rtrim(/)]%[${field('prefix')}]
 ${upTo(strippedSegmentsMax).map(strip).join('\n')}
   # Over HTTP/1.1 to the edge, gRPC's trailers need chunks, and its errors must not gain an empty body.
-.if version_before(3.0)
+.if version_before(${http2Version})
   http-response del-header content-length if { res.fhdr(content-type) ${isGrpc} }
   http-response set-header content-length 0 if { res.hdr(grpc-status) -m found } { res.fhdr(content-type) ${isGrpc} }
 .endif
