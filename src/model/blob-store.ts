@@ -38,7 +38,7 @@ export interface BlobWriter {
 const diskBytesCounted = 200e9;
 /** With less free space, nodes remove unneeded images, and managers copy no pulled ones. */
 export const shortBelowPercent = 15;
-/** With less free space, nodes warn, and managers store no image at all. */
+/** With less free space, nodes warn and delete past logs, and managers store no image at all. */
 export const fullBelowPercent = 10;
 
 export function freePercent(disk: DiskRoom): number {

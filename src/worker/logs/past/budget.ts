@@ -1,6 +1,6 @@
 /** Decides which past logs a node deletes. Pure. */
 import { groupBy } from '../../../lib/group-by.ts';
-import { type DiskRoom, freePercent, shortBelowPercent } from '../../../model/blob-store.ts';
+import { type DiskRoom, freePercent, fullBelowPercent } from '../../../model/blob-store.ts';
 import { pastFilesMax } from '../../../model/log-read.ts';
 
 /** Failed and slow requests have their own files, so that others do not push them out. */
@@ -23,8 +23,12 @@ export interface PastFile {
 const diskShare = 0.02;
 const blockBytes = 4096;
 
+/**
+ * Says how much past logs may use. They go later than unused images, which fill a disk up to their
+ * own threshold again and again, and can be pulled anew.
+ */
 export function computeBudget(disk: DiskRoom): number {
-  return freePercent(disk) < shortBelowPercent ? 0 : disk.totalBytes * diskShare;
+  return freePercent(disk) < fullBelowPercent ? 0 : disk.totalBytes * diskShare;
 }
 
 export function chooseRemovals(

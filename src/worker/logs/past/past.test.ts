@@ -126,7 +126,7 @@ test("a removed service's logs go, and no others", async () => {
 test.each([
   ['the setting is off', (node) => node.past.configure(0, [])],
   ['the node has left', (node) => node.past.clear()],
-  ['the disk is short', (node) => Object.assign(node, { freeBytes: 1.4e9 })],
+  ['the disk is full', (node) => Object.assign(node, { freeBytes: 0.99e9 })],
 ])('nothing is kept when %s, and readers hear of it', async (_, change) => {
   const node = await createNode();
   await node.drop('t1', 'web', 'before\n');
@@ -143,4 +143,12 @@ test.each(['', '{"retent', 'null', '{"retentionMs":"x"}'])('the state %j costs n
   writeFileSync(join(node.directory, 'state.json'), state);
   await node.restart();
   expect(await node.read('web')).toEqual({ text: 'line\n', isWhole: false });
+});
+
+test('past logs stay on a disk from which images are removed', async () => {
+  const node = await createNode();
+  await node.drop('t1', 'web', 'line\n');
+  node.freeBytes = 1e9;
+  await node.folder.sweep();
+  expect(await node.read('web')).toEqual({ text: 'line\n', isWhole: true });
 });
