@@ -7,6 +7,7 @@ import { createClient } from '../src/client/index.ts';
 import { sleep } from '../src/lib/clock.ts';
 import { realClock } from '../src/lib/real.ts';
 import { usageStepMs } from '../src/model/messages/usage.ts';
+import { processesIn } from '../src/worker/containerd/cgroups.ts';
 import { cgroupMeter } from '../src/worker/containerd/usage.ts';
 import { beCalm, formCluster } from '../test/e2e/cluster.ts';
 import { Hosts, until } from '../test/e2e/hosts.ts';
@@ -45,7 +46,8 @@ try {
     const reported = Object.keys((await client.usage()).tasks);
     return reported.length === count ? reported : undefined;
   });
-  const meter = cgroupMeter((id) => `/${host.containerdNamespace}/${id}`);
+  const pathOf = (id: string) => `/${host.containerdNamespace}/${id}`;
+  const meter = cgroupMeter(pathOf, (id) => processesIn(pathOf(id))[0]);
   await report('reading all counters', process.pid, () => ids.map((id) => meter.task(id)));
   await report('usage with history', host.pid, () => client.usage({ service: 'idle', history: true }));
   await report('/metrics', host.pid, async () => (await fetch(`http://${host.address}:9323/metrics`)).text());

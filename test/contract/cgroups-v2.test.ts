@@ -16,7 +16,7 @@ const atFirst = hostFacts('guest');
 execSync(\`set -e; cd /sys/fs/cgroup; mkdir -p ours/task/init
   for group in . ours ours/task; do echo +memory +pids >$group/cgroup.subtree_control; done
   echo 32M >ours/task/memory.max; echo \${process.argv[2]} >ours/task/init/cgroup.procs\`);
-const seen = { atFirst, later: hostFacts('guest'), usage: usageOf('/ours/task', 0), top: processesOf('/ours/task') };
+const seen = { atFirst, later: hostFacts('guest'), usage: usageOf('/ours/task', process.argv[2], 0), top: processesOf('/ours/task') };
 console.log('= ' + JSON.stringify(seen));
 `;
 

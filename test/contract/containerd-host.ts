@@ -47,7 +47,7 @@ export async function startContainerdHost(): Promise<ContainerdHost> {
   const port = await freePort();
   await writeFile(join(directory, 'registry.yml'), registryConfig(directory, port));
   const containerd = new Daemon(
-    ['containerd', '--config', join(directory, 'config.toml')],
+    ['unshare', '--net', 'containerd', '--config', join(directory, 'config.toml')],
     join(directory, 'containerd.log'),
   );
   const registry = new Daemon(

@@ -1,15 +1,17 @@
 /** What confines and limits a container, under real runc and crun. Needs root. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { flatten } from '../../src/lib/testing/flatten.ts';
 import { ownLabels } from '../../src/model/service-labels.ts';
 import type { ContainerSpec } from '../../src/model/spec.ts';
+import { isCgroupV2 } from '../../src/worker/containerd/cgroups.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import { hostFacts } from '../../src/worker/containerd/host.ts';
+import { nameNetns } from '../../src/worker/network/kernel/netns.ts';
 import { wrapCrun } from '../fixtures/crun.ts';
 import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
 import { type ContainerdHost, makeTask, startContainerdHost } from './containerd-host.ts';
@@ -200,11 +202,44 @@ test('a container that moves its processes into a sub-group still counts as runn
   expect(await firstLine()).toBe('moved\n');
   const { pid } = (await controller.status()) ?? {};
   expect(readFileSync(`/proc/${pid}/cgroup`, 'utf8')).toContain(`${id}/init\n`);
-  expect(executor.processOf(id)).toBe(pid);
+  expect(await executor.findMainProcess(id)).toBe(pid);
   expect(await executor.processes(id)).toMatchObject([{ pid }]);
   expect(await executor.usage(id)).toMatchObject({ processes: 1 });
   expect(executor.meter.task(id)).toBeDefined();
   expect(await exec('id -u', 'www-data')).toBe('33\n');
+});
+
+test("a task's namespace is never taken from the runtime that creates it, and a deleted name comes back", async () => {
+  const task = { ...makeTask({ Command: ['sleep', '1000'] }), serviceLabels: { 'tscluster.runtime': 'slow' } };
+  const [slow, waits] = [join(host.directory, 'slow'), join(host.directory, 'waits')];
+  const cgroup = `/sys/fs/cgroup/${isCgroupV2() ? '' : 'devices/'}${host.namespace}/${task.id}`;
+  // Stretches the moment in which runc is in the cgroup, but not yet in the task's namespace.
+  const linger = `mkdir -p ${cgroup}; echo $$ >${cgroup}/cgroup.procs; touch ${waits}; while [ -e ${waits} ]; do sleep 0.1; done`;
+  const script = `#!/bin/sh\ncase "$*" in *" create "*) unshare --net sh -c '${linger}' ;; esac\nexec runc "$@"\n`;
+  writeFileSync(slow, script, { mode: 0o755 });
+  const creator = host.executor({ runtimes: { slow } });
+  const controller = creator.controller(task, noFiles);
+  const prepared = controller.prepare(never);
+  onTestFinished(async () => {
+    rmSync(waits, { force: true });
+    await prepared;
+    await controller.remove();
+  });
+  await expect.poll(() => existsSync(waits)).toBe(true);
+  const name = `tsct-${task.id}`;
+  const { ino } = statSync(`/run/netns/${name}`);
+  const sync = async (by: ContainerdExecutor) => {
+    await nameNetns(name, await by.findMainProcess(task.id));
+    return statSync(`/run/netns/${name}`).ino;
+  };
+  expect(await sync(creator)).toBe(ino);
+  expect(creator.meter.task(task.id)).toBeUndefined();
+  await expect(creator.connect(task.id, 80)).rejects.toThrow('no container of task');
+
+  rmSync(waits);
+  await prepared;
+  execFileSync('ip', ['netns', 'delete', name]);
+  expect(await sync(host.executor())).toBe(ino);
 });
 
 test("empty fields leave the image's directory and stop signal", async () => {

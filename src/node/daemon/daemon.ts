@@ -106,7 +106,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
     clock: realClock,
     random: realRandom,
     log: log.part('network'),
-    processOf: (taskId) => runtime.processOf(taskId),
+    findMainProcess: (taskId) => runtime.findMainProcess(taskId),
   });
   parts.add(() => network.close());
   const apiRelay = new ApiRelay(join(workerDir, 'api'), options.socket);

@@ -43,19 +43,6 @@ export function processesIn(cgroupsPath: string, roots = hostRoots): readonly nu
   return lines.map(Number).filter(Boolean);
 }
 
-/**
- * A process with the container's own files and network. In sub-groups, those of containers inside
- * it have others, so the one is taken that the runtime started: its parent is outside.
- */
-export function processIn(cgroupsPath: string): number | undefined {
-  const pids = new Set(processesIn(cgroupsPath));
-  for (const pid of pids) {
-    const parent = /^PPid:\s+(\d+)$/m.exec(read(`/proc/${pid}/status`) ?? '')?.[1];
-    if (parent !== undefined && !pids.has(Number(parent))) return pid;
-  }
-  return undefined;
-}
-
 /** Reads a cgroup file, named `one` in cgroup v1 and `two` in v2. Empty if it does not exist. */
 export function readCgroup(cgroupsPath: string, controller: string, one: string, two = one): string {
   for (const root of hostRoots) {

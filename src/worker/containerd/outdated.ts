@@ -2,9 +2,9 @@
 import { messageOf } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { hostAccess } from '../../model/rules/host.ts';
-import { processIn } from './cgroups.ts';
 import type { ExecutorContext } from './context.ts';
 import { type Container, ContainersService } from './gen/containerd/containers.ts';
+import { findMainProcess } from './main-process.ts';
 import { hasInheritedScore } from './oom-score.ts';
 import type { OciProcess } from './process.ts';
 import { readRuntimeName } from './runtimes.ts';
@@ -37,14 +37,15 @@ export class OutdatedContainers {
     return [...this.#found.keys()].slice(0, reportedMax);
   }
 
-  async #examine({ cgroupParent, ociRuntimes }: ExecutorContext, container: Container): Promise<void> {
+  async #examine(context: ExecutorContext, container: Container): Promise<void> {
     const { id, spec } = container;
     if (spec === undefined || readRuntimeName(container) !== 'crun') return;
-    const pid = processIn(`${cgroupParent}/${id}`);
+    const pid = await findMainProcess(context, id);
     // After a reboot, the same task gets a new container.
     if (pid === undefined) return;
     const { process } = JSON.parse(Buffer.from(spec.value).toString()) as { readonly process: OciProcess };
     if (await hasInheritedScore(pid, process.oomScoreAdj ?? 0)) this.#found.set(id, 'score');
-    else if (ociRuntimes.chooseDefault(process.noNewPrivileges === true) !== 'crun') this.#found.set(id, 'choice');
+    else if (context.ociRuntimes.chooseDefault(process.noNewPrivileges === true) !== 'crun')
+      this.#found.set(id, 'choice');
   }
 }

@@ -40,6 +40,8 @@ export class Runtime {
   readonly #clock: Clock;
   /** More shims and runtimes at a time would be no faster, and would starve the daemon. */
   readonly #creating = new Semaphore(Math.max(4, 2 * availableParallelism()));
+  /** The main processes that containerd has named, until their tasks are deleted. */
+  readonly #pids = new Map<string, number>();
 
   constructor(containerd: Containerd, clock: Clock) {
     this.#containerd = containerd;
@@ -60,10 +62,12 @@ export class Runtime {
     const mounts = await this.#prepare(wanted).catch(throwSnapshotError);
     const { id, stdin, stdout, terminal } = wanted;
     const io = { stdin, stdout, stderr: terminal ? '' : wanted.stderr, terminal };
+    this.#pids.set(id, 0);
     try {
       const created = await this.#creating.run(() =>
         this.#containerd.call(TasksService.create, { containerId: id, rootfs: mounts, ...io }),
       );
+      this.#pids.set(id, created.pid);
       return created.pid;
     } catch (error) {
       throw startError(error);
@@ -82,13 +86,20 @@ export class Runtime {
   /** The process as containerd knows it; undefined = there is none. */
   async process(id: string): Promise<Process | undefined> {
     try {
-      return (
-        await this.#retryOnShimExit(() => this.#containerd.call(TasksService.get, { containerId: id, execId: '' }))
-      ).process;
+      const get = () => this.#containerd.call(TasksService.get, { containerId: id, execId: '' });
+      const { process } = await this.#retryOnShimExit(get);
+      // It is 0 while the shim does not answer.
+      if (process !== undefined && process.pid !== 0) this.#pids.set(id, process.pid);
+      return process;
     } catch (error) {
       if (isKind(error, 'not_found')) return undefined;
       throw error;
     }
+  }
+
+  /** The pid that {@link create} or {@link process} gave last, or 0 during the creation. That process may have ended. */
+  recallPid(id: string): number | undefined {
+    return this.#pids.get(id);
   }
 
   /** Resolves with exit status and time; rejects when containerd goes away meanwhile. */
@@ -113,6 +124,7 @@ export class Runtime {
   /** Frees the shim. The process must have ended. */
   async deleteTask(id: string): Promise<void> {
     await tolerate(this.#retryOnShimExit(() => this.#containerd.call(TasksService.delete, { containerId: id })));
+    this.#pids.delete(id);
   }
 
   /**

@@ -7,7 +7,7 @@ import { availableParallelism, freemem, totalmem } from 'node:os';
 import { type ProcessInfo, processesMax, type Usage } from '../../model/messages/node-stream.ts';
 import type { Throttling } from '../../model/messages/usage.ts';
 import type { Meter } from '../executor/port.ts';
-import { processesIn, processIn, readCgroup } from './cgroups.ts';
+import { processesIn, readCgroup } from './cgroups.ts';
 
 /** USER_HZ is 100. */
 const tickMs = 10;
@@ -47,10 +47,9 @@ function processInfo(pid: number, bootedAt: number): ProcessInfo {
   };
 }
 
-/** Undefined: the container does not run. */
-export function usageOf(cgroupsPath: string, at: number): Usage | undefined {
-  const counters = countersOf(cgroupsPath);
-  if (counters === undefined) return undefined;
+/** `pid`: the container's main process. */
+export function usageOf(cgroupsPath: string, pid: number, at: number): Usage {
+  const counters = countersOf(cgroupsPath, pid);
   const file = (controller: string, one: string, two: string) => readCgroup(cgroupsPath, controller, one, two);
   const limit = Number(file('memory', 'memory.limit_in_bytes', 'memory.max')) || Number.POSITIVE_INFINITY; // `max`
   const disk = file('blkio', 'blkio.throttle.io_service_bytes_recursive', 'io.stat');
@@ -66,8 +65,8 @@ export function usageOf(cgroupsPath: string, at: number): Usage | undefined {
   };
 }
 
-/** `pathOf`: the cgroup of a task. */
-export function cgroupMeter(pathOf: (taskId: string) => string): Meter {
+/** `pathOf`: the cgroup of a task. `pidOf`: its main process, while it runs. */
+export function cgroupMeter(pathOf: (taskId: string) => string, pidOf: (taskId: string) => number | undefined): Meter {
   return {
     host() {
       const [user, nice, system, , , irq, softirq] = hostTicks();
@@ -75,9 +74,9 @@ export function cgroupMeter(pathOf: (taskId: string) => string): Meter {
       return { cpuNs, workingSetBytes: totalmem() - freemem() };
     },
     task(taskId) {
-      const counters = countersOf(pathOf(taskId));
-      if (counters === undefined) return undefined;
-      const { memoryBytes, inactiveFileBytes, ...totals } = counters;
+      const pid = pidOf(taskId);
+      if (pid === undefined) return undefined;
+      const { memoryBytes, inactiveFileBytes, ...totals } = countersOf(pathOf(taskId), pid);
       return { ...totals, workingSetBytes: Math.max(0, memoryBytes - inactiveFileBytes) };
     },
     limitsHit(taskId) {
@@ -90,9 +89,7 @@ export function cgroupMeter(pathOf: (taskId: string) => string): Meter {
   };
 }
 
-function countersOf(cgroupsPath: string) {
-  const pid = processIn(cgroupsPath);
-  if (pid === undefined) return undefined;
+function countersOf(cgroupsPath: string, pid: number) {
   const cpu = readCgroup(cgroupsPath, 'cpuacct', 'cpuacct.usage', 'cpu.stat');
   return {
     ...cpuOf(cpu, () => readCgroup(cgroupsPath, 'cpu', 'cpu.stat')),

@@ -53,8 +53,8 @@ export interface NetworkDriverOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** A process of the task's container, if it runs. */
-  readonly processOf?: (taskId: string) => number | undefined;
+  /** The main process of the task's container, once its creation has ended. */
+  readonly findMainProcess?: (taskId: string) => Promise<number | undefined>;
   readonly pastFolder?: ProxyOptions['pastFolder'];
   /** Starts the DNS process; default: this installation's. */
   readonly namesCommand?: readonly string[];

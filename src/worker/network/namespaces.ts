@@ -16,8 +16,8 @@ import {
 export interface NamespacesOptions {
   /** The prefix of the namespaces' names. Each daemon on a machine has its own. */
   readonly prefix: string;
-  /** A process of the task's container, if it runs. */
-  readonly processOf?: (taskId: string) => number | undefined;
+  /** The main process of the task's container, once its creation has ended. */
+  readonly findMainProcess?: (taskId: string) => Promise<number | undefined>;
 }
 
 export class Namespaces implements DriverPart {
@@ -53,7 +53,11 @@ export class Namespaces implements DriverPart {
   async sync({ sandboxes }: Desired, { full }: SyncOptions = { full: true }): Promise<readonly NetworkProblem[]> {
     if (!full) return [];
     await this.#removeOthers(new Set([...sandboxes.values()].map(({ netns }) => netns)));
-    for (const { netns, taskId } of sandboxes.values()) await nameNetns(netns, this.#options.processOf?.(taskId));
+    for (const { netns, taskId } of sandboxes.values()) {
+      // The other parts must not depend on containerd. A later sync corrects the name.
+      const pid = await this.#options.findMainProcess?.(taskId).catch(() => undefined);
+      await nameNetns(netns, pid);
+    }
     return [];
   }
 

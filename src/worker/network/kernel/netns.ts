@@ -51,12 +51,12 @@ export async function addNetns(name: string): Promise<boolean> {
 
 /**
  * As `addNetns`, for a container that may run. If another program deleted the name, the container's
- * processes still have the namespace, and it gets its name back.
+ * main process `pid` still has the namespace, and it gets its name back.
  */
 export async function nameNetns(name: string, pid: number | undefined): Promise<void> {
   const paths = [netnsPath(name), `/proc/${pid}/ns/net`, '/proc/self/ns/net'];
   const [named, its, ours] = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)));
-  // A process that is about to enter the container is still in the host's namespace.
+  // A privileged container can enter the host's namespace, which must never be wired as a task's.
   if (its === undefined || its.ino === ours?.ino) return void (await addNetns(name));
   if (named?.ino === its.ino) return;
   await removeNetns([name]);
