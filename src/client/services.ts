@@ -98,7 +98,7 @@ export class ServicesClient {
 
   rollback(
     id: string,
-    options: { readonly version: number; readonly to: number; readonly deploy?: number },
+    options: { readonly version: number; readonly to: number; readonly deploy?: number; readonly takeBack?: true },
   ): Promise<{ Warnings?: string[] | null }> {
     return this.#http.json('POST', `/tscluster/services/${enc(id)}/rollback`, { query: { ...options } });
   }

@@ -3,12 +3,19 @@
  * object, which takes over the name. Specs name a version by its id. Pure.
  */
 
+import { listed } from '../lib/listed.ts';
 import { packedLabel, withoutSharedWrites } from './packed-files.ts';
-import type { ConfigSpec, ServiceSpec } from './spec.ts';
+import type { FileVersion } from './service.ts';
+import type { ConfigSpec, ServiceSpec, TaskSpec } from './spec.ts';
 import type { ClusterView } from './view.ts';
 
 export const fileKinds = ['secret', 'config'] as const;
 export type FileKind = (typeof fileKinds)[number];
+
+/** Whether it is a secret or config that is gone for users, although a service still needs it. */
+export function isRemovedFile(object: object | undefined): boolean {
+  return object !== undefined && 'isRemoved' in object;
+}
 
 /** Absent data means unchanged, because clients cannot read secrets. */
 export function sameContent(stored: ConfigSpec, given: ConfigSpec): boolean {
@@ -27,11 +34,7 @@ export function neededVersions(view: ClusterView): ReadonlySet<string> {
   for (const { spec } of view.list('revision')) specs.add(spec.TaskTemplate);
   for (const { spec, previousSpec = spec } of view.list('service'))
     specs.add(spec.TaskTemplate).add(previousSpec.TaskTemplate);
-  const ids = new Set<string>();
-  for (const { ContainerSpec } of specs) {
-    for (const { SecretID } of ContainerSpec.Secrets ?? []) ids.add(SecretID);
-    for (const { ConfigID } of ContainerSpec.Configs ?? []) ids.add(ConfigID);
-  }
+  const ids = new Set([...specs].flatMap(listVersions).map(({ ID }) => ID));
   for (const { deployed } of view.list('service'))
     for (const { Before } of deployed?.RouteSecrets ?? []) ids.add(Before);
   return ids;
@@ -46,4 +49,24 @@ export function withVersion(spec: ServiceSpec, kind: FileKind, name: string, id:
       ? { Secrets: Secrets.map((use) => (use.SecretName === name ? { ...use, SecretID: id } : use)) }
       : { Configs: Configs.map((use) => (use.ConfigName === name ? { ...use, ConfigID: id } : use)) };
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, ...uses } } };
+}
+
+export function withVersions(spec: ServiceSpec, versions: readonly FileVersion[] = []): ServiceSpec {
+  return versions.reduce((next, { Kind, Name, ID }) => withVersion(next, Kind, Name, ID), spec);
+}
+
+export function listVersions({ ContainerSpec: { Secrets = [], Configs = [] } }: TaskSpec): readonly FileVersion[] {
+  return [
+    ...Secrets.map(({ SecretName: Name, SecretID: ID }): FileVersion => ({ Kind: 'secret', Name, ID })),
+    ...Configs.map(({ ConfigName: Name, ConfigID: ID }): FileVersion => ({ Kind: 'config', Name, ID })),
+  ];
+}
+
+export function nameFiles(versions: readonly FileVersion[]): string {
+  return listed([...new Set(versions.map(({ Kind, Name }) => `${Kind} ${Name}`))]);
+}
+
+/** Says what a rollback leaves as it is, without a subject. */
+export function describeKeptVersions(versions: readonly FileVersion[]): string {
+  return `keeps the updated content of ${nameFiles(versions)}`;
 }

@@ -18,10 +18,12 @@ import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
 import { oneNodeLabel } from './volume.ts';
 
+export const fileVersionsKind = 'secret and config versions';
+
 /** Changes that an older manager would misread although it knows their table, by name. */
 export const entryKinds = new Map<string, (change: Change) => boolean>([
   [
-    'secret and config versions',
+    fileVersionsKind,
     ({ table, object }) => (table === 'secret' || table === 'config') && object?.replacedAt !== undefined,
   ],
   [oneOffKind, ({ table, object }) => table === 'service' && isOneOff(object?.spec.Labels ?? {})],
@@ -92,11 +94,16 @@ export function newKindsOf(changes: readonly Change[]): readonly string[] {
   return [...kinds];
 }
 
-/** Errors: `failed_precondition` while a present or future manager cannot read it. */
-export function assertWritable(view: ClusterView, kind: string): void {
-  const behind = [...view.list('node')].filter(
+/** Lists the present and future managers that cannot read it. */
+export function listManagersBehind(view: ClusterView, kind: string): readonly Node[] {
+  return [...view.list('node')].filter(
     (node) => (node.role === 'manager' || node.spec.Role === 'manager') && !kindsReadBy(node).includes(kind),
   );
+}
+
+/** Errors: `failed_precondition` while a present or future manager cannot read it. */
+export function assertWritable(view: ClusterView, kind: string): void {
+  const behind = listManagersBehind(view, kind);
   if (behind.length === 0) return;
   throw new ClusterError(
     'failed_precondition',

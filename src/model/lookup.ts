@@ -2,7 +2,9 @@
  * Finds the object that a user names: by full id, then by exact name (hostname for nodes, `web.2`
  * for tasks), then by unique id prefix.
  */
+
 import { ClusterError, invalid } from '../lib/errors.ts';
+import { isRemovedFile } from './file-versions.ts';
 import type { Config, Network, Node, Secret, Service, Task } from './objects.ts';
 import { stackLabel } from './service-labels.ts';
 import { TaskState } from './task-state.ts';
@@ -65,7 +67,7 @@ export function find<T extends keyof NamedTables>(
 ): NamedTables[T] | undefined {
   if (reference === '') return undefined;
   const byId = view.get(table, reference) as NamedTables[T] | undefined;
-  if (byId !== undefined) return byId;
+  if (byId !== undefined && !isRemovedFile(byId)) return byId;
   const named = byName[table](view, reference);
   if (named.length > 1)
     throw ambiguous(
@@ -75,7 +77,7 @@ export function find<T extends keyof NamedTables>(
       named.map(({ id }) => id),
     );
   if (named[0] !== undefined) return named[0];
-  const ids = view.idsByPrefix(table, reference, matchesMax);
+  const ids = view.idsByPrefix(table, reference, matchesMax).filter((id) => !isRemovedFile(view.get(table, id)));
   if (ids.length > 1) throw ambiguous(view, table, reference, ids);
   const id = ids[0];
   return id === undefined ? undefined : (view.get(table, id) as NamedTables[T] | undefined);

@@ -27,12 +27,18 @@ export interface Secret extends StoreObject {
   readonly spec: SecretSpec;
   /** When another version took over its name, ms since the epoch (`file-versions.ts`). */
   readonly replacedAt?: number;
+  /**
+   * A user has removed it, and it stays only for the services that still need it. It has
+   * `replacedAt` too, so that its name is free on older managers as well.
+   */
+  readonly isRemoved?: true;
 }
 
 export interface Config extends StoreObject {
   readonly spec: ConfigSpec;
-  /** As for a secret. */
+  /** These two are as for a secret. */
   readonly replacedAt?: number;
+  readonly isRemoved?: true;
 }
 
 export interface Network extends StoreObject {

@@ -24,7 +24,7 @@ export function revisionId(serviceId: string, number: number | ''): string {
 }
 
 export function currentRevision(service: Service): Omit<Revision, 'meta'> {
-  const { id, spec, author, revision: number = 1 } = service;
+  const { id, spec, author, deployed, revision: number = 1 } = service;
   return {
     id: revisionId(id, number),
     serviceId: id,
@@ -33,6 +33,7 @@ export function currentRevision(service: Service): Omit<Revision, 'meta'> {
     since: service.revisedAt ?? service.meta.createdAt,
     outcome: isPaused(service) ? 'paused' : isUpdating(service) ? 'updating' : 'applied',
     ...(author?.revision === number && defined({ by: author.name, deployedFrom: author.commit })),
+    ...(deployed?.After.Revision === number && deployed.Before?.Revision !== number && { deploy: deployed.Number }),
     ...(service.rollbackRevision === number && { isRollback: true }),
   };
 }

@@ -1,6 +1,8 @@
 /** The rules of a rollback that leaders apply, and that clients need for their plans. Pure. */
+
 import { defined } from '../lib/defined.ts';
 import { safeUpdateConfig } from './data-folders.ts';
+import { withVersions } from './file-versions.ts';
 import type { ApiRevision, ApiService } from './messages/api-types.ts';
 import { formatRoute, type Route, routeAddress } from './routes.ts';
 import { routesOf } from './routing.ts';
@@ -42,7 +44,10 @@ export function findPrevious(
 export function followSkip(history: readonly ApiRevision[], asked: ApiRevision): ApiRevision {
   const target = history.find(({ Revision }) => Revision === asked.SkipsTo);
   if (target === undefined) return asked;
-  return { ...target, Spec: keepAccessRules(target.Spec, [(history[0] ?? asked).Spec, asked.Spec]) };
+  return {
+    ...target,
+    Spec: keepAccessRules(withVersions(target.Spec, asked.Keeps), [(history[0] ?? asked).Spec, asked.Spec]),
+  };
 }
 
 /**

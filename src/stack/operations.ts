@@ -3,6 +3,7 @@
 import { ClusterError } from '../lib/errors.ts';
 import { keepingReplicas } from '../model/autoscale.ts';
 import { sameTaskSpec } from '../model/equal.ts';
+import { digestIn, imageIn } from '../model/image-pin.ts';
 import { hasSchedule, isJobSpec } from '../model/job.ts';
 import type { ApiNetwork, ApiSecret, ApiService } from '../model/messages/api-types.ts';
 import type { PlanRequest } from '../model/messages/control.ts';
@@ -102,13 +103,23 @@ function staysAside(job: ServiceOperation, services: readonly ServiceOperation[]
   if (!sameProgram(existing.Spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec)) return false;
   const others = services.filter((one) => one !== job);
   const dependants = others.filter((one) => isAwaited(name, [one.spec.Labels]));
+  if (dependants.length === 0) return hasUndoneImage(job, others);
   const isOff = (one: ServiceOperation): boolean =>
     staysOffRelease(record, one.name, one.spec.TaskTemplate.ContainerSpec);
   // A later migration of the same release needs this one only if it runs itself.
   const later = dependants.filter((one) => staysAside(one, others));
   // A release that has changed no dependant consists of the migration, so each deploy brings it.
   const isKnown = record.Kept.some(hasChanged) || later.length > 0;
-  return isKnown && dependants.length > 0 && dependants.every((one) => later.includes(one) || isOff(one));
+  return isKnown && dependants.every((one) => later.includes(one) || isOff(one));
+}
+
+/** After a rollback, a deploy without a build gives services the older image, but not a job. */
+function hasUndoneImage(job: ServiceOperation, others: readonly ServiceOperation[]): boolean {
+  const digest = digestIn(imageIn(job.spec));
+  const undone = others.filter(({ existing }) =>
+    existing?.TsCluster?.RolledBackFrom?.some(({ Digest }) => Digest === digest),
+  );
+  return undone.length > 0 && undone.every(({ spec }) => digestIn(imageIn(spec)) !== digest);
 }
 
 /** Any write would run it, so it gets its other changes when a release needs it. */

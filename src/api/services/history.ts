@@ -13,13 +13,13 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listCommits } from '../../tasks/cluster-images.ts';
 import { findReleaseWait } from '../../tasks/releases/order.ts';
-import { findSkip } from '../../tasks/releases/trial.ts';
+import { findOrigin, findWayBack } from '../../tasks/releases/way-back.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { maskServiceSpec } from '../passwords.ts';
-import { param, pathId, versionParam } from '../query.ts';
+import { flag, param, pathId, versionParam } from '../query.ts';
 import { convertServiceSpec } from './convert.ts';
 
 export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -37,6 +37,7 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
     const target = {
       to: count(param(request, 'to'), 'revision'),
       ...(deploy !== '' && { deploy: count(deploy, 'deploy') }),
+      ...(flag(request, 'takeBack') && { takeBack: true }),
     };
     const { warnings } = await control.call('service.rollback', { id: pathId(request), version, ...target });
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null });
@@ -54,6 +55,13 @@ function history(view: ClusterView, service: Service, now: number): readonly Api
   const tasks = wait === undefined ? [] : [...view.tasksOfService(service.id)];
   const running = tasks.find((task) => isRunningOn(task, view.get('node', task.nodeId)));
   const runs = running && revisions.find(({ spec }) => sameTaskSpec(spec.TaskTemplate, running.spec));
+  const describeWayBack = (revision: (typeof revisions)[number]): Partial<ApiRevision> => {
+    const { number, spec } = revision;
+    const isOfDeploy = number === service.deployed?.Before?.Revision;
+    const { skip, kept } = findWayBack(view, service, { spec, number, isOfDeploy }, now);
+    const origin = findOrigin(service, revisions, revision);
+    return defined({ SkipsTo: skip?.to, Keeps: kept, Origin: origin === number ? undefined : origin });
+  };
   return revisions.map((revision) => ({
     Revision: revision.number,
     Since: time(revision.since),
@@ -61,10 +69,11 @@ function history(view: ClusterView, service: Service, now: number): readonly Api
     ...defined({ By: revision.by, Outcome: revision.outcome, IsRollback: revision.isRollback }),
     ...defined({
       Commit: findBuild(service, revision)?.commit ?? findForeignCommit(view, revision.spec),
+      Deploy: revision.deploy,
       DeployedFrom: revision.deployedFrom,
     }),
     ...(revision === runs && revision !== revisions[0] && { StillRuns: true }),
-    ...defined({ SkipsTo: findSkip(view, service, revision.number, now)?.to }),
+    ...describeWayBack(revision),
   }));
 }
 

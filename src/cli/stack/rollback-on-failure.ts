@@ -1,7 +1,9 @@
 /** `stack deploy --rollback-on-failure`: the part of `stack rollback` that needs no judgement. */
+
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import { ownLabels, stackLabel } from '../../model/service-labels.ts';
+import { TaskState } from '../../model/task-state.ts';
 import {
   findStaying,
   listChangedStores,
@@ -9,11 +11,14 @@ import {
   type ServiceChange,
   type StayReason,
 } from '../../stack/failed-deploy.ts';
-import { lastDeployOf } from '../../stack/last-deploy.ts';
+import { isAwaited, lastDeployOf } from '../../stack/last-deploy.ts';
 import type { ServiceOperation } from '../../stack/operations.ts';
 import { inOrder } from '../../stack/order.ts';
+import { isLiveOn } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
+import { readNode, readTask } from '../read-task.ts';
 import type { WaitOptions } from '../service/progress.ts';
+import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 import type { Applied } from './apply.ts';
 import type { Deploy, StackSource } from './plan.ts';
 import { applyRollback, planRollback } from './undo.ts';
@@ -46,12 +51,14 @@ export async function rollBackFailedDeploy(ctx: Context, deploy: FailedDeploy, o
   if (!listWrites(planned).some(({ name }) => failed.includes(name))) {
     decline(
       failed.length === 0
-        ? 'the wait was cut short before anything had failed'
+        ? 'the wait has ended before any task or update had failed'
         : 'what has failed is no update or migration of this deploy',
     );
     return printWayBack(ctx, stack, deploy.targets);
   }
-  const services = await (await ctx.client()).services.list({ label: [`${stackLabel}=${stack}`] });
+  if (!(await awaitAttempts(ctx, deploy, options)))
+    return decline(`a migration still runs. When it has ended, run ${command}`);
+  const services = await (await ctx.client()).services.list({ label: [`${stackLabel}=${stack}`] }, { status: true });
   const [last, changes] = [lastDeployOf(services), listChanges(deploy)];
   if (changes.length === 0)
     return decline(`this run has changed no service. To undo the last deploy that did, run ${command}`);
@@ -76,10 +83,45 @@ export async function rollBackFailedDeploy(ctx: Context, deploy: FailedDeploy, o
   for (const text of left) ctx.stderr.write(`Not undone: ${printable(text)}\n`);
   if (left.length > 0) ctx.stderr.write(`To undo that too, run ${command}\n`);
   const operations = inOrder(returns.filter(({ name }) => !staying.has(name)));
-  if (operations.length > 0 && (await applyRollback(ctx, { operations, secrets: [] }, options))) {
-    const names = [...new Set(operations.map(({ name }) => name))];
+  const jobs = whole.jobs.filter(({ service }) => listWrites(planned).some(({ name }) => name === service.Spec.Name));
+  const names = [...new Set(operations.map(({ name }) => name)), ...jobs.map(({ service }) => service.Spec.Name)];
+  if (names.length > 0 && (await applyRollback(ctx, { operations, secrets: [], jobs }, options))) {
     ctx.stderr.write(`Error: the deploy has failed, and has rolled back ${listed(names)}\n`);
   }
+}
+
+/**
+ * Lets the running attempts of the migrations end, so that no old code starts on a schema that is
+ * being changed. False: one has outlasted the time-out.
+ */
+async function awaitAttempts(ctx: Context, { targets }: FailedDeploy, { timeout }: WaitOptions): Promise<boolean> {
+  const labels = targets.map(({ spec }) => spec?.Labels);
+  const migrations = targets.map(({ ref }) => ref).filter((name) => isAwaited(name, labels));
+  const attempts = migrations.length === 0 ? [] : await listAttempts(ctx, migrations);
+  if (attempts.length === 0) return true;
+  ctx.stderr.write('Before the rollback, waiting for the running attempt of a migration to end\n');
+  const wait = { see: `tscluster service ps ${migrations.join(' ')}`, limit: timeLimit(ctx, timeout) };
+  try {
+    return await waitUntil(
+      ctx,
+      wait,
+      async () => !(await listAttempts(ctx, migrations)).some((id) => attempts.includes(id)),
+    );
+  } catch (error) {
+    if (hasEndedBy(error, 'timeout')) return false;
+    throw error;
+  }
+}
+
+/** Lists the ids of the started tasks of these services. Nothing waits for one on a lost node. */
+async function listAttempts(ctx: Context, services: string[]): Promise<readonly string[]> {
+  const client = await ctx.client();
+  const [tasks, nodes] = await Promise.all([client.tasks.list({ service: services }), client.nodes.list()]);
+  const known = new Map(nodes.map((node) => [node.ID, readNode(node)]));
+  return tasks.flatMap((task) => {
+    const facts = readTask(task);
+    return facts.status.state >= TaskState.starting && isLiveOn(facts, known.get(facts.nodeId)) ? task.ID : [];
+  });
 }
 
 function listWrites({ operations }: Deploy): readonly ServiceOperation[] {

@@ -18,7 +18,7 @@ export function define(command: Command, ctx: Context): void {
 
 async function rollback(ctx: Context, stack: string, options: RollbackOptions): Promise<void> {
   const client = await ctx.client();
-  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
+  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] }, { status: true });
   if (services.length === 0) throw new CliError(`Nothing found in stack: ${stack}`);
   const last = lastDeployOf(services);
   if (last === undefined) {
@@ -27,7 +27,7 @@ async function rollback(ctx: Context, stack: string, options: RollbackOptions): 
     );
   }
   const planned = await planRollback(ctx, stack, services, last);
-  if (planned.operations.length + planned.secrets.length === 0)
+  if (planned.operations.length + planned.secrets.length + planned.jobs.length === 0)
     throw new CliError('Error: that deploy changed no service that can be rolled back');
   await applyRollback(ctx, planned, options);
 }

@@ -6,7 +6,7 @@
 import { invalid } from '../../lib/errors.ts';
 import { neededVersions } from '../../model/file-versions.ts';
 import type { FileTarget, ServiceSpec } from '../../model/spec.ts';
-import type { ClusterView } from '../../model/view.ts';
+import { collectNeededFiles } from '../../tasks/releases/needed-files.ts';
 import type { Transaction } from '../store/port.ts';
 import { refuseBackupSecret } from './backups.ts';
 import { checkRoutes } from './routes.ts';
@@ -27,8 +27,8 @@ export function resolveReferences(
   const { Secrets: secrets = [], Configs: configs = [] } = spec.TaskTemplate.ContainerSpec;
   const secretFiles = secrets.map(({ SecretID: id, SecretName: name, File: file }) => ({ id, name, file }));
   const configFiles = configs.map(({ ConfigID: id, ConfigName: name, File: file }) => ({ id, name, file }));
-  checkFiles(view, 'secret', secretFiles);
-  checkFiles(view, 'config', configFiles);
+  checkFiles(view, 'secret', secretFiles, serviceId);
+  checkFiles(view, 'config', configFiles, serviceId);
   refuseBackupSecret(view, spec);
   checkPortsFree(view, spec, serviceId);
   checkRoutes(view, spec, serviceId, isStep);
@@ -44,7 +44,7 @@ interface FileUse {
   readonly file: FileTarget | undefined;
 }
 
-function checkFiles(view: ClusterView, kind: 'secret' | 'config', uses: readonly FileUse[]): void {
+function checkFiles(view: Transaction, kind: 'secret' | 'config', uses: readonly FileUse[], serviceId = ''): void {
   const names = new Map<string, string>();
   for (const { id, name, file } of uses) {
     if (!file?.Name || id === '' || name === '') throw invalid(`malformed ${kind} reference`);
@@ -54,7 +54,13 @@ function checkFiles(view: ClusterView, kind: 'secret' | 'config', uses: readonly
     }
     names.set(file.Name, name);
   }
-  const missing = uses.filter(({ id, name }) => view.get(kind, id)?.spec.Name !== name).map(({ name }) => name);
+  const service = view.get('service', serviceId);
+  // A removed one exists only for the services that still need it.
+  const isGone = (id: string): boolean =>
+    view.get(kind, id)?.isRemoved === true && !collectNeededFiles(view, service ? [service] : [], view.now).has(id);
+  const missing = uses
+    .filter(({ id, name }) => view.get(kind, id)?.spec.Name !== name || isGone(id))
+    .map(({ name }) => name);
   if (missing.length > 0) throw invalid(`${kind}${missing.length > 1 ? 's' : ''} not found: ${missing.join(', ')}`);
   // A version that nothing needs is about to be deleted.
   const stale = uses.find(({ id }) => view.get(kind, id)?.replacedAt !== undefined && !neededVersions(view).has(id));

@@ -2,6 +2,7 @@
 
 import { unreachable } from '../../lib/assert.ts';
 import { replicasOf } from '../../model/defaults.ts';
+import { isRemovedFile } from '../../model/file-versions.ts';
 import type { ClusterEvent } from '../../model/messages/event.ts';
 import type { Network, Node, Service, Task } from '../../model/objects.ts';
 import { lapseText, runText, type ScheduleStatus } from '../../model/runs.ts';
@@ -27,13 +28,15 @@ export function eventsOf({ events: changes, origin }: CommitEvent, view: Cluster
     }
     if (change.table === 'revision' || change.table === 'backup') continue;
     const { table: type, before, after } = change;
+    // Its removal was told when the user asked for it.
+    if (isRemovedFile(before)) continue;
     const attributes = changeAttributes(change, view);
     // A user's change is an event even where no attribute shows it.
     if (attributes === undefined && (type === 'task' || !/^(socket|access)/.test(origin?.by ?? ''))) continue;
     const all = attributes ?? {};
     all['name'] = nameOf(change, view);
     if (origin !== undefined) all['by'] = origin.by;
-    const action = before === undefined ? 'create' : after === undefined ? 'remove' : 'update';
+    const action = before === undefined ? 'create' : after === undefined || isRemovedFile(after) ? 'remove' : 'update';
     events.push({ type, action, id: (after ?? before)?.id ?? '', at, attributes: all });
   }
   if (origin?.record !== undefined) {

@@ -3,10 +3,12 @@
  * find no node. An object goes when two sweeps in a row find it, so a write that was under way at
  * the first one can still keep it.
  */
+
 import { fileKinds, neededVersions } from '../../model/file-versions.ts';
 import type { TableName } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import { collectNeededFiles } from '../../tasks/releases/needed-files.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { dropRevisions } from '../store/revisions.ts';
@@ -22,14 +24,15 @@ interface Candidate {
   readonly isNeeded: boolean;
 }
 
-function earlierVersions(view: ClusterView): readonly Candidate[] {
+function earlierVersions(view: ClusterView, now: number): readonly Candidate[] {
   const found = fileKinds.flatMap((table) =>
-    [...view.list(table)].flatMap(({ id, meta, replacedAt }) =>
-      replacedAt === undefined ? [] : { table, id, version: meta.version },
+    [...view.list(table)].flatMap(({ id, meta, replacedAt, isRemoved }) =>
+      replacedAt === undefined ? [] : { table, id, version: meta.version, isRemoved },
     ),
   );
   const needed = found.length === 0 ? new Set() : neededVersions(view);
-  return found.map((one) => ({ ...one, isNeeded: needed.has(one.id) }));
+  const inUse = collectNeededFiles(view, found.some(({ isRemoved }) => isRemoved) ? view.list('service') : [], now);
+  return found.map(({ isRemoved, ...one }) => ({ ...one, isNeeded: (isRemoved ? inUse : needed).has(one.id) }));
 }
 
 /** A node ends the task of a one-off that has no client. */
@@ -76,7 +79,7 @@ export class SweeperLoop extends CommitLoop {
 
   async #sweep(): Promise<void> {
     const { view } = this.#options.store;
-    const candidates = [...earlierVersions(view), ...oneOffs(view)];
+    const candidates = [...earlierVersions(view, this.#options.clock.now()), ...oneOffs(view)];
     const unneeded = candidates.filter(({ isNeeded }) => !isNeeded);
     const due = unneeded.filter(({ id }) => this.#unneeded.has(id));
     this.#hasCandidates = candidates.length > 0;

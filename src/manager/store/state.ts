@@ -271,8 +271,9 @@ class Indexes {
   }
 }
 
-function formerNameOf({ spec, replacedAt }: Secret | Config): string {
-  return replacedAt === undefined ? '' : spec.Name;
+/** A removed one is no version of what takes its name later. */
+function formerNameOf({ spec, replacedAt, isRemoved }: Secret | Config): string {
+  return replacedAt === undefined || isRemoved ? '' : spec.Name;
 }
 
 function keptVolumesOf({ volumes = [], claims = [] }: Node): readonly string[] {

@@ -1,10 +1,14 @@
 /** Writes the record of `model/taken-back.ts`. */
+import { invalid } from '../../lib/errors.ts';
+import { hasSchedule } from '../../model/job.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { describeKeptCode, findTakenBack, getRunNumber, hasChanged } from '../../model/taken-back.ts';
 import { completionOf } from '../../tasks/outcome.ts';
 import { hasRunBefore, isMigration, listDependants, migrationsOf } from '../../tasks/releases/migration.ts';
 import { sameDeploy } from '../../tasks/releases/order.ts';
+import { hasReleaseRun } from '../../tasks/releases/rotation.ts';
+import { isJob } from '../../tasks/slot.ts';
 import type { Transaction } from './port.ts';
 
 /**
@@ -24,6 +28,13 @@ export function takeBackMigrations(tx: Transaction, service: Service, kept: Serv
   }
 }
 
+/** Marks a job or migration of a deploy that is rolled back, so that neither version of it runs. */
+export function takeBackJob(tx: Transaction, job: Service): void {
+  if (!isMigration(tx, job) && (!isJob(job) || hasSchedule(job.spec.Labels)))
+    throw invalid(`service ${job.spec.Name} does not run once: roll it back instead`);
+  if (completionOf(tx, job) !== 'succeeded') recordKeptCode(tx, job, job, job.spec);
+}
+
 function recordKeptCode(tx: Transaction, job: Service, service: Service, kept: ServiceSpec): void {
   const known = findTakenBack(job)?.Kept ?? [];
   const others = listDependants(tx, job).filter(({ id }) => id !== service.id);
@@ -31,7 +42,7 @@ function recordKeptCode(tx: Transaction, job: Service, service: Service, kept: S
   const added = [...others, ...(isDependant ? [service] : [])].flatMap((dependant) => {
     const spec = dependant === service ? kept : dependant.spec;
     // A rollback can also return to code that has never run, and that may need the migration.
-    return hasRunBefore(tx, dependant, spec.TaskTemplate) ? describeKeptCode(dependant.spec, spec) : [];
+    return hasReleaseRun(tx, dependant, spec.TaskTemplate) ? describeKeptCode(dependant.spec, spec) : [];
   });
   // The rollback of a later change says nothing about this release.
   const leavesRelease = !hasRunBefore(tx, service, service.spec.TaskTemplate);

@@ -5,7 +5,7 @@
 
 import type { ClaimState } from '../claim.ts';
 import type { Problem } from '../problem.ts';
-import type { Deployed, ServiceOutcome, TakenBack, UndoneImage } from '../service.ts';
+import type { Deployed, FileVersion, ServiceOutcome, TakenBack, UndoneImage } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -86,6 +86,12 @@ export interface ApiRevision {
   readonly StillRuns?: true;
   /** None of its tasks has served, so a rollback that does not name it goes to this revision. */
   readonly SkipsTo?: number;
+  /** The rotated secrets and configs that such a rollback, or that of the last deploy, keeps. */
+  readonly Keeps?: readonly FileVersion[];
+  /** The earlier revision that brought its code. Absent: it has brought the code itself. */
+  readonly Origin?: number;
+  /** The number of the `stack deploy` that made it, if that is known. */
+  readonly Deploy?: number;
   /** The git commit that its image was built from, perhaps with `-dirty`. */
   readonly Commit?: string;
   /** The commit of the `stack deploy --build` that made it, whatever its image. */

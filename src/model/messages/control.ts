@@ -70,7 +70,11 @@ export interface ControlMethods {
    * With `deploy`: to the spec and size before that `stack deploy`.
    */
   'service.rollback': {
-    request: { id: string; version: number; to: number; deploy?: number };
+    /**
+     * With `takeBack`, a job keeps its spec and does not run. `to` is then its present revision,
+     * which an older leader refuses.
+     */
+    request: { id: string; version: number; to: number; deploy?: number; takeBack?: boolean };
     response: { warnings: string[] };
   };
   /** Checks a create (without `id`) or an update and forecasts its placement. Writes nothing. */

@@ -212,7 +212,7 @@ function rewriteNetwork(network: Network): Network {
 }
 
 function rewriteSecret(view: ClusterView, secret: Secret, { resticEnv }: Rehearsal): Secret {
-  if (secret.spec.Name !== getBackupSecretName(view)) return secret;
+  if (secret.isRemoved || secret.spec.Name !== getBackupSecretName(view)) return secret;
   return { ...secret, spec: { ...secret.spec, Data: Buffer.from(resticEnv).toString('base64') } };
 }
 

@@ -1,0 +1,74 @@
+/** Where a rollback goes that names no revision, and what it keeps of the present spec. Pure. */
+import { defined } from '../../lib/defined.ts';
+import { withVersions } from '../../model/file-versions.ts';
+import type { Revision, Service } from '../../model/objects.ts';
+import { currentRevision, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
+import { findSourceRevision, keepAccessRules } from '../../model/rollback.ts';
+import type { FileVersion, Skip } from '../../model/service.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { sameCode } from './migration.ts';
+import { sameDeploy } from './order.ts';
+import { listRotated, sameRelease } from './rotation.ts';
+import { findSkip } from './trial.ts';
+
+export interface WayBack {
+  readonly spec: ServiceSpec;
+  /** Absent: it leads where it was asked to. */
+  readonly skip?: Skip;
+  /** The rotated secrets and configs that stay as they are. */
+  readonly kept?: readonly FileVersion[];
+  /** Those that get their earlier content, because no code goes back. */
+  readonly reverted?: readonly FileVersion[];
+}
+
+interface Asked {
+  readonly spec: ServiceSpec;
+  /** Its revision, if that is known. */
+  readonly number?: number;
+  /** The service goes back with the others of its last deploy. */
+  readonly isOfDeploy?: boolean;
+}
+
+export function findWayBack(view: ClusterView, service: Service, asked: Asked, now: number): WayBack {
+  const revisions = revisionsOf(view, service.id);
+  const number = asked.number ?? findSourceRevision(revisions, service.spec, asked.spec);
+  const skip = findSkip(view, service, number, now);
+  const target = revisions.find((one) => one.number === (skip?.to ?? number));
+  if (target === undefined) return { spec: asked.spec };
+  const earlier = { ...withPresentNetworks(view, service.id, target.spec), Mode: asked.spec.Mode };
+  const spec = skip === undefined ? asked.spec : keepAccessRules(earlier, [service.spec, asked.spec]);
+  const way = { spec, ...defined({ skip }) };
+  const rotated = listRotated(service, target);
+  if (rotated.length === 0) return way;
+  const takesBackCode =
+    !sameRelease(service, spec.TaskTemplate, service.spec.TaskTemplate) ||
+    (asked.isOfDeploy === true && (skip !== undefined || hasDeployChangedCode(view, service)));
+  return takesBackCode ? { ...way, spec: withVersions(spec, rotated), kept: rotated } : { ...way, reverted: rotated };
+}
+
+/** All its services count, also those that are back already, so that they end with one password. */
+function hasDeployChangedCode(view: ClusterView, service: Service): boolean {
+  return [...view.list('service')].some((one) => {
+    const { Before, After } = one.deployed ?? {};
+    if (Before === undefined || !sameDeploy(one, service)) return false;
+    const revisions = [...revisionsOf(view, one.id), currentRevision(one)];
+    const [before, after] = [Before, After].map((point) => revisions.find(({ number }) => number === point?.Revision));
+    return before === undefined || after === undefined || !sameCode(before.spec.TaskTemplate, after.spec.TaskTemplate);
+  });
+}
+
+type Entry = Pick<Revision, 'number' | 'spec' | 'isRollback'>;
+
+/**
+ * Returns the number of the revision that brought the code of `revision`. A restart, a rotation
+ * and a rollback bring none. `history`: newest first.
+ */
+export function findOrigin(service: Service, history: readonly Entry[], revision: Entry): number {
+  const hasItsCode = (one: Entry | undefined): boolean =>
+    one !== undefined && sameRelease(service, one.spec.TaskTemplate, revision.spec.TaskTemplate);
+  const origin = history.find(
+    (one, at) => one.number <= revision.number && !one.isRollback && hasItsCode(one) && !hasItsCode(history[at + 1]),
+  );
+  return (origin ?? revision).number;
+}
