@@ -7,8 +7,9 @@ const forms = 'an age (42m, 3h, 1d), a date (2026-01-02, 2026-01-02T13:23:37Z) o
 /** Converts a date, a Unix timestamp or a relative duration to seconds since the epoch. */
 export function secondsOf(text: string, { flag, now }: { readonly flag: string; readonly now: number }): string {
   if (/^\d+(\.\d+)?$/.test(text)) return text;
-  const date = Date.parse(text);
-  if (/^\d{4}-/.test(text) && !Number.isNaN(date)) return String(date / 1000);
+  // JavaScript reads a date as local, as Docker does, only if it has a time.
+  const date = Date.parse(text.replace(/^(\d{4}-\d\d(?:-\d\d)?)(Z|[+-]\d\d:\d\d)?$/, '$1T00:00$2'));
+  if (/^\d{4}-/.test(text) && !Number.isNaN(date)) return String(Math.max(0, date) / 1000);
   try {
     // Go's durations have no days.
     const [, days = '0', rest = text] = /^(\d+)d(.*)$/.exec(text) ?? [];
