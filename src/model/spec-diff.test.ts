@@ -79,9 +79,31 @@ test.each<(word: string) => ServiceSpec>([
 });
 
 test.each([
-  ['a:80 b:80,sticky=true', 'b:80 -> b:80,sticky=true'],
+  ['a:80 b:80,sticky=true', 'b sticky: (none) -> true'],
+  ['a:81,compress=true c:80', 'a port: 80 -> 81, compress: (none) -> true; b:80 -> c:80'],
+  ['a:80 b:80,later=1', 'b:80 -> b:80,later=1'],
   ['a:80 b:80 c:80', '(none) -> c:80'],
   ['b:80 a:80', 'a:80 b:80 -> b:80 a:80'],
 ])('a change of routes names only those that differ: %s', (New, text) => {
   expect(changeText({ Field: 'x-routes', Old: 'a:80 b:80', New })).toBe(`x-routes: ${text}`);
+});
+
+test('a header that leaves a route with a password is named alone, and without its secret', () => {
+  const route = (more: string) => ({
+    ...base,
+    Labels: { [ownLabels.routes.name]: `a.test:80,auth=staff${more},header=X-Frame-Options:DENY` },
+  });
+  expect(lines(route(''), route(',header=Content-Security-Policy:report-uri%20/r?key=hush'))).toEqual([
+    'x-routes: a.test headers.Content-Security-Policy: "report-uri /r?key=(hidden)" -> (none)',
+  ]);
+});
+
+test.each([
+  [{ Type: 'tmpfs' }, ['type']],
+  [{ Type: 'tmpfs', TmpfsOptions: { SizeBytes: 1 } }, ['type', 'tmpfs.size']],
+  [{ Type: 'bind', Source: '/srv' }, ['type', 'source', 'bind.propagation']],
+  [{ Type: 'volume', Source: 'data' }, ['type', 'source', 'volume.driver_config.name']],
+])('the new mount %j has only the settings of its type', (mount, keys) => {
+  const changes = diffSpecs(base, container({ Mounts: [{ ...mount, Target: '/run' }] }));
+  expect(changes.map(({ Field }) => Field)).toEqual(keys.map((key) => `volumes./run.${key}`));
 });

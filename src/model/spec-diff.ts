@@ -7,9 +7,10 @@ import { isRecord } from '../lib/record.ts';
 import { jobSizeOf, replicasOf } from './defaults.ts';
 import { sameService } from './equal.ts';
 import { isPacked } from './packed-files.ts';
+import { describeRouteChanges } from './route-diff.ts';
 import { serviceRules } from './rules/service.ts';
 import { ownLabels } from './service-labels.ts';
-import type { FileTarget, Labels, PortConfig, ServiceSpec } from './spec.ts';
+import type { FileTarget, Labels, Mount, PortConfig, ServiceSpec } from './spec.ts';
 import { formatDuration } from './values/duration.ts';
 
 /** `Old` is absent for what is added, `New` for what is removed. All three are users' text. */
@@ -43,25 +44,11 @@ export function diffLabels(before: Labels, after: Labels): readonly FieldChange[
   return compare(pairs('labels', before), pairs('labels', after));
 }
 
-/** Digests are shortened, and routes that stay are left out. */
+/** Digests are shortened, and what stays of routes is left out. */
 export function changeText(change: FieldChange): string {
-  const isRoutes = change.Field === ownLabels.routes.stackKey;
-  const { Field, Old = '(none)', New = '(none)' } = isRoutes ? omitKeptRoutes(change) : change;
+  const { Field, Old = '(none)', New = '(none)' } = change;
+  if (Field === ownLabels.routes.stackKey) return `${Field}: ${describeRouteChanges(change.Old, change.New)}`;
   return `${Field}: ${Old} -> ${New}`.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]{52}/g, '$1');
-}
-
-function omitKeptRoutes(change: FieldChange): FieldChange {
-  const subtract = (label = '', other = ''): string | undefined => {
-    const kept = new Set(other.split(/\s+/));
-    return (
-      label
-        .split(/\s+/)
-        .filter((route) => !kept.has(route))
-        .join(' ') || undefined
-    );
-  };
-  const [Old, New] = [subtract(change.Old, change.New), subtract(change.New, change.Old)];
-  return (Old ?? New) === undefined ? change : defined({ Field: change.Field, Old, New });
 }
 
 interface Setting {
@@ -116,7 +103,13 @@ function looksRandom(text: string): boolean {
 function shown({ field, text }: Setting): string {
   if (secretField.test(field) || (field.startsWith('environment.') && looksRandom(text))) return '(hidden)';
   if (freeField.test(field) && mentions.some((pattern) => pattern.test(text))) return '(hidden)';
-  return text.replace(userOfUrl, '$1(hidden)@').replace(secretValue, '$1(hidden)') || '""';
+  // Only a route's headers are free text. Its `auth` is the name of a secret.
+  if (field === ownLabels.routes.stackKey) return text.replace(/header=[^\s,]*/g, hidePasswords) || '""';
+  return hidePasswords(text) || '""';
+}
+
+function hidePasswords(text: string): string {
+  return text.replace(userOfUrl, '$1(hidden)@').replace(secretValue, '$1(hidden)');
 }
 
 function settingsOf(spec: ServiceSpec, networks: ReadonlyMap<string, string>): readonly Setting[] {
@@ -135,7 +128,7 @@ function settingsOf(spec: ServiceSpec, networks: ReadonlyMap<string, string>): r
       const [name = '', ...value] = line.split('=');
       return { field: `environment.${name}`, text: value.length === 0 ? '(unset)' : value.join('=') };
     }),
-    ...Mounts.flatMap(({ Target, ...mount }) => walk(`volumes.${Target}`, mount)),
+    ...Mounts.flatMap(listMountSettings),
     ...Secrets.flatMap((use) => fileSettings(`secrets.${use.SecretName}`, use.SecretID, use.File)),
     ...Configs.flatMap((use) => fileSettings(`configs.${use.ConfigName}`, use.ConfigID, use.File)),
     ...Ulimits.map(({ Name, Soft, Hard }) => ({ field: `ulimits.${Name}`, text: `${Soft}:${Hard}` })),
@@ -149,6 +142,16 @@ function settingsOf(spec: ServiceSpec, networks: ReadonlyMap<string, string>): r
     ...walk('forced restarts', ForceUpdate ?? 0),
     ...Object.entries(labels).map(([name, text]) => ({ field: labelField(name), text })),
   ];
+}
+
+/** A completed mount has the defaults of all types, of which only its own apply. */
+function listMountSettings({ Target, BindOptions, VolumeOptions, TmpfsOptions, ...mount }: Mount): Setting[] {
+  const byType: Readonly<Record<string, object>> = {
+    bind: { BindOptions },
+    volume: { VolumeOptions },
+    tmpfs: { TmpfsOptions },
+  };
+  return walk(`volumes.${Target}`, { ...mount, ...byType[mount.Type] });
 }
 
 function labelField(name: string): string {
