@@ -83,6 +83,23 @@ describe.skipIf(lacksPostgres)('the past', () => {
     expect(Date.parse(earlier.split(' ')[0])).toBeLessThan(Date.parse(first.stdout.split(' ')[0]));
   });
 
+  test('--tail gives any number of requests, oldest first', async () => {
+    const all = (await ok('route logs --status 200 --tail all')).trimEnd().split('\n');
+    expect(all.length).toBeGreaterThan(1_001);
+    const times = all.map((line) => line.split(' ')[0]);
+    expect(times).toEqual(times.toSorted());
+    expect(await cli('route logs --status 200 -n 1001')).toEqual({
+      code: 0,
+      stdout: `${all.slice(-1_001).join('\n')}\n`,
+      stderr: '',
+    });
+  });
+
+  test('the id that a request names leads to the log of its dropped task', async () => {
+    const id = (await ok(`route logs ${period} --status 500`)).trimEnd().split(' ').at(-1);
+    expect(await cli(`service logs ${id}`)).toMatchObject({ code: 0, stderr: expect.stringContaining('basket') });
+  });
+
   test('removing a service deletes its logs, and the setting deletes the rest', async () => {
     await ok('service rm shop_api');
     await expect.poll(listFiles).not.toContain(taskId);

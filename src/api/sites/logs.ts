@@ -49,9 +49,9 @@ export async function readRouteLog(context: ApiContext, request: FastifyRequest)
     'routeLog',
     getReadLimitMs(filter) + answerMs,
   );
-  const Omissions = [...replies].flatMap(([node, { log }]) =>
-    cursors.has(node.id) ? [] : listOmissions(node, log, filter),
-  );
+  const firsts = [...replies].filter(([node]) => !cursors.has(node.id));
+  const Gaps = firsts.flatMap(([node, { log }]) => describeGap(node, log, filter) ?? []);
+  const beginnings = firsts.flatMap(([node, { log }]) => describeBeginning(node, log, filter) ?? []);
   for (const [node, { log }] of replies) if (current.has(node)) cursors.set(node.id, log.cursor);
   // An older proxy knows only some of the filters.
   const requests = [...replies].flatMap(([node, { log }]) =>
@@ -60,7 +60,8 @@ export async function readRouteLog(context: ApiContext, request: FastifyRequest)
   return {
     Requests: requests.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time)),
     Cursor: cursors.toString(),
-    Omissions,
+    Omissions: [...Gaps, ...beginnings],
+    Gaps,
     Warnings: proxies.flatMap((node) => {
       const why = replies.get(node)?.log.hasGap ? 'they come faster than they are read' : unreported[node.id];
       if (why === undefined) return [];
@@ -85,26 +86,24 @@ function readFilter(request: FastifyRequest): RouteLogQuery {
   });
 }
 
-function listOmissions(node: Node, log: RouteLog, query: RouteLogQuery): readonly string[] {
+function describeGap(node: Node, log: RouteLog, query: RouteLogQuery): string | undefined {
   const name = `node ${hostnameOf(node)}`;
-  const { wholeSince, cutAt, isUnfinished, requests } = log;
+  if (log.isUnfinished)
+    return `${name} could not search all of its requests in time: choose a shorter period with --since and --until`;
+  if (log.wholeSince === undefined && (isSearch(query) || log.requests.length === loggedRequestsMax))
+    return `${name} has only its latest requests: upgrade it`;
+  return undefined;
+}
+
+/** Says why a node's answer does not reach further back. */
+function describeBeginning(node: Node, { cutAt, wholeSince = 0 }: RouteLog, query: RouteLogQuery): string | undefined {
+  const name = `node ${hostnameOf(node)}`;
   const format = (ms: number): string => new Date(ms).toISOString();
-  if (wholeSince === undefined)
-    return isSearch(query) || requests.length === loggedRequestsMax
-      ? [`${name} has only its latest requests: upgrade it`]
-      : [];
-  const omissions: string[] = [];
-  if (isUnfinished)
-    omissions.push(
-      `${name} could not search all of its requests in time: choose a shorter period with --since and --until`,
-    );
   if (cutAt !== undefined)
-    omissions.push(
-      `${name} shows only its newest ${loggedRequestsMax} of these requests: for earlier ones, use --until ${format(cutAt)}`,
-    );
-  else if (isSearch(query) && wholeSince > Math.max(query.since ?? 0, node.meta.createdAt))
-    omissions.push(`${name} no longer has all requests from before ${format(wholeSince)}`);
-  return omissions;
+    return `${name} shows only its newest ${loggedRequestsMax} of these requests: for earlier ones, add --tail all, or use --until ${format(cutAt)}`;
+  if (isSearch(query) && wholeSince > Math.max(query.since ?? 0, node.meta.createdAt))
+    return `${name} no longer has all requests from before ${format(wholeSince)}`;
+  return undefined;
 }
 
 function converted(view: ClusterView, node: Node, request: LoggedRequest): ApiLoggedRequest {

@@ -10,6 +10,15 @@ export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: 
   for (const warning of Warnings ?? []) ctx.stderr.write(`WARNING: ${printableLines(warning)}\n`);
 }
 
+/** Makes a function that prints each warning only the first time. */
+export function createWarner(ctx: Context): (text: string) => void {
+  const told = new Set<string>();
+  return (text) => {
+    if (!told.has(text)) printWarnings(ctx, { Warnings: [text] });
+    told.add(text);
+  };
+}
+
 /** Prints a warning about a service. As with Docker's client, it has no label in a pipe. */
 export function printServiceWarning({ stderr }: Context, warning: string): void {
   stderr.write(`${getWidth(stderr) === undefined ? '' : 'WARNING: '}${warning}\n`);

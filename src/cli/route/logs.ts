@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { sleep } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { ApiLoggedRequest, ApiRouteLog } from '../../model/messages/routes.ts';
 import { isSearch } from '../../model/route-log.ts';
 import type { Context } from '../context.ts';
@@ -9,7 +10,10 @@ import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { readPeriod } from '../moment.ts';
 import { duration } from '../options.ts';
-import { printWarnings } from '../output/warnings.ts';
+import { createWarner, printWarnings } from '../output/warnings.ts';
+import { chooseSortFolder, describeOverflow, LogSorter } from '../service/log-sorter.ts';
+import { checkTail } from '../service/logs.ts';
+import { readPages } from './log-pages.ts';
 
 const pollMs = 1_000;
 /** Enough for an election. */
@@ -21,6 +25,7 @@ interface Options {
   /** In nanoseconds. */
   readonly slowerThan?: number;
   readonly status?: string;
+  readonly tail?: string;
   readonly until?: string;
 }
 
@@ -32,22 +37,36 @@ export function define(command: Command, ctx: Context): void {
     .option('--since <time>', 'Show requests since timestamp (2013-01-02T13:23:37Z) or relative (42m for 42 minutes)')
     .option('--slower-than <duration>', 'Show only requests that took longer (ms|s|m|h)', duration)
     .option('--status <status>', 'Show only this status (502) or class (5xx)')
+    .option('-n, --tail <number>', 'Number of requests to show from the end, or "all" (default 1000 of each proxy)')
     .option('--until <time>', 'Show requests before timestamp or relative time')
     .action((host: string | undefined, options: Options) => show(ctx, host ?? '', options));
 }
 
 async function show(ctx: Context, host: string, options: Options): Promise<void> {
-  const { follow, status, slowerThan } = options;
+  const { follow, status, slowerThan, tail } = options;
+  checkTail(tail);
   const slowerThanMs = slowerThan === undefined ? undefined : Math.floor(slowerThan / 1e6);
   const filter = { host, status, slowerThanMs, ...readPeriod(options, ctx.clock.now()) };
   const { routes } = await ctx.client();
-  let log = await routes.logs(filter).catch((error: unknown) => {
+  // With a period, former proxies are asked too, as they are for each further page.
+  const isPaged = tail !== undefined && Number(tail) !== 0;
+  let log = await routes.logs(isPaged ? { since: '0', ...filter } : filter).catch((error: unknown) => {
     throw isKind(error, 'not_found') ? new CliError('Error: this manager keeps no log of routes: upgrade it') : error;
   });
   if (isSearch(filter) && log.Omissions === undefined)
     throw new CliError('Error: this manager does not know --since, --until and --slower-than: upgrade it');
-  print(ctx, log, []);
-  printWarnings(ctx, { Warnings: log.Omissions ?? [] });
+  if (isPaged) {
+    const warn = createWarner(ctx);
+    const pages = readPages(log, {
+      count: tail === 'all' ? Infinity : Number(tail),
+      readBefore: (untilMs) => routes.logs({ ...filter, until: (untilMs / 1000).toFixed(3) }),
+      warn: (texts) => texts.forEach(warn),
+    });
+    await printInOrder(ctx, pages, warn);
+  } else if (tail === undefined) {
+    await print(ctx, log, []);
+    printWarnings(ctx, { Warnings: log.Omissions ?? [] });
+  } else printWarnings(ctx, log);
   if (follow !== true) return;
   for (let failures = 0; ; ) {
     await sleep(ctx.clock, pollMs);
@@ -59,17 +78,40 @@ async function show(ctx: Context, host: string, options: Options): Promise<void>
       if (!isKind(error, 'unavailable') || ++failures === failuresMax) throw error;
       log = { Requests: [], Cursor, Warnings: [describeError(error)] };
     }
-    print(ctx, log, Warnings);
+    await print(ctx, log, Warnings);
   }
 }
 
-function print(ctx: Context, { Requests, Warnings }: ApiRouteLog, told: readonly string[]): void {
-  for (const request of Requests) ctx.stdout.write(`${printable(lineOf(request))}\n`);
+/** Prints the oldest request first. Until that has come, the others wait on the disk. */
+async function printInOrder(
+  ctx: Context,
+  pages: AsyncIterable<readonly ApiLoggedRequest[]>,
+  warn: (text: string) => void,
+): Promise<void> {
+  const folder = chooseSortFolder(ctx.env);
+  const sorter = new LogSorter(folder);
+  const printHeld = async (): Promise<void> => {
+    for await (const lines of sorter.take()) await writeTo(ctx.stdout, lines.map(({ text }) => text).join(''));
+  };
+  try {
+    for await (const page of pages) {
+      if (await sorter.add(page.map((request) => ({ key: request.Time, text: formatRequest(request) })))) continue;
+      warn(describeOverflow(folder));
+      await printHeld();
+    }
+  } finally {
+    await printHeld();
+  }
+}
+
+async function print(ctx: Context, { Requests, Warnings }: ApiRouteLog, told: readonly string[]): Promise<void> {
+  if (Requests.length > 0) await writeTo(ctx.stdout, Requests.map(formatRequest).join(''));
   printWarnings(ctx, { Warnings: Warnings.filter((warning) => !told.includes(warning)) });
 }
 
-function lineOf(request: ApiLoggedRequest): string {
+function formatRequest(request: ApiLoggedRequest): string {
   const { Time, Client, Method, Host, Path, Status, DurationMs, Task = '-', Reason } = request;
   const words = [Time, request.Proxy, Client, Method, Host + Path, Status, `${DurationMs}ms`, Task];
-  return words.join(' ') + (Reason === undefined ? '' : ` (${Reason})`);
+  const reason = Reason === undefined ? '' : ` (${Reason})`;
+  return `${printable(words.join(' ') + reason)}\n`;
 }

@@ -8,11 +8,13 @@ export interface Target {
   readonly kind: 'services' | 'tasks';
   readonly id: string;
   readonly tty: boolean;
+  /** Only this task of the service, which the history has dropped. */
+  readonly droppedTask?: string;
 }
 
 interface LineQuery extends LogOptions {
   /** With this and `since` or `until`, dropped tasks are read too. It hears what is missing. */
-  readonly warn?: (text: string) => void;
+  readonly warn?: ((text: string) => void) | undefined;
   /**
    * Takes a terminal's bytes where they have no frames, so that times cannot be taken out again.
    */
@@ -21,10 +23,15 @@ interface LineQuery extends LogOptions {
 
 export async function* readLines(
   client: Client,
-  { kind, id, tty }: Target,
+  { kind, id, tty, droppedTask }: Target,
   { warn, printVerbatim, ...query }: LineQuery,
   ended: AbortSignal,
 ): AsyncGenerator<readonly LogLine[]> {
+  if (droppedTask !== undefined) {
+    for await (const lines of readDropped(client, id, { ...query, warn }, ended))
+      yield lines.filter(({ task }) => task === droppedTask);
+    return;
+  }
   const signal = AbortSignal.any([ended]);
   const detailed = { ...query, timestamps: true, details: true };
   const parse = createParser();
@@ -42,6 +49,22 @@ export async function* readLines(
   if (printVerbatim !== undefined) for await (const chunk of chunks) await printVerbatim(chunk);
   else if (tty) for await (const frame of lineFrames(chunks)) yield [parse(frame)];
   else for await (const frames of readFrameBatches(chunks)) yield frames.map(parse);
+}
+
+/** Reads the lines of a service's dropped tasks. They come first, and only they name a slot. */
+export async function* readDropped(
+  client: Client,
+  serviceId: string,
+  { warn = () => {}, ...query }: LineQuery,
+  ended: AbortSignal,
+): AsyncGenerator<readonly LogLine[]> {
+  const parse = createParser();
+  const asked = { ...query, follow: false, timestamps: true, details: true, warn };
+  for await (const frames of client.logsWithPast('services', serviceId, asked, AbortSignal.any([ended]))) {
+    const lines = frames.map(parse).filter(({ details }) => details.includes('com.docker.swarm.task.slot='));
+    yield lines;
+    if (lines.length < frames.length) return;
+  }
 }
 
 /** Makes a function that takes each `TIME k=v,k=v TEXT` apart. */

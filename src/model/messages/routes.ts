@@ -43,6 +43,8 @@ export interface ApiRouteLog {
   readonly Cursor: string;
   /** Where the answer is cut, or does not reach back as far as asked. Absent up to 0.4.0. */
   readonly Omissions?: readonly string[];
+  /** Those omissions that may lie between the requests of this answer. Absent up to 0.5.0. */
+  readonly Gaps?: readonly string[];
   readonly Warnings: readonly string[];
 }
 

@@ -141,6 +141,8 @@ function selectRequests(texts: readonly string[], query: RouteLogQuery): readonl
   // Looking for these words is much cheaper than parsing.
   const words = [`"status":${query.status?.replace('xx', '') ?? ''}`, query.host?.replace('*', '') ?? ''];
   return texts.flatMap((text) => {
+    // Each further page of a long answer passes over the later requests again.
+    if (Number(/^\{"at":(\d+)/.exec(text)?.[1]) >= (query.until ?? Infinity)) return [];
     if (!words.every((word) => text.includes(word))) return [];
     try {
       const request = JSON.parse(text) as NumberedRequest;

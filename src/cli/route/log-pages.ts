@@ -1,0 +1,50 @@
+/** Reads more requests than one answer holds, by asking again and again for earlier ones. */
+import { groupBy } from '../../lib/group-by.ts';
+import type { ApiLoggedRequest, ApiRouteLog } from '../../model/messages/routes.ts';
+import { loggedRequestsMax } from '../../model/route-log.ts';
+
+interface Paging {
+  readonly count: number;
+  /** Repeats the first question for the requests that began before this time. */
+  readonly readBefore: (untilMs: number) => Promise<ApiRouteLog>;
+  /** Hears what is missing, perhaps with each page again. */
+  readonly warn: (texts: readonly string[]) => void;
+}
+
+const olderManager = 'this manager cannot tell whether so many requests are complete: upgrade it';
+
+/** Yields the newest `count` requests, each once. The newest page comes first. */
+export async function* readPages(
+  first: ApiRouteLog,
+  { count, readBefore, warn }: Paging,
+): AsyncGenerator<readonly ApiLoggedRequest[]> {
+  let [log, left, until] = [first, count, Infinity];
+  while (left > 0) {
+    warn([...log.Warnings, ...(log.Gaps ?? [])]);
+    let wholeSince = findWholeSince(log.Requests);
+    if (wholeSince >= until) {
+      wholeSince = until - 1;
+      warn([`requests may be missing where ${loggedRequestsMax} began in one millisecond`]);
+    }
+    // Managers up to 0.4.0 know no `until`, so their first answer is all that there is.
+    const from = log.Omissions === undefined ? 0 : wholeSince;
+    const page = log.Requests.filter(({ Time }) => Date.parse(Time) >= from).slice(-left);
+    yield page;
+    left -= page.length;
+    if (left === 0) return;
+    if (wholeSince > 0 && log.Gaps === undefined) warn([olderManager]);
+    if (from === 0) return warn(log.Omissions ?? []);
+    until = from;
+    log = await readBefore(until);
+  }
+}
+
+/**
+ * Finds the time from which on no proxy has left a request out, or 0. Each cuts its own answer, so
+ * a quiet one reaches further back, and a cut may go through a millisecond.
+ */
+function findWholeSince(requests: readonly ApiLoggedRequest[]): number {
+  const byProxy = groupBy(requests, (request) => request.Proxy);
+  const oldest = [...byProxy.values()].flatMap((own) => own.at(-loggedRequestsMax) ?? []);
+  return Math.max(0, ...oldest.map(({ Time }) => Date.parse(Time) + 1));
+}
