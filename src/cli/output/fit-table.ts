@@ -32,9 +32,14 @@ const wordBreak = /(?<!^|\\_) (?!\*$)/;
 /**
  * Takes these steps until the table fits: leave out empty columns, leave out the `spare` ones in
  * their order, wrap cells, and put the widest columns below their row. The first row has the
- * headings.
+ * headings. Cells that go below their row have room, and are taken from `uncut`.
  */
-export function fitTable(rows: readonly (readonly string[])[], width: number, spare: readonly string[]): FittedTable {
+export function fitTable(
+  rows: readonly (readonly string[])[],
+  width: number,
+  spare: readonly string[],
+  uncut: readonly (readonly string[])[] = rows,
+): FittedTable {
   const [headers = [], ...body] = rows;
   const filled = headers.flatMap((_, at) =>
     body.length === 0 || body.some((row) => row[at]) ? measureColumn(rows.map((row) => printable(row[at] ?? ''))) : [],
@@ -46,7 +51,9 @@ export function fitTable(rows: readonly (readonly string[])[], width: number, sp
     beside.splice(beside.map(({ wordWidth }) => wordWidth).lastIndexOf(widest), 1);
   }
   if (isLastCramped(beside, width)) beside.pop();
-  const below = kept.filter((column) => !beside.includes(column));
+  const below = kept
+    .filter((column) => !beside.includes(column))
+    .map(({ header }) => measureColumn(uncut.map((row) => printable(row[headers.indexOf(header)] ?? ''))));
   const widths = shareWidth(beside, width);
   const lines = rows.flatMap((_, row) => [
     ...renderRow(beside, row, widths),

@@ -27,7 +27,7 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
   const update = sorted.some(updateText) ? [column('Update', 'UPDATE', updateText)] : [];
   printList(ctx, [...columnsAt(ctx.clock.now()), ...update], sorted, {
     format: options.format,
-    spare: ['MODE', 'IMAGE'],
+    spare: ['MODE', 'ID'],
   });
   if (options.format === undefined) printProblems(ctx, sorted);
 }

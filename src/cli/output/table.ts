@@ -11,6 +11,8 @@ export interface Column<Row> {
   /** Shown by default. */
   readonly shown: boolean;
   value(row: Row): unknown;
+  /** Gives all of a value that is cut, for a terminal that shows it on a line of its own. */
+  uncut?(row: Row): string;
 }
 
 export interface ListOptions {
@@ -38,13 +40,18 @@ export function renderTable(texts: readonly (readonly string[])[]): string {
  * Prints rows of which the first has the headings, and fits them to a terminal. `spare` has the
  * headings of the columns that a narrow one can do without, the least useful first.
  */
-export function printTable(ctx: Context, rows: readonly (readonly string[])[], spare: readonly string[] = []): void {
+export function printTable(
+  ctx: Context,
+  rows: readonly (readonly string[])[],
+  spare: readonly string[] = [],
+  uncut: readonly (readonly string[])[] = rows,
+): void {
   const [whole, width] = [renderTable(rows), getWidth(ctx.stdout)];
   if (width === undefined || whole.split('\n').every((line) => countChars(line) <= width)) {
     ctx.stdout.write(whole);
     return;
   }
-  const { text, omitted } = fitTable(rows, width, spare);
+  const { text, omitted } = fitTable(rows, width, spare, uncut);
   ctx.stdout.write(text);
   if (omitted.length === 0 || rows.length === 1) return;
   const note = `(no room for ${omitted.join(', ')}: add --format table)`;
@@ -72,8 +79,10 @@ export function printList<Row>(
   if (format === 'table') {
     const shown = columns.filter((column) => column.shown);
     const cells = rows.map((row) => shown.map((column) => String(column.value(row))));
-    const table = [shown.map((column) => column.header), ...cells];
-    if (options.format === undefined) printTable(ctx, table, options.spare);
+    const uncut = rows.map((row) => shown.map((column) => column.uncut?.(row) ?? String(column.value(row))));
+    const headers = shown.map((column) => column.header);
+    const table = [headers, ...cells];
+    if (options.format === undefined) printTable(ctx, table, options.spare, [headers, ...uncut]);
     else ctx.stdout.write(renderTable(table));
     return;
   }

@@ -128,7 +128,10 @@ function columns(ctx: Context, options: TaskListOptions): Column<Row>[] {
     column('CurrentState', 'CURRENT STATE', ({ task }) =>
       `${capitalize(task.Status.State)} ${ago(task.Status.Timestamp, ctx.clock.now())}`.trim(),
     ),
-    column('Error', 'ERROR', ({ task }) => errorText(task, options)),
+    {
+      ...column('Error', 'ERROR', ({ task }) => errorText(task, options)),
+      uncut: ({ task }) => errorText(task, { ...options, trunc: false }),
+    },
     column('Ports', 'PORTS', ({ task }) => (task.Status.PortStatus?.Ports ?? []).map(portText).join(',')),
   ];
 }

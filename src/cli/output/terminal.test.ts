@@ -104,6 +104,34 @@ test('at 80 columns routes keep their answers, and their certificates while one 
   expect(pending.shown).toMatch(/5xx=1.*pending/s);
 });
 
+test('at 80 columns a service keeps its image, a volume its remark, and an error below its row its end', async () => {
+  const ContainerSpec = { Image: 'docker.gitea.com/gitea:1.25.4' };
+  const Spec = { Name: 'git_server_of_the_team', Mode: { Replicated: {} }, TaskTemplate: { ContainerSpec } };
+  const Endpoint = { Ports: [{ PublishMode: 'ingress', PublishedPort: 222, TargetPort: 22 }] };
+  const Status = { State: 'pending', Timestamp: '2020-01-01', Err: 'waiting for node n3, which has volume git_data' };
+  const task = { ID: 't'.repeat(25), ServiceID: 's'.repeat(25), Slot: 1, DesiredState: 'running', Status };
+  const Nodes = [
+    { Node: 'n1', Size: 1e8, Mark: 'old' },
+    { Node: 'n2', Size: 1e8, Claim: { Slots: [`${Spec.Name}.1`] }, LastBackup: '2020-01-01' },
+  ];
+  const daemon = await FakeDaemon.start();
+  onTestFinished(() => daemon.stop());
+  daemon
+    .on('GET', '/services', () => [{ ID: task.ServiceID, Spec, Endpoint }])
+    .on('GET', '/nodes', () => [])
+    .on('GET', '/tasks', () => [{ ...task, NodeID: 'n3', Spec: { ContainerSpec } }])
+    .on('GET', '/volumes', () => ({ Volumes: [{ Name: 'git_repositories_of_team', Status: { Nodes } }] }));
+  for (const [line, text] of [
+    ['service ls', ContainerSpec.Image],
+    ['volume ls', '(old copy)'],
+    ['stack ps git', `\n    ERROR: "${Status.Err}"\n`],
+  ]) {
+    const screen = makeScreen(80);
+    await daemon.run(line.split(' '), { stdout: screen, stderr: screen });
+    expect(screen.shown).toContain(text);
+  }
+});
+
 test('an explanation fits, and names each command once, on its own line', async () => {
   const node = { Hostname: 'n2', Filter: 'ready', Reason: 'the node is down', Remedy: 'start its daemon' };
   const head = { ID: 't', Name: 'db.1', State: 'pending', DesiredState: 'running', Hostname: '' };

@@ -37,9 +37,11 @@ export function define(command: Command, ctx: Context): void {
       }
       const rows = volumes.flatMap(toRows);
       const hasBackups = rows.some(({ onNode }) => onNode?.LastBackup !== undefined);
+      // That column is the only one to tell an old copy, or a dead node's, from the one in use.
+      const hasRemarks = rows.some(({ onNode }) => onNode?.Mark || onNode?.NodeDown);
       printList(ctx, columns(ctx.clock.now(), hasBackups), rows, {
         format: options.format,
-        spare: ['DRIVER', 'CREATED', 'USED BY'],
+        spare: ['DRIVER', 'CREATED', hasRemarks ? 'SIZE' : 'USED BY'],
       });
     });
 }
