@@ -167,6 +167,13 @@ export interface TaskStatus {
    * starts again after the boot, unless it is replaced.
    */
   readonly halted?: true;
+  /** Its node has found it unhealthy, and stops it. Its state stays until the container has ended. */
+  readonly unhealthy?: true;
+  /**
+   * The time from `running` to its own exit or its unhealthy verdict, by its node's measure. Read
+   * it with `tasks/worked.ts`.
+   */
+  readonly ranMs?: number;
   /** While it runs. Absent: it has no route, or its node does not check. */
   readonly routed?: RoutedPorts;
   /** Where it listens while a routed port is closed. Absent: nowhere, or its node cannot tell. */

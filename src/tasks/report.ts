@@ -17,8 +17,19 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
   );
 }
 
-function noteLastStep({ lastStepAt, ...task }: Task, { failingCheck }: TaskStatus): Task {
-  return failingCheck === undefined ? task : { ...task, lastStepAt: lastStepAt ?? task.meta.updatedAt };
+/** Compares what the leader acts on. An agent repeats its report until the store agrees in this. */
+export function isSameCondition(one: TaskStatus, other: TaskStatus): boolean {
+  return (
+    one.state === other.state &&
+    one.halted === other.halted &&
+    one.unhealthy === other.unhealthy &&
+    one.failingCheck === other.failingCheck &&
+    JSON.stringify(one.routed) === JSON.stringify(other.routed)
+  );
+}
+
+function noteLastStep({ lastStepAt, ...task }: Task, { failingCheck, unhealthy }: TaskStatus): Task {
+  return (failingCheck ?? unhealthy) === undefined ? task : { ...task, lastStepAt: lastStepAt ?? task.meta.updatedAt };
 }
 
 function notePorts(task: Task, now: number): Task {

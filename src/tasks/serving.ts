@@ -9,9 +9,12 @@ import type { ClusterView } from '../model/view.ts';
 import { isLiveOn } from './task.ts';
 
 /** By its node's last report. A node reports a task as running only once it is healthy. */
+export function isHealthy({ status: { state, halted, unhealthy } }: Pick<Task, 'status'>): boolean {
+  return state === TaskState.running && halted !== true && unhealthy !== true;
+}
+
 export function isServing(task: Task, ports: readonly number[] = listSlotPorts(task)): boolean {
-  const { state, halted } = task.status;
-  return state === TaskState.running && halted !== true && listRefusedPorts(task, ports).length === 0;
+  return isHealthy(task) && listRefusedPorts(task, ports).length === 0;
 }
 
 /** It serves, is wanted, and its node is neither lost nor shutting down. */
@@ -26,8 +29,10 @@ export function listRefusedPorts(task: Task, ports: readonly number[] = listSlot
 
 /** Lists the routed ports that the task has opened, and does not refuse now. */
 export function listOpenPorts({ acceptedPorts = [], status }: Task): readonly number[] {
-  const { routed, halted } = status;
-  return routed === undefined || halted ? [] : acceptedPorts.filter((port) => !routed.closed.includes(port));
+  const { routed, halted, unhealthy } = status;
+  return routed === undefined || halted || unhealthy
+    ? []
+    : acceptedPorts.filter((port) => !routed.closed.includes(port));
 }
 
 function listSlotPorts({ expectedPorts = [], awaitedPorts = [], acceptedPorts = [] }: Task): readonly number[] {

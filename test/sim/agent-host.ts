@@ -339,15 +339,19 @@ function guardedController(
   setHalted: (is: boolean) => void,
   over: AbortSignal,
 ): Controller {
+  // The runtime has the world's clock, but a real one shares that of its host.
+  const toHostTime = <T extends { readonly at: number } | undefined>(event: T): T =>
+    event && { ...event, at: event.at + process.skewMs };
   return {
     prepare: (signal) => process.outside(() => controller.prepare(AbortSignal.any([signal, over]))),
     start: (signal) => process.outside(() => (setHalted(false), controller.start(signal))),
-    wait: (signal) => process.outside(() => controller.wait(signal)),
+    wait: (signal) => process.outside(() => controller.wait(signal).then(toHostTime)),
     shutdown: () => process.outside(() => controller.shutdown()),
-    halt: () => process.outside(() => (setHalted(true), controller.halt())),
+    halt: () => process.outside(() => (setHalted(true), controller.halt().then(toHostTime))),
     remove: () => process.outside(() => controller.remove()),
     status: () => process.outside(() => controller.status()),
     ports: () => controller.ports(),
-    watchProbes: (listener) => controller.watchProbes?.(listener),
+    verdict: () => toHostTime(controller.verdict?.()),
+    watchProbes: (listener) => controller.watchProbes?.((failure) => process.enter(() => listener(failure))),
   };
 }

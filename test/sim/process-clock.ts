@@ -90,6 +90,10 @@ export class ProcessClock implements Clock {
     else this.#waiting.push(run);
   }
 
+  get skewMs(): number {
+    return this.#skewMs;
+  }
+
   /** Steps the wall clock. */
   set(skewMs: number): void {
     this.#skewMs = skewMs;

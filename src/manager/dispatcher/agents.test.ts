@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { isServing } from '../../tasks/serving.ts';
+import { measureWorkMs } from '../../tasks/worked.ts';
 import { TestCluster, type TestHost, taskDraft } from './testing/cluster.ts';
 
 async function clusterWith(...nodeIds: string[]): Promise<{ cluster: TestCluster; hosts: TestHost[] }> {
@@ -55,6 +57,36 @@ describe('dispatcher and agent: the life of a task', () => {
       container: { exitCode: 3 },
     });
     expect(statusOf('sick')).toMatchObject({ err: 'task: non-zero exit (137): unhealthy container' });
+  });
+
+  test('the verdict is stored at once, and the slow stop after it does not count as work', async () => {
+    const { cluster, host } = await oneHost();
+    await runTask(cluster, 'sick', 'n1');
+    await cluster.clock.advance(3_000);
+    host.executor.trap('sick', () => {});
+    host.executor.failCheck('sick');
+    await cluster.clock.advance(50);
+    const stored = () => cluster.store.view.get('task', 'sick');
+    expect(stored().status).toMatchObject({ state: TaskState.running, unhealthy: true });
+    expect(isServing(stored())).toBe(false);
+    await cluster.clock.until(() => cluster.taskState('sick') === TaskState.failed);
+    expect(stored().status.err).toBe('task: non-zero exit (137): unhealthy container');
+    expect(measureWorkMs(stored(), cluster.clock.now())).toBeCloseTo(3_000, -2);
+  });
+
+  test('a task has worked until its exit, however late the leader hears of that', async () => {
+    const { cluster, host } = await oneHost();
+    await runTask(cluster, 't1', 'n1');
+    await cluster.clock.settle(host.agent.stop());
+    await cluster.clock.advance(2_000);
+    host.executor.exit('t1', 1);
+    await cluster.clock.advance(4_000);
+    await host.restart();
+    await cluster.clock.until(() => cluster.taskState('t1') === TaskState.failed);
+    const task = cluster.store.view.get('task', 't1');
+    expect(measureWorkMs(task, cluster.clock.now())).toBeCloseTo(2_000, -2);
+    const ofOlderNode = { ...task, status: { ...task.status, ranMs: undefined } };
+    expect(measureWorkMs(ofOlderNode, cluster.clock.now())).toBe(task.endedAt - task.runningSince);
   });
 
   test('desired ready waits before the start, desired shutdown stops, removal leaves nothing', async () => {

@@ -10,7 +10,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { boundCheckOutput, boundedOutput } from '../../tasks/output.ts';
-import { reported } from '../../tasks/report.ts';
+import { isSameCondition, reported } from '../../tasks/report.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { bindClaims } from '../volumes/claims.ts';
 
@@ -125,10 +125,8 @@ function moves(view: ClusterView, { nodeId, report }: Item): boolean {
 /** Whether to retry the report. After a successful batch, only what loops wait for is. */
 function missing(view: ClusterView, item: Item, stored: boolean): boolean {
   if (!moves(view, item)) return false;
-  const { state, halted, routed, failingCheck } = item.report.status;
   const known = view.get('task', item.report.taskId)?.status;
-  if (!stored || known?.state !== state || known.halted !== halted) return true;
-  return known.failingCheck !== failingCheck || JSON.stringify(known.routed) !== JSON.stringify(routed);
+  return !stored || known === undefined || !isSameCondition(known, item.report.status);
 }
 
 function apply(tx: Transaction, item: Item): void {
@@ -145,13 +143,11 @@ function isNews(task: Task, status: TaskStatus): boolean {
   if (!states.has(state) || state < TaskState.accepted || state > TaskState.rejected) return false;
   if (state !== task.status.state) return state > task.status.state;
   if (isTerminal(state)) return false;
-  if (JSON.stringify(status.listeners) !== JSON.stringify(task.status.listeners)) return true;
-  if (status.failingCheck !== task.status.failingCheck) return true;
-  const { message, err, container, ports, halted, routed } = task.status;
-  return (
-    JSON.stringify([message, err, container, ports, halted, routed]) !==
-    JSON.stringify([status.message, status.err, status.container, status.ports, status.halted, status.routed])
-  );
+  return !isSameCondition(task.status, status) || encodeDetails(task.status) !== encodeDetails(status);
+}
+
+function encodeDetails({ message, err, container, ports, listeners }: TaskStatus): string {
+  return JSON.stringify([message, err, container, ports, listeners]);
 }
 
 const textMax = 4096;
@@ -168,6 +164,7 @@ function cleanStatus(status: TaskStatus): TaskStatus {
     ...defined({ listeners: status.listeners?.map(({ address, port }) => ({ address, port })) }),
     ...defined({ routed: routed && { open: routed.open, closed: routed.closed } }),
     ...defined({ failingCheck: status.failingCheck && boundCheckOutput(status.failingCheck) }),
+    ...defined({ unhealthy: status.unhealthy, ranMs: status.ranMs }),
     ...defined({ halted, mayHaveRun, output: output && boundedOutput(output) }),
   };
 }

@@ -19,6 +19,7 @@ import { workedSince } from '../proof.ts';
 import { isServing } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
 import { isWanted, mayHaveStarted } from '../task.ts';
+import { measureRunMs } from '../worked.ts';
 
 /** A leader of an earlier release leaves the record of a replaced spec behind. */
 export function getTrial({ trial, specVersion }: Service): Trial | undefined {
@@ -57,12 +58,13 @@ function matchSpec({ TaskTemplate }: ServiceSpec): (task: Task) => boolean {
 
 function hasServed(task: Task, spec: ServiceSpec, now: number): boolean {
   if (task.status.state === TaskState.complete && isOneShot(spec)) return true;
-  const { expectedPorts, servingSince, endedAt = now, stopAskedAt = now } = task;
+  const { expectedPorts, servingSince, runningSince = now, stopAskedAt = now } = task;
   const since = workedSince(task);
   // A leader of an earlier release does not record `servingSince`.
   if (since === undefined || (expectedPorts !== undefined && servingSince === undefined && !isServing(task)))
     return false;
-  const servedMs = Math.min(endedAt, stopAskedAt) - Math.max(since, servingSince ?? since);
+  const servedMs =
+    Math.min(runningSince + measureRunMs(task, now), stopAskedAt) - Math.max(since, servingSince ?? since);
   return servedMs >= effectiveUpdateConfig(spec.UpdateConfig).monitorMs;
 }
 

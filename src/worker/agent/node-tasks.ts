@@ -19,6 +19,7 @@ import type { TaskStatus } from '../../model/objects.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { id } from '../../model/values/parse.ts';
+import { isSameCondition } from '../../tasks/report.ts';
 import { mayHaveLocalVolume } from '../../tasks/volumes.ts';
 import type { Executor } from '../executor/port.ts';
 import { DependencyStore } from './assignments.ts';
@@ -264,14 +265,9 @@ export class NodeTasks {
     manager.update(task);
     this.#gate.set(task.id, task.claims);
     const { reporter } = this.#options;
-    const { state, halted, routed, failingCheck } = manager.status;
     // In the same state a report may still be news: after a boot, the task has another container.
-    const isKnown =
-      task.status.state === state &&
-      task.status.halted === halted &&
-      task.status.failingCheck === failingCheck &&
-      JSON.stringify(task.status.routed) === JSON.stringify(routed);
-    if (task.status.state > state) reporter.forget(task.id);
+    const isKnown = isSameCondition(task.status, manager.status);
+    if (task.status.state > manager.status.state) reporter.forget(task.id);
     // The managers lost this status in a recovery from older state.
     else if (!isKnown && !reporter.has(task.id)) reporter.put(task.id, manager.status);
   }
@@ -310,7 +306,7 @@ export class NodeTasks {
       lost,
       isResumed,
       controller,
-      lastOutput: () => lastOutput({ executor, clock }, task.id, controller.failedProbe?.()),
+      lastOutput: () => lastOutput({ executor, clock }, task.id, controller.verdict?.()?.probe),
       clock,
       random,
       preparing: this.#preparing,

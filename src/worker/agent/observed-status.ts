@@ -8,7 +8,7 @@ import { advance } from './task-step.ts';
 
 export interface ObservedStatusOptions {
   readonly initial: TaskStatus;
-  readonly controller: Pick<Controller, 'status' | 'ports'>;
+  readonly controller: Pick<Controller, 'status' | 'ports' | 'verdict'>;
   /** What the task wrote last. Called when it has failed. */
   readonly lastOutput: () => Promise<TaskOutput | undefined>;
   readonly clock: Clock;
@@ -19,7 +19,7 @@ export interface ObservedStatusOptions {
 interface Details {
   readonly message: string;
   readonly err?: string;
-  /** When it happened, ms since the epoch; default: now. */
+  /** When the process exited, ms since the epoch. */
   readonly at?: number;
   readonly exitCode?: number;
   readonly exitReason?: ExitReason;
@@ -31,10 +31,15 @@ interface Details {
 export class ObservedStatus {
   readonly #options: ObservedStatusOptions;
   #current: TaskStatus;
+  /** When it reached `running`, by the monotonic clock. Undefined: it has not, or nobody knows. */
+  #runningSince: number | undefined;
 
   constructor(options: ObservedStatusOptions) {
     this.#options = options;
     this.#current = options.initial;
+    const { state, err, timestamp } = options.initial;
+    // With an error, the timestamp is that of the error.
+    if (state === TaskState.running && err === '') this.#runningSince = this.#toMonotonic(timestamp);
   }
 
   get current(): TaskStatus {
@@ -65,12 +70,14 @@ export class ObservedStatus {
     const output = state === TaskState.failed ? await this.#options.lastOutput() : undefined;
     const now = this.#options.clock.now();
     const ports = isTerminal(state) ? [] : this.#options.controller.ports();
+    if (state === TaskState.running && this.state < state) this.#runningSince = this.#options.clock.monotonic();
     this.#set({
       state: advance(this.state, state),
       timestamp: at !== undefined && at > 0 && at < now ? at : now,
       message,
       err,
       ...defined({ container, output, routed, mayHaveRun }),
+      ...this.#describeEnd(at),
       ...(ports.length === 0 ? {} : { ports }),
     });
   }
@@ -100,10 +107,39 @@ export class ObservedStatus {
     if (failingCheck !== before && !isTerminal(this.state)) this.#set({ ...rest, ...defined({ failingCheck }) });
   }
 
+  /**
+   * Takes over the controller's verdict after a probe. One that the controller has lost, as with a
+   * full disk, holds until a probe passes.
+   */
+  noteVerdict({ hasPassed }: { readonly hasPassed: boolean }): void {
+    const { unhealthy, ranMs: _, ...rest } = this.#current;
+    const end = this.#describeEnd(undefined);
+    if (end.unhealthy === unhealthy || isTerminal(this.state)) return;
+    if (end.unhealthy === true || hasPassed) this.#set({ ...rest, ...end });
+  }
+
   /** Says why the task stays in its state. */
   explain(err: string): void {
     if (isTerminal(this.state) || this.#current.err === err) return;
     this.#set({ ...this.#current, timestamp: this.#options.clock.now(), err });
+  }
+
+  /** Says whether a verdict has ended the task's work, and how long it ran until that or its exit. */
+  #describeEnd(exitedAt: number | undefined): Pick<TaskStatus, 'unhealthy' | 'ranMs'> {
+    const verdict = this.#options.controller.verdict?.();
+    if (verdict === undefined) return defined({ ranMs: this.#measureUntil(exitedAt) });
+    return { unhealthy: true, ...defined({ ranMs: this.#current.ranMs ?? this.#measureUntil(verdict.at) }) };
+  }
+
+  #measureUntil(at: number | undefined): number | undefined {
+    if (at === undefined || this.#runningSince === undefined) return undefined;
+    return Math.max(0, Math.round(this.#toMonotonic(at) - this.#runningSince));
+  }
+
+  /** Converts a past time, so that a wall clock that is set while the task runs changes nothing. */
+  #toMonotonic(at: number): number {
+    const { clock } = this.#options;
+    return clock.monotonic() - Math.max(0, clock.now() - at);
   }
 
   async #container(): Promise<ContainerStatus | undefined> {

@@ -156,7 +156,7 @@ function isTransient({ state, err }: TaskStatus): boolean {
 }
 
 function delayOf(status: TaskStatus): Delay | undefined {
-  if (status.halted === true) return undefined;
+  if (status.halted === true || status.unhealthy === true) return undefined;
   if (status.state === TaskState.running) return 'running';
   return isTransient(status) ? 'transient' : undefined;
 }

@@ -65,7 +65,7 @@ export class TaskLeases {
       status: () => controller.status(),
       ports: () => controller.ports(),
       watchProbes: (listener) => controller.watchProbes?.(listener),
-      failedProbe: () => controller.failedProbe?.(),
+      verdict: () => controller.verdict?.(),
     };
   }
 

@@ -109,7 +109,9 @@ export class TaskManager {
     assert(this.#done === undefined, `task ${this.task.id} is managed twice: its steps would overlap`);
     const track = trackFailingCheck(this.#options.clock, this.#status);
     this.#options.controller.watchProbes?.((failure) => {
-      if (!this.#detached && !this.#unassigned) track(failure);
+      if (this.#detached || this.#unassigned) return;
+      track(failure);
+      this.#status.noteVerdict({ hasPassed: failure === undefined });
     });
     this.#done = this.#run().finally(this.#halted.resolve);
   }

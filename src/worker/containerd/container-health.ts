@@ -1,9 +1,9 @@
-/** The health of one container. An unhealthy one is stopped: the managers replace its task. */
+/** Runs the health check of one container, until it is unhealthy or has ended. */
 import { join } from 'node:path';
 import { isKind, messageOf } from '../../lib/errors.ts';
 import { type HealthResult, healthResultsMax } from '../../model/messages/node-stream.ts';
 import { formatDuration } from '../../model/values/duration.ts';
-import type { ProbeListener } from '../executor/port.ts';
+import type { ProbeListener, Verdict } from '../executor/port.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';
@@ -13,7 +13,7 @@ export interface CheckedContainer {
   readonly id: string;
   /** Settles when the process has ended. */
   readonly ended: () => Promise<unknown>;
-  readonly shutdown: () => Promise<void>;
+  readonly onUnhealthy: (verdict: Verdict) => void;
   /** Aborts when monitoring stops. */
   readonly stopped: AbortSignal;
 }
@@ -23,21 +23,12 @@ export class ContainerHealth {
   readonly #context: ExecutorContext;
   readonly #container: CheckedContainer;
   #healthy: Promise<void> | undefined;
-  #isUnhealthy = false;
   #lastProbe = '';
   readonly #log = { failingStreak: 0, results: [] as readonly HealthResult[] };
 
   constructor(context: ExecutorContext, container: CheckedContainer) {
     this.#context = context;
     this.#container = container;
-  }
-
-  get failedProbe(): string | undefined {
-    return this.#isUnhealthy ? this.#lastProbe : undefined;
-  }
-
-  get isUnhealthy(): boolean {
-    return this.#isUnhealthy;
   }
 
   /** Starts the checks once; resolves when first healthy. */
@@ -78,7 +69,7 @@ export class ContainerHealth {
 
   #check(plan: HealthPlan): Promise<void> {
     const { clock, log, healthLogs } = this.#context;
-    const { id, ended, shutdown, stopped } = this.#container;
+    const { id, ended, onUnhealthy, stopped } = this.#container;
     const until = new AbortController();
     const stop = () => until.abort();
     stopped.addEventListener('abort', stop, { once: true });
@@ -90,10 +81,7 @@ export class ContainerHealth {
       const report = (health: string) => {
         log.info('container health', { task: id, health });
         if (health === 'healthy') return resolve();
-        this.#isUnhealthy = true;
-        shutdown().catch((error: unknown) => {
-          log.warn('stopping an unhealthy container', { task: id, error: messageOf(error) });
-        });
+        onUnhealthy({ at: clock.now(), probe: this.#lastProbe });
       };
       const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, signal);
       const count = (failures: number) => {

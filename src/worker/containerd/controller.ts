@@ -5,7 +5,6 @@ import { Backoff } from '../../lib/backoff.ts';
 import { deadline, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
-import { stopGraceMs } from '../../model/defaults.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { ContainerStatus } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
@@ -17,11 +16,12 @@ import { logLimits } from '../../model/values/log-options.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
 import { signalNumber } from '../../model/values/signal.ts';
 import { noClient } from '../executor/foreground.ts';
-import { outcome } from '../executor/outcome.ts';
-import type { Controller, Dependencies, Exit, ProbeListener } from '../executor/port.ts';
+import { checkEarlyExit } from '../executor/outcome.ts';
+import type { Controller, Dependencies, Exit, ProbeListener, Verdict } from '../executor/port.ts';
 import type { TaskLog } from '../logs/task-log.ts';
 import { outOfMemory } from './cgroups.ts';
 import { ContainerHealth } from './container-health.ts';
+import { ContainerStop } from './container-stop.ts';
 import type { ExecutorContext } from './context.ts';
 import { checkAllowed } from './devices.ts';
 import { Status } from './gen/containerd/task.ts';
@@ -33,7 +33,6 @@ import type { ContainerRecord, ExitRecord } from './task-state.ts';
 const lostExitCode = 137;
 /** Since 1.7, containerd also forgets a container that ends while containerd is down. */
 const lostReason = 'the container is gone, and its real exit code is unknown';
-const sigkill = 9;
 /** How long an exit waits for the last lines, which a removal would take from their readers. */
 const lastLinesMs = 250;
 const retryMs = { firstMs: 100, maxMs: 5_000 };
@@ -44,12 +43,13 @@ export class ContainerController implements Controller {
   readonly #task: AssignedTask;
   readonly #dependencies: Dependencies;
   readonly #health: ContainerHealth;
+  readonly #containerStop: ContainerStop;
   /** Cancels exit and health monitoring, on removal or agent shutdown. */
   readonly #stop = new AbortController();
   #record: ContainerRecord | undefined;
   #pid = 0;
   #exit: ExitRecord | undefined;
-  /** The exit record was looked up on disk. From then on, only this object writes it. */
+  /** The stop and the exit were looked up on disk. From then on, only this object writes them. */
   #isExitLoaded = false;
   /** Made by this object and not started yet: containerd need not be asked. */
   #isNew = false;
@@ -62,10 +62,13 @@ export class ContainerController implements Controller {
     this.#task = task;
     this.oneOff = isOneOff(task.serviceLabels) ? new OneOff(context, task) : undefined;
     this.#dependencies = dependencies;
+    this.#containerStop = new ContainerStop(context, task);
     this.#health = new ContainerHealth(context, {
       id: task.id,
       ended: () => this.#watchExit(),
-      shutdown: () => this.shutdown(),
+      onUnhealthy: (verdict) => {
+        if (this.#containerStop.acceptVerdict(verdict)) void this.#finishStop();
+      },
       stopped: this.#stop.signal,
     });
     context.stopped.addEventListener('abort', this.#onAgentStop, { once: true });
@@ -141,11 +144,7 @@ export class ContainerController implements Controller {
       return release(this.#context, this.#task.id);
     }
     const signal = this.#record?.stopSignal ?? signalNumber(this.#task.spec.ContainerSpec.StopSignal ?? '');
-    await runtime.kill(id, signal, false);
-    await grace(this.#context, this.#task, this.#watchExit());
-    if (this.#exit !== undefined) return;
-    await runtime.kill(id, sigkill, true);
-    await this.#watchExit();
+    await this.#containerStop.run(signal, this.#watchExit());
   }
 
   async halt(): Promise<Exit | undefined> {
@@ -169,6 +168,7 @@ export class ContainerController implements Controller {
     this.#stop.abort(new ClusterError('cancelled', 'the task was removed'));
     await this.#exiting?.catch(() => {});
     this.#context.stopped.removeEventListener('abort', this.#onAgentStop);
+    await this.#containerStop.forget();
     await this.#context.removeTask(this.#task.id);
     this.#record = undefined;
     this.#exit = undefined;
@@ -197,8 +197,8 @@ export class ContainerController implements Controller {
     this.#health.listener = listener;
   }
 
-  failedProbe(): string | undefined {
-    return this.#health.failedProbe;
+  verdict(): Verdict | undefined {
+    return this.#containerStop.verdict;
   }
 
   ports(): readonly PortConfig[] {
@@ -217,6 +217,7 @@ export class ContainerController implements Controller {
   async #create({ record, container }: Prepared): Promise<void> {
     const { runtime, states } = this.#context;
     const { id, spec } = this.#task;
+    await this.#containerStop.forget();
     this.#record = record;
     await states.saveContainer(id, record);
     if (this.oneOff !== undefined) {
@@ -283,6 +284,7 @@ export class ContainerController implements Controller {
   async #exited(): Promise<ExitRecord | undefined> {
     if (!this.#isExitLoaded) {
       const exit = await this.#context.states.exit(this.#task.id);
+      await this.#containerStop.load();
       this.#exit ??= exit;
       this.#isExitLoaded = true;
     }
@@ -304,7 +306,7 @@ export class ContainerController implements Controller {
     this.#waiting = undefined;
     const end = await waiting;
     const exitCode = end?.exitStatus ?? lostExitCode;
-    const unhealthy: ExitReason | undefined = this.#health.isUnhealthy ? 'unhealthy container' : undefined;
+    const unhealthy: ExitReason | undefined = this.verdict() && 'unhealthy container';
     const reason = end === undefined ? lostReason : (unhealthy ?? killedBy(exitCode, this.#record));
     const at = end?.at ?? this.#context.clock.now();
     const exit = { exitCode, at, pid: this.#pid, ...defined({ reason }) };
@@ -321,23 +323,40 @@ export class ContainerController implements Controller {
     return { exitCode, at, ...defined({ reason }) };
   }
 
-  /** Resolves when first healthy. Undefined = the container has no checks. */
+  /**
+   * Resolves when first healthy. Undefined = the container has no checks. If an earlier agent has
+   * begun its stop, this goes on with that instead.
+   */
   #watchHealth(): Promise<void> | undefined {
     const plan = this.#record?.health;
-    return plan === undefined || this.#exit !== undefined ? undefined : this.#health.watch(plan);
+    if (this.#exit !== undefined) return undefined;
+    if (!this.#containerStop.hasBegun) return plan && this.#health.watch(plan);
+    void this.#finishStop();
+    return plan && new Promise(() => {});
+  }
+
+  /** Announces the verdict, if any, and stops the container. No caller would try that again. */
+  async #finishStop(): Promise<void> {
+    const { clock, log } = this.#context;
+    const { signal } = this.#stop;
+    const verdict = this.verdict();
+    if (verdict !== undefined) this.#health.listener?.(verdict.probe);
+    const backoff = new Backoff(retryMs);
+    while (!signal.aborted) {
+      try {
+        return await this.shutdown();
+      } catch (error) {
+        const isNews = backoff.failures === 0 && !signal.aborted;
+        if (isNews) log.warn('stopping a container', { task: this.#task.id, error: messageOf(error) });
+      }
+      await sleep(clock, backoff.nextMs(), signal).catch(() => {});
+    }
   }
 }
 
 /** The daemon that prepared the container may have had other values of `--allow`. */
 function checkStillAllowed({ devices }: ExecutorContext, { serviceLabels }: AssignedTask): void {
   checkAllowed(hostAccess(serviceLabels), devices.allowed);
-}
-
-/** Waits until the process exits or the stop grace period ends. */
-async function grace({ clock }: ExecutorContext, { spec }: AssignedTask, exit: Promise<Exit>): Promise<void> {
-  const over = new AbortController();
-  const waited = sleep(clock, stopGraceMs(spec), over.signal).catch(() => {});
-  await Promise.race([exit.then(() => over.abort()), waited]);
 }
 
 /** A longer backlog is stored in the background. */
@@ -377,10 +396,4 @@ async function waitProcess({ runtime, clock, log }: ExecutorContext, task: strin
 function killedBy(exitCode: number, record: ContainerRecord | undefined): ExitReason | undefined {
   if (exitCode !== lostExitCode || record === undefined) return undefined;
   return outOfMemory(record.cgroupsPath) ? 'out of memory' : undefined;
-}
-
-/** A container that fails before it is known to be healthy has not started. */
-function checkEarlyExit(exit: Exit): void {
-  const { err } = outcome(exit);
-  if (err !== '') throw new ClusterError('failed_precondition', err);
 }

@@ -225,7 +225,7 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
   const controller = new ContainerController(context, assignedTask('t1', { spec }), dependencies as never);
   await controller.prepare(new AbortController().signal);
   await controller.shutdown();
-  return JSON.stringify(calls);
+  return JSON.stringify(calls, (key, value) => (key === 'signalledAtUptimeMs' ? 0 : value));
 }
 
 const data = (id: string) => ({ id, spec: { Data: Buffer.from(id).toString('base64') } });

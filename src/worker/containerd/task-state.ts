@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { AnonymousVolume } from '../../model/volume.ts';
-import type { Exit } from '../executor/port.ts';
+import type { Exit, Verdict } from '../executor/port.ts';
 import { isMissing, readOrUndefined, removeTree, writeSmallFile } from '../system/files.ts';
 import { run } from '../system/run.ts';
 import type { HealthPlan } from './health.ts';
@@ -30,6 +30,13 @@ export interface ContainerRecord {
 
 export interface ExitRecord extends Exit {
   readonly pid: number;
+}
+
+/** The container has got its stop signal. */
+interface StopRecord {
+  /** The host's uptime outlasts the daemon, and nobody can set it. No container outlasts a boot. */
+  readonly signalledAtUptimeMs: number;
+  readonly verdict?: Verdict;
 }
 
 export class TaskStates {
@@ -79,6 +86,19 @@ export class TaskStates {
 
   exit(taskId: string): Promise<ExitRecord | undefined> {
     return this.#read<ExitRecord>(taskId, 'exit.json');
+  }
+
+  /** It has its own file, so that a torn write costs only a second signal. */
+  saveStop(taskId: string, record: StopRecord): Promise<void> {
+    return writeSmallFile(join(this.home(taskId), 'stop.json'), JSON.stringify(record), { mode: 0o600 });
+  }
+
+  stop(taskId: string): Promise<StopRecord | undefined> {
+    return this.#read<StopRecord>(taskId, 'stop.json');
+  }
+
+  removeStop(taskId: string): Promise<void> {
+    return removeTree(join(this.home(taskId), 'stop.json'));
   }
 
   /** Tasks with this volume that have not ended. */

@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { Signal } from '../../lib/signal.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { Foreground } from './foreground.ts';
-import type { Exit } from './port.ts';
+import type { Exit, Verdict } from './port.ts';
 
 /** A log retains between this many lines and twice as many. */
 const linesKept = 5_000;
@@ -15,6 +15,13 @@ export class MemoryContainer {
   state: 'created' | 'running' | 'exited' | 'lost' = 'created';
   pid = 0;
   exit: Exit | undefined;
+  verdict: Verdict | undefined;
+  /** The program's handler of the stop signal. */
+  trap: (() => void) | undefined;
+  /** Set from the stop signal on. It resolves when the process has ended. */
+  stopping: Promise<void> | undefined;
+  /** It stops for a shutdown of the host, and so leaves no exit. */
+  isHalted = false;
   /** For a one-off task. */
   foreground: Foreground | undefined;
   /** Fires when the state or the log has changed. */
@@ -48,6 +55,10 @@ export class MemoryContainer {
     this.state = exit === undefined ? 'lost' : 'exited';
     this.exit = exit;
     this.pid = 0;
+    this.trap = undefined;
+    this.stopping = undefined;
+    this.isHalted = false;
+    if (exit === undefined) this.verdict = undefined;
     this.#ended.abort();
     this.changed.notify();
   }

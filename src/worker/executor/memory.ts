@@ -19,6 +19,7 @@ import { Foreground, noOneOff } from './foreground.ts';
 import { startCommand } from './memory-command.ts';
 import { MemoryContainer } from './memory-container.ts';
 import { MemoryNetworks } from './memory-networks.ts';
+import { checkEarlyExit } from './outcome.ts';
 import type {
   Connection,
   Controller,
@@ -46,7 +47,15 @@ export interface MemoryExecutorOptions {
 }
 
 /** A process as its program sees it. */
-export type MemoryProcess = ScriptProcess;
+export interface MemoryProcess extends ScriptProcess {
+  /** Handles the stop signal. The process then runs until it exits, or its grace period ends. */
+  trap(handle: () => void): void;
+  /** See `MemoryExecutor.failCheck`. If the program begins with this, it is never healthy. */
+  failCheck(): void;
+}
+
+const terminatedCode = 143;
+const killedCode = 137;
 
 export const memoryDescription: NodeDescription = {
   hostname: 'memory',
@@ -64,6 +73,7 @@ export class MemoryExecutor implements Executor {
   readonly #failures = new Map<string, ClusterError>();
   /** Processes started, by task, over the whole life of the host. */
   readonly #starts = new Map<string, number>();
+  readonly #signals = new Map<string, number>();
   readonly #probeListeners = new Map<string, ProbeListener>();
   #boot = 1;
   #pid = 100;
@@ -91,11 +101,12 @@ export class MemoryExecutor implements Executor {
       prepare: (signal) => this.#prepare(task, dependencies, signal),
       start: (signal) => this.#start(task, signal),
       wait: (signal) => this.#wait(task.id, signal),
-      shutdown: () => this.#shutdown(task.id, stopGraceMs(task.spec)),
+      shutdown: () => this.#shutdown(task.id),
       halt: () => this.#halt(task),
       remove: () => this.discard(task.id),
       status: async () => this.#status(task.id),
       ports: () => this.#ports(task),
+      verdict: () => this.#containers.get(task.id)?.verdict,
       watchProbes: (listener) => void this.#probeListeners.set(task.id, listener),
     };
   }
@@ -105,6 +116,8 @@ export class MemoryExecutor implements Executor {
   }
 
   async discard(taskId: string): Promise<void> {
+    if (this.isRunning(taskId)) await this.#take([0, 0], new AbortController().signal);
+    this.exit(taskId, killedCode);
     await this.#shutdown(taskId);
     this.networks?.detach(taskId);
     this.#probeListeners.delete(taskId);
@@ -188,6 +201,11 @@ export class MemoryExecutor implements Executor {
     return this.#starts.get(taskId) ?? 0;
   }
 
+  /** How many stop signals the task's processes have got. */
+  signals(taskId: string): number {
+    return this.#signals.get(taskId) ?? 0;
+  }
+
   /** The most tasks that ever prepared at the same time. */
   get preparingMost(): number {
     return this.#preparingMost;
@@ -197,7 +215,23 @@ export class MemoryExecutor implements Executor {
   exit(taskId: string, exitCode: number, reason?: string): boolean {
     const container = this.#containers.get(taskId);
     if (container?.state !== 'running') return false;
-    container.end({ exitCode, at: this.#clock.now(), ...defined({ reason }) });
+    const why = defined({ reason: container.verdict === undefined ? reason : 'unhealthy container' });
+    container.end(container.isHalted ? undefined : { exitCode, at: this.#clock.now(), ...why });
+    return true;
+  }
+
+  /** See `MemoryProcess.trap`. */
+  trap(taskId: string, handle: () => void): void {
+    this.#running(taskId).trap = handle;
+  }
+
+  /** The health check uses up its retries. False when the process does not run, or is stopping. */
+  failCheck(taskId: string, probe = '(exit code 1)'): boolean {
+    const container = this.#containers.get(taskId);
+    if (container?.state !== 'running' || container.stopping !== undefined) return false;
+    container.verdict = { at: this.#clock.now(), probe };
+    this.probe(taskId, probe);
+    void this.#stop(container);
     return true;
   }
 
@@ -257,6 +291,11 @@ export class MemoryExecutor implements Executor {
   }
 
   async #start(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    await this.#startProcess(task, signal);
+    if (this.#containers.get(task.id)?.verdict !== undefined) checkEarlyExit(await this.#wait(task.id, signal));
+  }
+
+  async #startProcess(task: AssignedTask, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const container = this.#containers.get(task.id);
     if (container === undefined || container.state === 'lost')
@@ -272,6 +311,8 @@ export class MemoryExecutor implements Executor {
       ended,
       write: (text, stream) => this.write(task.id, text, stream),
       exit: (exitCode) => void this.exit(task.id, exitCode),
+      trap: (handle) => this.trap(task.id, handle),
+      failCheck: () => void this.failCheck(task.id),
     });
   }
 
@@ -288,6 +329,8 @@ export class MemoryExecutor implements Executor {
   }
 
   async #wait(taskId: string, signal: AbortSignal): Promise<Exit> {
+    const verdict = this.#containers.get(taskId)?.verdict;
+    if (verdict !== undefined) this.probe(taskId, verdict.probe);
     for (;;) {
       signal.throwIfAborted();
       const container = this.#containers.get(taskId);
@@ -298,25 +341,34 @@ export class MemoryExecutor implements Executor {
     }
   }
 
-  /** A runtime kills what has not stopped after `graceMs`. */
-  #stopping(graceMs: number): Promise<void> {
-    const [low, high] = this.#options.stopMs ?? [1, 1];
-    return this.#take([Math.min(low, graceMs), Math.min(high, graceMs)], new AbortController().signal);
+  /** Sends the stop signal unless the process has got it, and waits for the end. */
+  async #stop(container: MemoryContainer): Promise<void> {
+    const { task, trap, ended } = container;
+    if (container.stopping === undefined) {
+      const graceMs = stopGraceMs(task.spec);
+      const [low, high] = trap === undefined ? (this.#options.stopMs ?? [1, 1]) : [graceMs, graceMs];
+      container.stopping = this.#take([Math.min(low, graceMs), Math.min(high, graceMs)], ended).then(
+        () => void this.exit(task.id, low < graceMs ? terminatedCode : killedCode),
+        () => {}, // it has ended sooner
+      );
+      this.#signals.set(task.id, this.signals(task.id) + 1);
+      trap?.();
+    }
+    await container.stopping;
   }
 
-  async #halt({ id, spec }: AssignedTask): Promise<Exit | undefined> {
+  async #halt({ id }: AssignedTask): Promise<Exit | undefined> {
     const container = this.#containers.get(id);
-    if (container?.state === 'running') await this.#stopping(stopGraceMs(spec));
-    if (container?.state === 'running' || container?.state === 'created') container.end();
+    if (container?.state === 'running') container.isHalted = true;
+    await this.#shutdown(id);
     return container?.exit;
   }
 
-  async #shutdown(taskId: string, graceMs = 0): Promise<void> {
+  async #shutdown(taskId: string): Promise<void> {
     const container = this.#containers.get(taskId);
     if (container === undefined) return;
     container.foreground?.cancel();
-    if (container.state === 'running') await this.#stopping(graceMs);
-    if (container.state === 'running') container.end({ exitCode: 143, at: this.#clock.now() });
+    if (container.state === 'running') await this.#stop(container);
     // As on containerd, one that never started leaves no exit, and can be prepared again.
     else if (container.state === 'created') container.end();
   }

@@ -1,3 +1,4 @@
+import { ClusterError } from '../../lib/errors.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { Exit } from './port.ts';
 
@@ -9,4 +10,10 @@ export function outcome(exit: Exit): { readonly state: TaskState; readonly messa
   // An unhealthy container that is asked to stop may end well.
   const how = exit.exitCode === 0 ? 'stopped' : `non-zero exit (${exit.exitCode})`;
   return { state: TaskState.failed, message: 'started', err: `task: ${how}${why}` };
+}
+
+/** A container that fails before it is known to be healthy has not started. */
+export function checkEarlyExit(exit: Exit): void {
+  const { err } = outcome(exit);
+  if (err !== '') throw new ClusterError('failed_precondition', err);
 }

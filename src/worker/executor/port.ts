@@ -57,6 +57,13 @@ export interface Exit {
   readonly at: number;
 }
 
+/** The finding that a container is unhealthy. Its controller then stops it, without being asked. */
+export interface Verdict {
+  readonly at: number;
+  /** The result of the last probe. */
+  readonly probe: string;
+}
+
 /**
  * One task's container. Errors are ClusterErrors whose message becomes the task's `err`;
  * `retryable` ones are tried again by the task manager with back-off, others end the task (rejected
@@ -78,7 +85,10 @@ export interface Controller {
    * Resolves when the container's process has ended, also when that was before this agent started.
    */
   wait(signal: AbortSignal): Promise<Exit>;
-  /** Stop signal, grace, then kill. Idempotent; nothing to stop = fine. */
+  /**
+   * Stop signal, grace, then kill. Nothing to stop = fine. A later call, also by the next agent,
+   * sends no second signal, and waits only for the rest of the grace period.
+   */
   shutdown(): Promise<void>;
   /**
    * Like `shutdown`, for a host that shuts down. It leaves no exit, so the next agent can prepare
@@ -91,9 +101,12 @@ export interface Controller {
   status(): Promise<ContainerStatus | undefined>;
   /** Host-mode ports that are bound now. */
   ports(): readonly PortConfig[];
-  /** The result of the probe that made the container unhealthy, if one did. */
-  failedProbe?(): string | undefined;
-  /** Sets the one listener that hears of each probe, also of those that count for no retry. */
+  /** A container gets none once its stop has begun. The next agent has it from its first step on. */
+  verdict?(): Verdict | undefined;
+  /**
+   * Sets the one listener that hears of each probe, also of those that count for no retry. It hears
+   * of the last one again when `verdict` has it.
+   */
   watchProbes?(listener: ProbeListener): void;
 }
 
