@@ -16,6 +16,7 @@ import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { describeOtherVolumes, findUsableCopy, formatAge, listRestoredOwners } from '../../volumes/backups.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
+import { describeMixedMoments } from '../../volumes/stack-backups.ts';
 import { abandonHolds } from '../volumes/holds.ts';
 import { lookUpRun, type Run, type SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
@@ -99,13 +100,13 @@ function describeEffects(view: ClusterView, saved: SavedVolume, target: Node, ba
   const tasks = listTasksInTheWay(view, { volume, to: target.id, from: from.id });
   const names = [...new Set(tasks.map((task) => displayName(task, view.get('node', task.nodeId))))];
   const stops = names.length === 0 ? '' : ` stops ${listed(names)} meanwhile, and`;
-  const others = describeOtherVolumes(view, saved, saved.run.id);
-  const advice = others === undefined ? '' : ` Note that ${others}.`;
+  const notes = [describeOtherVolumes(view, saved, saved.run.id), describeMixedMoments(view, saved, [volume])];
+  const advice = notes.map((note) => (note === undefined ? '' : ` Note that ${note}.`)).join('');
   const kept = from.id === target.id ? 'as an old copy' : 'on that node, until you remove them';
   return `node ${hostnameOf(from)} has the files of volume "${volume}". A restore${stops} replaces them by the ${backup}. The present files stay ${kept}.${advice}`;
 }
 
-/** Warns of the owners' other volumes, while a user can still stop them from starting on a mix. */
+/** Warns of the other volumes of the owners and their stack, before tasks start on a mix. */
 function warnOfOtherVolumes(
   { store: { view }, progress }: BackupContext,
   saved: SavedVolume,
@@ -114,6 +115,9 @@ function warnOfOtherVolumes(
   const along = planned.filter(({ run }) => run.id === saved.run.id).map(({ volume }) => volume);
   const others = describeOtherVolumes(view, saved, saved.run.id, along);
   if (others !== undefined) progress.warn(others);
+  const restored = planned.map(({ volume }) => volume);
+  const mixed = describeMixedMoments(view, saved, restored);
+  if (mixed !== undefined) progress.warn(mixed);
 }
 
 async function restoreImages(

@@ -1,14 +1,7 @@
 /** Which group of volumes a run tries next, and which get a second try. Pure. */
 
-import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listGroupsToSave } from '../../volumes/backups.ts';
-
-/** Volumes of one node that are saved under one pause. */
-export interface SaveGroup {
-  readonly node: Node;
-  readonly names: readonly string[];
-}
+import { orderGroupsToSave, type SaveGroup } from '../../volumes/stack-backups.ts';
 
 /** Why a later try may succeed. */
 export interface Obstacle {
@@ -46,13 +39,12 @@ export class SaveQueue {
    */
   next(view: ClusterView, now: number): (SaveGroup & { readonly dueAt: number }) | undefined {
     const waiting: (SaveGroup & { readonly dueAt: number })[] = [];
-    for (const node of view.list('node'))
-      for (const names of listGroupsToSave(view, node)) {
-        const keys = listKeys({ node, names });
-        if (keys.some((key) => !this.#tried.has(key))) return { node, names, dueAt: now };
-        const times = keys.flatMap((key) => this.#postponed.get(key)?.dueAt ?? []);
-        if (times.length > 0) waiting.push({ node, names, dueAt: Math.min(...times) });
-      }
+    for (const { node, names } of orderGroupsToSave(view)) {
+      const keys = listKeys({ node, names });
+      if (keys.some((key) => !this.#tried.has(key))) return { node, names, dueAt: now };
+      const times = keys.flatMap((key) => this.#postponed.get(key)?.dueAt ?? []);
+      if (times.length > 0) waiting.push({ node, names, dueAt: Math.min(...times) });
+    }
     if (waiting.length > 0) this.#waitingSince ??= now;
     return waiting.sort((one, other) => one.dueAt - other.dueAt)[0];
   }

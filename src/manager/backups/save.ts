@@ -14,12 +14,13 @@ import { hostnameOf } from '../../tasks/name.ts';
 import { findPresentCopy, getBackupMode, toSavedClaim } from '../../volumes/backups.ts';
 import { findDefect, getCopy, listAwaitedNodes } from '../../volumes/claims.ts';
 import { listHolds, listOperations, type VolumeOperation } from '../../volumes/operations.ts';
+import type { SaveGroup } from '../../volumes/stack-backups.ts';
 import { noteUnlessDeleted } from '../volumes/backups.ts';
 import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
 import type { BackupContext } from './context.ts';
 import { makeStreamError, withNodeStream } from './node-stream.ts';
 import type { Snapshot } from './repository.ts';
-import type { Obstacle, SaveGroup, SaveQueue } from './save-queue.ts';
+import type { Obstacle, SaveQueue } from './save-queue.ts';
 import { packState } from './state-archive.ts';
 
 /** While a node makes its first copy, which may take minutes, and is followed by the pause. */
