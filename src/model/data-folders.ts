@@ -64,6 +64,11 @@ export function databaseAt(target: string): string | undefined {
   )?.[0];
 }
 
+/** Whether this path of a host is a socket, a device or the like, which holds no data. */
+export function isSystemPath(path: string): boolean {
+  return /^\/((var\/)?run|dev|proc|sys|tmp)(\/|$)|\.sock$/.test(path);
+}
+
 /** The settings by which tasks of this spec replace others: a database always stops first. */
 export function safeUpdateConfig(task: TaskSpec, config: UpdateConfig | undefined): EffectiveUpdateConfig {
   const effective = effectiveUpdateConfig(config);

@@ -4,6 +4,7 @@ import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
 import type { EndedRun } from '../model/backup.ts';
 import { computeNextBackupAt } from '../model/backup-schedule.ts';
+import { isSystemPath } from '../model/data-folders.ts';
 import type { Node } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
 import { partsMax } from '../model/problem.ts';
@@ -98,9 +99,6 @@ function* warnOfNoBackups(view: ClusterView): Iterable<Found> {
   yield { code: 'no-backups', level: 'advice', check: 'backups', text, remedy, outline };
 }
 
-/** Sockets, devices and the like hold no data. */
-const systemPath = /^\/((var\/)?run|dev|proc|sys|tmp)(\/|$)|\.sock$/;
-
 /**
  * Yields the mounts that a service writes and no backup covers. Only a named volume can say that it
  * needs no backup, so the other mounts get advice.
@@ -119,7 +117,7 @@ export function* uncoveredProblems({ view, service }: ServiceFacts): Iterable<Fo
     yield { code: 'not-backed-up', check: 'backups', text };
   }
   const others = written.flatMap(({ Type, Source = '', Target }) => {
-    if (Type === 'bind') return systemPath.test(Source) ? [] : `the host's ${Source}`;
+    if (Type === 'bind') return isSystemPath(Source) ? [] : `the host's ${Source}`;
     return Type === 'volume' && Source === '' ? `the anonymous volume at ${Target}` : [];
   });
   if (others.length > 0) {

@@ -48,6 +48,8 @@ const cautionKinds = [
   'open-database',
   'pruned-route',
   'open-route',
+  'open-port',
+  'moved-tag',
   'shared-host',
   'rehearsal',
 ];

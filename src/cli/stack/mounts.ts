@@ -8,6 +8,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import type { StackPlan } from '../../stack/index.ts';
 import {
   type Advice,
+  adviseOnUnreadable,
   appearedAdvice,
   bindAdvice,
   developmentAdvice,
@@ -84,11 +85,15 @@ export async function settleMounts(ctx: Context, given: StackSource, notices: No
     const one = settled.get(source);
     if (one?.kind !== 'files' || bytes > stackBytesMax) return [];
     const without = volumes.map(({ path }) => path);
-    const { archive, ...left } = await files.pack(source.path, without);
+    const { archive, unreadable, ...left } = await files.pack(source.path, without);
     bytes += archive.length;
     if (bytes > stackBytesMax) throw invalid(refusals.stackTooLarge(stackBytesMax));
     settled.set(source, { ...one, archive });
-    return [...filesAdvice(source, one.content ?? 'folder'), ...leftBehindAdvice(source, left, sources)];
+    return [
+      ...filesAdvice(source, one.content ?? 'folder'),
+      ...leftBehindAdvice(source, left, sources),
+      ...adviseOnUnreadable(source, unreadable),
+    ];
   });
   const plan = withMounts(stack, given.plan, [...settled.values()]);
   const { stops, notices: changes } = await compareMounts(client, { ...given, plan }, { cluster, sources, settled });

@@ -9,7 +9,9 @@ import type { Context } from '../context.ts';
 import { getWidth } from '../output/screen.ts';
 import { type BuildOptions, buildStack } from './build.ts';
 import { warnOfAncestors } from './commits.ts';
+import { cachePushedImages } from './earlier-builds.ts';
 import { findImageVolumes } from './image-volumes.ts';
+import { warnOfMovedTags } from './moved-tags.ts';
 import { changesOf, leaderNotices } from './notices.ts';
 import { type Deploy, planDeploy, type StackSource } from './plan.ts';
 import { readStack } from './read.ts';
@@ -34,10 +36,12 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
         ? await buildStack(ctx, read, options, notices)
         : { source: read, planned: await planDeploy(ctx, read, options) };
     notices.push(...(planned.notices ?? []), ...(await warnOfAncestors(ctx, source.loaded, planned.commitChanges)));
-    const [saved, foreign, anonymous] = await Promise.all([
+    const listPushed = cachePushedImages(await ctx.client());
+    const [saved, foreign, anonymous, moved] = await Promise.all([
       findSavedVolumes(ctx, planned),
       foreignNotices(ctx, source, planned),
       findImageVolumes(ctx, source, planned),
+      warnOfMovedTags(source.plan, planned.operations, listPushed),
     ]);
     const backups = [...saved.values()].flat().map((text) => ({ kind: 'has-backup', text }));
     const changes = changesOf(source.plan, planned);
@@ -45,6 +49,7 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
       ...notices,
       ...foreign,
       ...anonymous,
+      ...moved,
       ...leaderNotices(source.plan, planned),
       ...backups,
       ...warnOfPrunedRoutes(planned.operations),

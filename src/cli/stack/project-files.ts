@@ -22,6 +22,12 @@ const placeholders = ['.gitkeep', '.keep', '.gitignore', '.DS_Store'];
 /** Each takes a block of the archive. */
 const entriesMax = packedBytesMax / blockBytes;
 
+interface Packed extends LeftBehind {
+  readonly archive: Buffer;
+  /** The paths in it that other users cannot read. That of the whole is empty. */
+  readonly unreadable: readonly string[];
+}
+
 export class ProjectFiles {
   /** The checkout that holds the stack file, or else its folder. */
   readonly root: string;
@@ -56,12 +62,13 @@ export class ProjectFiles {
    * The same files give the same archive on every machine: it has no times and no owners. Links
    * stay links. `without`: the paths that are volumes. Errors: `invalid` once it is too large.
    */
-  async pack(path: string, without: readonly string[]): Promise<LeftBehind & { archive: Buffer }> {
+  async pack(path: string, without: readonly string[]): Promise<Packed> {
     const [top, root] = [await realpath(path), await realpath(this.root)];
     const omitted = new Set([...this.#secrets, ...without].filter(existsSync).map((one) => realpathSync(one)));
     const parts: Buffer[] = [];
     const linksOut: string[] = [];
     const ignored: string[] = [];
+    const unreadable: string[] = [];
     let size = 0;
     const add = async (file: string, name: string): Promise<void> => {
       const entry = await entryOf(file, name);
@@ -70,6 +77,7 @@ export class ProjectFiles {
       size += header.length + entry.size + padding(entry.size).length;
       if (size > packedBytesMax) throw tooLarge();
       parts.push(header);
+      if (!isOpenToOthers(entry)) unreadable.push(relative(top, file));
       if (entry.type === 'file') parts.push(await readWhole(file, entry.size), padding(entry.size));
       if (entry.type === 'link' && !contains(root, resolve(dirname(file), await readlink(file))))
         linksOut.push(relative(top, file));
@@ -84,7 +92,7 @@ export class ProjectFiles {
     await add(top, packedRoot);
     if (size === 0)
       throw invalid('is neither a file nor a folder, so it cannot be uploaded: mount a path of the nodes');
-    return { archive: Buffer.concat(parts), ignored, linksOut };
+    return { archive: Buffer.concat(parts), ignored, linksOut, unreadable };
   }
 
   /** Those at or below a folder that are not checked out. */
@@ -98,6 +106,11 @@ export class ProjectFiles {
   async #isTracked(folder: string): Promise<boolean> {
     return (await gitFiles(folder, 'tracked', this.#env)).some((file) => !placeholders.includes(basename(file)));
   }
+}
+
+function isOpenToOthers({ type, mode }: TarEntry): boolean {
+  const needed = type === 'folder' ? 0o005 : 0o004;
+  return (mode & needed) === needed;
 }
 
 function tooLarge(): Error {

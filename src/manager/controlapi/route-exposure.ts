@@ -4,12 +4,13 @@ import type { Node, Service } from '../../model/objects.ts';
 import { listProtections, type Route, routeAddress } from '../../model/routes.ts';
 import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../model/routing.ts';
 import { ownLabels, stackLabel } from '../../model/service-labels.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { scopeOf } from '../../model/values/ip.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 
 export interface Exposure {
-  readonly kind: 'open-route' | 'shared-host';
+  readonly kind: 'open-route' | 'open-port' | 'shared-host';
   readonly text: string;
   /** The plan of each of these services tells of it. */
   readonly serviceIds: readonly string[];
@@ -21,19 +22,22 @@ const stackOf = ({ spec }: Service) => spec.Labels[stackLabel];
 export function findExposures(before: ClusterView, after: ClusterView): readonly Exposure[] {
   const known = new Set(clusterRoutes(before).map(({ route }) => routeAddress(route)));
   const hosts = groupBy(clusterRoutes(after), ({ route }) => route.host);
-  return [...hosts.values()].flatMap((ofHost) =>
+  const ofRoutes = [...hosts.values()].flatMap((ofHost) =>
     ofHost.flatMap((one) => [
       ...warnOfOpenPath(one, listShorterRoutes(one.route, hosts)),
       ...(known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost)),
     ]),
   );
+  return [...ofRoutes, ...[...after.list('service')].flatMap(warnOfOpenPorts)];
 }
 
-/** Warns of the same for one service, if its routes change outside a deploy. */
+/** Warns of the same for one service, if its routes or ports change outside a deploy. */
 export function warnOfExposures(before: ClusterView, after: ClusterView, serviceId: string): readonly string[] {
-  const [old, fresh] = [before, after].map(
-    (view) => view.get('service', serviceId)?.spec.Labels[ownLabels.routes.name],
-  );
+  const [old, fresh] = [before, after].map((view) => {
+    const spec = view.get('service', serviceId)?.spec;
+    const routes = spec?.Labels[ownLabels.routes.name];
+    return routes && JSON.stringify([routes, listReachablePorts(spec).map(({ TargetPort }) => TargetPort)]);
+  });
   if (old === fresh) return [];
   return findExposures(before, after).flatMap(({ serviceIds, text }) => (serviceIds.includes(serviceId) ? text : []));
 }
@@ -70,6 +74,26 @@ function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly Serv
   const keys = `"${listLacking(above).join('" and "')}"`;
   const text = `route ${routeAddress(route)} of ${service.spec.Name} lacks the ${keys} of ${routeAddress(above.route)}: a route inherits nothing, so give it its own unless it should be open`;
   return [{ kind: 'open-route', text, serviceIds: [service.id, above.service.id] }];
+}
+
+/** Warns once of each port of the containers that a route protects, and that is also published. */
+function warnOfOpenPorts({ id, spec }: Service): readonly Exposure[] {
+  const ports = new Map(listReachablePorts(spec).map(({ TargetPort, PublishedPort }) => [TargetPort, PublishedPort]));
+  return [...ports].flatMap(([target, published]): readonly Exposure[] => {
+    const route = routesOf(spec).find((one) => one.port === target && listProtections(one).length > 0);
+    if (route === undefined) return [];
+    const keys = `"${listProtections(route).join('" and "')}"`;
+    const text = `${spec.Name} publishes its port ${target}${published ? ` as ${published}` : ''}, which leads past the ${keys} of route ${routeAddress(route)}. The route does not need it: remove it from "ports" (--publish-rm ${target}), or publish it only on 127.0.0.1`;
+    return [{ kind: 'open-port', text, serviceIds: [id] }];
+  });
+}
+
+/** Lists the published TCP ports that other machines can reach. */
+function listReachablePorts(spec: ServiceSpec | undefined): readonly PortConfig[] {
+  return (spec?.EndpointSpec?.Ports ?? []).filter(
+    ({ Protocol, HostIP = '' }) =>
+      (Protocol || 'tcp') === 'tcp' && (['', '0.0.0.0', '::'].includes(HostIP) || scopeOf(HostIP) !== undefined),
+  );
 }
 
 function warnOfSharedHost({ service, route }: ServiceRoute, ofHost: readonly ServiceRoute[]): readonly Exposure[] {

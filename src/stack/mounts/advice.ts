@@ -83,6 +83,18 @@ export function filesAdvice(source: MountSource, content: Content): Advice[] {
   return [{ kind: 'read-only', text }];
 }
 
+/**
+ * Tells of uploaded `paths` that only their owner can read, which is the container's user. Many
+ * images start as root and then become another user, whom they cannot give a read-only file.
+ */
+export function adviseOnUnreadable({ uses }: MountSource, paths: readonly string[]): Advice[] {
+  const mayStartAsRoot = uses.some(({ entry: { user = '' } }) => /^(0|root)?(:|$)/.test(user));
+  if (paths.length === 0 || !mayStartAsRoot) return [];
+  const names = listed(paths.map((path) => `${uses[0].origin.source.replace(/\/$/, '')}${path && `/${path}`}`));
+  const text = `is uploaded with its permissions, so in a container that starts as root, only root can read ${names}. If the program changes to another user, set "user" to that one, or let all users read with "chmod o+rX"`;
+  return [{ kind: 'root-only', text }];
+}
+
 /** For a path that became a volume in an earlier deploy. What may be data stays a volume first. */
 export function appearedAdvice(source: MountSource, content: Content): Advice[] {
   if (content === 'missing' || content === 'empty folder') return [];
