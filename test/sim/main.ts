@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { groupBy } from '../../src/lib/group-by.ts';
 import { realClock } from '../../src/lib/real.ts';
+import { parseSeeds } from './seed-range.ts';
 import { optionsOf, play, type Result } from './seeds.ts';
 
 /** Node.js keeps signals of `AbortSignal.any` that have a listener, and with them each world. */
@@ -35,7 +36,7 @@ if (process.send === undefined) await playAll();
 else process.on('message', (seed: number) => void play(seed, options).then((result) => process.send?.(result)));
 
 async function playAll(): Promise<void> {
-  const seeds = range(values.seeds ?? values.seed ?? '1..100').filter(
+  const seeds = parseSeeds(values.seeds ?? values.seed ?? '1..100').filter(
     (seed) => !values.operator || optionsOf(seed).hasOperator,
   );
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`not a number of jobs: ${values.jobs}`);
@@ -92,11 +93,4 @@ async function playIn(child: ChildProcess, seed: number): Promise<Result> {
   answered.abort();
   const failure = `seed ${seed} failed [crash]: its process has ended`;
   return result ?? { failure, kind: 'crash', poorAdvice: [], overlaps: [] };
-}
-
-function range(text: string): number[] {
-  const match = /^(\d+)(?:\.\.(\d+))?$/.exec(text);
-  const [first, last] = [Number(match?.[1]), Number(match?.[2] ?? match?.[1])];
-  if (!(first <= last)) throw new Error(`not a seed or a range A..B: ${text}`);
-  return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 }

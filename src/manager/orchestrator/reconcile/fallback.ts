@@ -9,10 +9,11 @@ import type { ClusterView } from '../../../model/view.ts';
 import { migrationsOf } from '../../../tasks/releases/migration.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
-import { endedByItself, isWanted, mayHaveStarted } from '../../../tasks/task.ts';
+import { endedByItself, mayHaveStarted } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import type { SlotContext } from './action.ts';
 import { awaitsUpdateLoop } from './handover.ts';
+import { assignRoles } from './roles.ts';
 
 /**
  * Returns the task whose spec the slot goes on with once its update has paused. `kept`: the slot's
@@ -27,8 +28,9 @@ export function findFallback(kept: readonly Task[], context: SlotContext): Task 
   const lastStarted = findLastRelease(kept, service);
   if (lastStarted === undefined || !(endedByItself(lastStarted) ? shouldRestart(lastStarted) : mayMove(lastStarted)))
     return undefined;
+  const { old, fresh, standby } = assignRoles(kept, context);
   // Both releases were withdrawn, so the slot still has the one that they were to replace.
-  if (!isWanted(rejected) && !isWanted(lastStarted) && kept.some(isWanted)) return undefined;
+  if ((fresh ?? old) !== undefined && fresh !== rejected && ![old, standby].includes(lastStarted)) return undefined;
   return mayHaveNewData(lastStarted, service, view) ? undefined : lastStarted;
 }
 

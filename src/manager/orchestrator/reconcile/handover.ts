@@ -11,19 +11,20 @@ import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { isPaused, isUpdated, isUpdating, updateConfigOf } from '../../../model/update.ts';
+import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isServing, listOpenPorts, listRefusedPorts } from '../../../tasks/serving.ts';
 import { slotOf } from '../../../tasks/slot.ts';
-import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
+import { awaitsMove, endedByItself, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { findFailedMove } from '../../../volumes/moves.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
-import { findStandby, keepOldRelease, listOldTasks, pickOldTask } from './old-release.ts';
+import { keepOldRelease } from './old-release.ts';
+import { mayTakeOver, type Pair, type Roles, wasCreatedByUpdate } from './roles.ts';
 
 /** How long a task that has to leave its node stays although its successor is stuck. In ms. */
 export const drainPatienceMs = 30_000;
@@ -42,21 +43,15 @@ export function moveDeadline(begunAt: number, { spec }: Service): number {
   return begunAt + ownLabels.progressDeadline.read(spec.Labels);
 }
 
-interface Pair {
-  readonly old: Task;
-  readonly fresh: Task;
-}
-
 /**
  * Decides the next step of a handover from an old task to a new one, and stops the slot's other
  * tasks. `kept`: the tasks that belong to the slot, oldest first. Undefined: no handover is under
  * way.
  */
-export function decideHandover(kept: readonly Task[], context: SlotContext): SlotDecision | undefined {
-  const pair = findPair(kept, context);
-  if (pair === undefined) return undefined;
-  const { old, fresh } = pair;
-  const standby = findStandby(listOldTasks(fresh, kept), old, context);
+export function decideHandover(kept: readonly Task[], roles: Roles, context: SlotContext): SlotDecision | undefined {
+  const { old, fresh, standby, isHandover } = roles;
+  if (!isHandover || old === undefined || fresh === undefined) return undefined;
+  const pair = { old, fresh };
   const others = kept.filter((task) => isWanted(task) && ![old, fresh, standby].includes(task));
   const { actions, ...waits } = decideBoth(pair, context);
   return { actions: [...others.map((task) => stop(task, context)), ...recordPair(pair), ...actions], ...waits };
@@ -69,50 +64,6 @@ export function decideHandover(kept: readonly Task[], context: SlotContext): Slo
 function recordPair({ old, fresh }: Pair): readonly Action[] {
   const isRecorded = fresh.replaces === old.id || old.replaces === fresh.id;
   return isRecorded ? [] : [{ kind: 'pair', taskId: fresh.id, replaces: old.id }];
-}
-
-/** Finds a new task and the task that it is about to replace. A move keeps the old spec. */
-function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined {
-  const { service, nodeOf } = context;
-  const isCurrent = (task: Task) => !isOutdated(task, service, nodeOf(task.nodeId));
-  const isTakenBack = ({ replaces }: Task) => kept.some((task) => task.id === replaces && isCurrent(task));
-  const fresh = kept.findLast(
-    (task) =>
-      isWanted(task) &&
-      task.handover !== undefined &&
-      task.isStandIn !== true &&
-      (isCurrent(task) || task.moveBegunAt !== undefined || isTakenBack(task)),
-  );
-  if (fresh === undefined) return undefined;
-  const ofOldRelease = pickOldTask(listOldTasks(fresh, kept), context);
-  const old = ofOldRelease ?? kept.find((task) => task.id === fresh.replaces);
-  if (old === undefined) return undefined;
-  if (!isLiveOn(old, nodeOf(old.nodeId))) {
-    // Nothing is left to take over from, unless the old release has to come back.
-    const comesBack = old === ofOldRelease && !isCurrent(old) && !isUpdated(service);
-    return comesBack && !mayTakeOver({ old, fresh }, context) ? { old, fresh } : undefined;
-  }
-  // Cancel the handover if the old task can stay, e.g. after a cancelled drain. Handovers of the
-  // current update are left to the update loop.
-  const belongsToCurrentUpdate =
-    isCurrent(fresh) &&
-    (!isCurrent(old) || (wasCreatedByUpdate({ old, fresh }) && fresh.specVersion === service.specVersion));
-  const isCancelled = canStay(old, context) && !belongsToCurrentUpdate && fresh.rebalancesTo === undefined;
-  return isCancelled ? undefined : { old, fresh };
-}
-
-function wasCreatedByUpdate({ old, fresh }: Pair): boolean {
-  return fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
-}
-
-/**
- * Whether the new task serves wherever the old one does. An update also has to prove its release.
- */
-function mayTakeOver(pair: Pair, { nodeOf }: SlotContext): boolean {
-  const { old, fresh } = pair;
-  const node = nodeOf(fresh.nodeId);
-  if (isLost(fresh, node) || node?.description?.halting === true) return false;
-  return isServing(fresh, [...listOpenPorts(old), ...(wasCreatedByUpdate(pair) ? listOwedPorts(fresh) : [])]);
 }
 
 /** One side acts at a time, because a slot gets at most one new task in a write. */

@@ -75,8 +75,10 @@ export class HandClock implements Clock {
   }
 }
 
-/** Returns the state that the agent reports for a task, or undefined for no report. */
-export type Agent = (task: Task) => number | undefined;
+export type Report = Pick<Task['status'], 'state'> & Partial<Task['status']>;
+
+/** Returns what the agent reports for a task, or only its state, or undefined for no report. */
+export type Agent = (task: Task) => Report | TaskState | undefined;
 
 export const obedient: Agent = (task) => {
   if (task.desired >= TaskState.shutdown) return TaskState.shutdown;
@@ -91,6 +93,8 @@ export class World {
   commits = 0;
   /** Called after each commit. */
   check: () => void = () => {};
+  /** Called when the loops and agents have nothing left to do at this time. */
+  checkAtRest: () => void = () => {};
   /** Called whenever something may have happened, before anything else does. */
   beforeSettled: (() => Promise<void>) | undefined;
   #loops: readonly LeaderLoop[] = [];
@@ -133,7 +137,7 @@ export class World {
       await nextTurn();
       await this.#interrupt();
       if (this.clock.runDeferred()) continue;
-      if (!(await this.#obey())) return;
+      if (!(await this.#obey())) return this.checkAtRest();
     }
     throw new Error('the world does not come to rest');
   }
@@ -154,24 +158,26 @@ export class World {
   }
 
   async #obey(): Promise<boolean> {
-    const moved: { id: string; state: Task['status']['state'] }[] = [];
+    const moved: { id: string; report: Report }[] = [];
     for (const task of this.tasks()) {
       const node = this.store.view.get('node', task.nodeId);
       if (node?.status.state !== 'ready' || isTerminal(task.status.state)) continue;
       if (task.status.state < TaskState.assigned) continue; // no agent has been told of it
-      const state = this.agent(task);
-      if (state !== undefined && state > task.status.state)
-        moved.push({ id: task.id, state: state as Task['status']['state'] });
+      const answer = this.agent(task);
+      const report = typeof answer === 'number' ? { state: answer } : answer;
+      if (report === undefined) continue;
+      if (report.state > task.status.state || (report.unhealthy && !task.status.unhealthy))
+        moved.push({ id: task.id, report });
     }
-    for (const { id, state } of moved) await this.report(id, state);
+    for (const { id, report } of moved) await this.report(id, report.state, report);
     return moved.length > 0;
   }
 
-  async report(id: string, state: Task['status']['state']): Promise<void> {
+  async report(id: string, state: TaskState, more: Partial<Report> = {}): Promise<void> {
     await this.store.transact((tx) => {
       const task = tx.get('task', id);
       if (task === undefined) return;
-      const status = { ...task.status, state, timestamp: tx.now, message: 'reported', err: '' };
+      const status = { ...task.status, state, timestamp: tx.now, message: 'reported', err: '', ...more };
       tx.update('task', reported(task, status, tx.now));
       bindClaims(tx, { ...task, status });
     });

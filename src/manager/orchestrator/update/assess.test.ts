@@ -30,7 +30,7 @@ test('how long a task ran follows from the timestamps of the leader, whatever wa
 });
 
 test('a stand-in that meets the new placement does not end the update of its slot', () => {
-  const fresh = ended({ id: 'fresh', status: { state: TaskState.assigned, err: '' } });
+  const fresh = ended({ id: 'fresh', handover: 'start-first', status: { state: TaskState.assigned, err: '' } });
   const standIn = { ...fresh, id: 'stand-in', specVersion: 1, updateBegunAt: undefined, isStandIn: true };
   expect(assess([fresh, standIn], context)).toMatchObject({ stage: 'underway', taskId: 'fresh' });
 });

@@ -9,7 +9,8 @@ import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { isServing } from '../../../tasks/serving.ts';
 import { currentTask } from '../../../tasks/slot.ts';
-import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
+import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, waitOf } from '../../../tasks/task.ts';
+import { assignRoles } from '../reconcile/roles.ts';
 
 /** This many exits in one slot during an update are a crash loop, however long each task ran. */
 export const crashesMax = 3;
@@ -67,17 +68,15 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
     running: kept.some((task) => isRunning(task, context)),
     ...defined({ failure }),
   };
-  const upToDate = kept.filter(
-    (task) => isWanted(task) && !isOutdated(task, context) && !isStateUnknown(task, context),
-  );
-  // A stand-in may meet a new placement too, but the task beside it is the one that takes over.
-  const current = upToDate.findLast((task) => task.isStandIn !== true) ?? upToDate.at(-1);
+  const { fresh, old } = assignRoles(kept, context);
+  // The old task of a handover is up to date in a move, or if the update was taken back.
+  const current = [fresh, old].find((task) => task && !isOutdated(task, context) && !isStateUnknown(task, context));
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
     return { ...common, isOverlapping, ...progressOfMissing(current, context) };
   if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current, context) };
-  const untried = kept.findLast((task) => isUntried(task, context));
-  if (untried !== undefined) return { ...common, isOverlapping, ...progressOf(untried, context) };
+  if (fresh !== undefined && isUntried(fresh, context))
+    return { ...common, isOverlapping, ...progressOf(fresh, context) };
   const last = currentTask(kept);
   if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
   // Set if the update already tried this slot, and the restart policy or a pause ended the attempt.
@@ -89,7 +88,7 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
 function isUntried(task: Task, { service }: AssessContext): boolean {
   // A global slot has no other node to try, and a rollback must reach the other slots.
   if (task.pinned === true || isRollback(service) || task.specVersion !== service.specVersion) return false;
-  return isWanted(task) && task.updateBegunAt !== undefined && workedSince(task) === undefined;
+  return task.updateBegunAt !== undefined && workedSince(task) === undefined;
 }
 
 type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err' | 'isClosed'>;

@@ -9,11 +9,11 @@ import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listPortsToAwait } from '../../../tasks/proof.ts';
 import { isServing } from '../../../tasks/serving.ts';
-import { isLost, isWanted, mayRunOn } from '../../../tasks/task.ts';
+import { isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';
 import type { Action, Creation } from '../reconcile/action.ts';
 import { stop } from '../reconcile/action.ts';
-import { findStandby, listOvertaken, pickOldTask } from '../reconcile/old-release.ts';
+import { assignRoles, pickNearest } from '../reconcile/roles.ts';
 
 export interface BeginContext {
   readonly now: number;
@@ -31,22 +31,19 @@ export function decideBegin(kept: readonly Task[], context: BeginContext): reado
   const { now, order } = context;
   // The same change has scaled the slot away.
   if (kept.length === 0) return [];
-  // A task on a down node may meet a new placement, while the successor that waits has the old one.
-  const isStandby = (task: Task) =>
-    task !== kept.findLast(isWanted) && isLost(task, context.nodeOf(task.nodeId)) && isCurrent(task, context);
-  const wanted = kept.filter((task) => isWanted(task) && !isStandby(task));
-  if (wanted.some((task) => isCurrent(task, context))) return [];
+  const roles = assignRoles(kept, { ...context, isOutdated: (task) => !isCurrent(task, context) });
+  if ([roles.fresh, roles.old].some((task) => task !== undefined && isCurrent(task, context))) return [];
   const mayRun = (task: Task) => mayRunOn(task, context.nodeOf(task.nodeId));
-  const overtaken = listOvertaken(kept, context);
-  const staying = wanted.filter((task) => !overtaken.includes(task));
   const isThere = (task: Task) => task.status.state === TaskState.running && mayRun(task);
   // Only start-first lets the old release come back beside the new one.
-  const candidates = staying.filter(
-    (task) => isThere(task) || (order === 'start-first' && (isServing(task) || task.isStandIn === true)),
-  );
-  const old = pickOldTask(candidates, context);
-  const standby = old && findStandby(candidates, old, context);
-  const stops = wanted.filter((task) => task !== old && task !== standby).map((task) => stop(task, context));
+  const candidates = kept
+    .filter((task) => [roles.old, roles.fresh, roles.standby].includes(task) && !isCurrent(task, context))
+    .filter((task) => isThere(task) || (order === 'start-first' && (isServing(task) || task.isStandIn === true)));
+  const old = pickNearest(candidates, context);
+  const standsBy = (task: Task) => task === roles.standby && (order === 'start-first' || isCurrent(task, context));
+  const stops = kept
+    .filter((task) => isWanted(task) && task !== old && !standsBy(task))
+    .map((task) => stop(task, context));
   const awaitedPorts = listPortsToAwait(kept, context.service, context.view);
   const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
   if (old !== undefined) return [...stops, beside(old, order, creation)];

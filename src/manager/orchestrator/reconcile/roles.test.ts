@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { TaskState } from '../../../model/task-state.ts';
-import { listOvertaken } from './old-release.ts';
+import { assignRoles } from './roles.ts';
 
 const templateOf = (version) => ({ ContainerSpec: { Image: `web:${version}` } });
 const service = { specVersion: 3, spec: { Labels: {}, Mode: { Replicated: {} }, TaskTemplate: templateOf(3) } };
@@ -30,5 +30,5 @@ test.each([
   ['has crashed', 'has crashed', 'new'],
 ])('if the old task %s and the new one %s, a later change stops the %s one', (old, fresh, id) => {
   const kept = [makeTask('old', 1, old), { ...makeTask('new', 2, fresh), handover: 'start-first', updateBegunAt: 0 }];
-  expect(listOvertaken(kept, { service, nodeOf })).toMatchObject([{ id }]);
+  expect(assignRoles(kept, { service, nodeOf }).overtaken).toMatchObject([{ id }]);
 });
