@@ -2,7 +2,7 @@
  * The state of an access, and what one that is limited to stacks owns (`design/access.md`). Pure.
  */
 import { invalid } from '../lib/errors.ts';
-import { quote } from '../lib/text.ts';
+import { quote, shellArgument } from '../lib/text.ts';
 import type { Cluster } from './cluster.ts';
 import { originOf } from './one-off.ts';
 import { stackLabel } from './service-labels.ts';
@@ -56,7 +56,10 @@ export interface Named {
 export const limitKind = 'access limited to stacks';
 export const noStacks: Limit = { stacks: [], grants: [] };
 
-const entriesMax = 100;
+export const stackNameRule = 'up to 27 lower-case letters, digits and single dashes';
+/** The most stacks and grants of one access. */
+export const entriesMax = 100;
+
 const objectName = /^[a-zA-Z\d][\w.-]*$/;
 const grantForms: ReadonlyMap<string, RegExp> = new Map([
   ['domain', /^(?!.*\*.*\*)[a-z\d*-]+(\.[a-z\d*-]+)*$/],
@@ -78,6 +81,28 @@ export function stateOf(access: Access, cluster: Cluster | undefined, now: numbe
   return roots.includes(access.caPem) ? 'valid' : 'rotated';
 }
 
+/**
+ * Returns the command that creates an access with the same rights. It gets a name that is not
+ * `taken`, so that the old one works until the new one is handed out.
+ */
+export function formatRenewal(
+  { name, readOnly, limit }: Pick<Access, 'name' | 'readOnly' | 'limit'>,
+  taken: readonly string[],
+): string {
+  // The dot keeps a name such as "pr-7" whole. A name has at most 64 characters.
+  const stem = name.replace(/\.\d+$/, '').slice(0, 59);
+  const names = new Set(taken.map((one) => one.toLowerCase()));
+  let number = 2;
+  while (names.has(`${stem.toLowerCase()}.${number}`)) number++;
+  const { stacks, grants } = limit ?? noStacks;
+  return [
+    `tscluster access create ${stem}.${number}`,
+    ...(readOnly && limit === undefined ? ['--read-only'] : []),
+    ...stacks.map((stack) => `--stack ${shellArgument(stack)}`),
+    ...grants.map((grant) => `--allow ${shellArgument(grant)}`),
+  ].join(' ');
+}
+
 export function isLimited(access: Access | undefined): access is Access & LimitedAccess {
   return access?.limit !== undefined;
 }
@@ -90,7 +115,7 @@ export function checkLimit({ stacks, grants }: Limit): void {
   const stack = stacks.find((name) => name.startsWith('*') || !isStackName(name.replace('*', 'a')));
   if (stack !== undefined)
     throw invalid(
-      `access cannot be limited to the stack ${quote(stack)}: use up to 27 lower-case letters, digits and single dashes, with at most one * after the first`,
+      `access cannot be limited to the stack ${quote(stack)}: use ${stackNameRule}, with at most one * after the first`,
     );
   const grant = grants.find((one) => !isGrantable(one));
   if (grant !== undefined)
@@ -104,10 +129,15 @@ export function isStackName(name: string): boolean {
   return name.length <= 27 && /^[a-z\d]+(-[a-z\d]+)*$/.test(name);
 }
 
+export function splitGrant(grant: string): { readonly kind: string; readonly value: string } {
+  const [, kind = '', value = ''] = /^([^=]*)=(.*)$/.exec(grant) ?? [];
+  return { kind, value };
+}
+
 /** Whether an access may have this grant. Other templates would let the spec choose the value. */
 export function isGrantable(grant: string): boolean {
   if (grant.length > 300 || grant === 'network=host') return false;
-  const [, kind = '', value = ''] = /^([^=]*)=(.*)$/.exec(grant) ?? [];
+  const { kind, value } = splitGrant(grant);
   if (kind === 'port' && Number.parseInt(value, 10) > 65_535) return false;
   if (kind === 'image' && shownImageName(value).repository !== value) return false;
   return grantForms.get(kind)?.test(value.replaceAll(/\{\{ *\.(Task\.Slot|Node\.Hostname) *\}\}/g, 'a')) === true;

@@ -1,33 +1,35 @@
 /** The checks of a limited access on the routes that write nothing, which the guard never sees. */
 import { ClusterError } from '../../lib/errors.ts';
-import { isLimited, type LimitedAccess } from '../../model/access.ts';
+import { isLimited } from '../../model/access.ts';
 import type { AccessRefusal } from '../../model/messages/api-types.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
 import type { Task } from '../../model/objects.ts';
-import type { ClusterView } from '../../model/view.ts';
-import { checkOpen, toServiceSpec } from '../../tasks/access/closure.ts';
-import { describeRefusal, listServiceNeeds, needGrant } from '../../tasks/access/needs.ts';
+import { toServiceSpec } from '../../tasks/access/causes.ts';
+import { checkOpen } from '../../tasks/access/closure.ts';
+import { listServiceNeeds, needGrant } from '../../tasks/access/needs.ts';
 import { listRefusals } from '../../tasks/access/plan.ts';
+import { type Caller, describeRefusal } from '../../tasks/access/remedies.ts';
 import { type ApiContext, freshView } from '../context.ts';
 
 /** Returns the access with the whole store. Undefined: this API serves no limited access. */
-function findLimited(context: ApiContext): { readonly access: LimitedAccess; readonly view: ClusterView } | undefined {
+function findLimited(context: ApiContext): Caller | undefined {
   if (context.limited === undefined) return undefined;
   const view = freshView({ ...context, node: context.limited.wholeNode });
   const access = view.get('access', context.limited.accessId);
   if (!isLimited(access)) throw new ClusterError('unauthenticated', 'this access to the cluster was removed');
-  return { access, view };
+  return { access, view, now: context.clock.now() };
 }
 
 /** Refuses a command in a container that has more rights, or may share a volume with such a one. */
 export function checkEntry(context: ApiContext, task: Task, isPrivileged: boolean): void {
-  const { access, view } = findLimited(context) ?? {};
-  if (access === undefined || view === undefined) return;
+  const caller = findLimited(context);
+  if (caller === undefined) return;
+  const { access, view, now } = caller;
   const needs = isPrivileged
     ? [{ what: '--privileged', key: '' }]
     : listServiceNeeds(view, access.limit, toServiceSpec(task));
-  if (needs.length > 0) throw new ClusterError('permission_denied', describeRefusal(access, needs));
-  checkOpen(view, access, context.clock.now());
+  if (needs.length > 0) throw new ClusterError('permission_denied', describeRefusal(caller, needs));
+  checkOpen(view, access, now);
 }
 
 /** Keeps the paths of the hosts that the caller may bind. */
@@ -41,9 +43,10 @@ export function filterBindable(context: ApiContext, paths: readonly string[]): r
  * way.
  */
 export function checkStack(context: ApiContext, plan: PlanRequest, built: readonly string[]): readonly AccessRefusal[] {
-  const { access, view } = findLimited(context) ?? {};
-  if (access === undefined || view === undefined) return [];
-  const refusals = listRefusals(view, access, plan, built);
-  if (refusals.length === 0) checkOpen(view, access, context.clock.now());
+  const caller = findLimited(context);
+  if (caller === undefined) return [];
+  const { access, view, now } = caller;
+  const refusals = listRefusals(caller, plan, built);
+  if (refusals.length === 0) checkOpen(view, access, now);
   return refusals;
 }

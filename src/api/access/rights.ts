@@ -52,7 +52,7 @@ export const rights: Readonly<Record<string, Right>> = {
   'GET /images/*': 'any', // a limited access finds none
   'GET /tscluster/images': 'read',
   'GET /tscluster/cluster-images': 'any',
-  'DELETE /images/*': 'full',
+  'DELETE /images/*': 'stack',
   'POST /images/prune': 'full',
   'GET /info': 'any',
   'GET /networks': 'any',

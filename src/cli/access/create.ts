@@ -62,8 +62,12 @@ async function createAccess(ctx: Context, name: string, { readOnly, stack, allow
     others.length === 0
       ? ''
       : `The file also opens ${others.join(' and ')}. Unlike Docker's client, tscluster goes there if the first manager fails.\n`;
-  const scope = stack === undefined ? '' : `, limited to ${stack.join(' and ')}`;
-  ctx.stdout.write(`Anyone who has ${file} has access to this cluster${readOnly ? ', read-only' : scope}. On another machine:
+  const scope = readOnly ? 'read-only' : stack && `limited to ${stack.join(' and ')}`;
+  const rights =
+    scope === undefined
+      ? 'full access to this cluster, and so is root on every node'
+      : `access to this cluster, ${scope}`;
+  ctx.stdout.write(`Anyone who has ${file} has ${rights}. On another machine:
 
     tscluster --context ./${file} service ls
 

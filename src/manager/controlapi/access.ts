@@ -3,14 +3,12 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { quote } from '../../lib/text.ts';
-import { type Access, checkLimit, type Limit, type Maker, owns, ownsName, ownsRepository } from '../../model/access.ts';
-import { imageIn } from '../../model/image-pin.ts';
+import { type Access, checkLimit, formatRenewal, type Limit, type Maker } from '../../model/access.ts';
 import type { ControlRequest, ControlResponse } from '../../model/messages/control.ts';
-import { shownImageName } from '../../model/values/image-reference.ts';
 import { checkFileName } from '../../model/values/names.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { warnOfLimit } from '../../tasks/access/overlaps.ts';
-import { pushedImage } from '../../tasks/cluster-images.ts';
+import { findCoveredName } from '../../tasks/access/prefixes.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 
@@ -33,16 +31,14 @@ async function create(
   return store.transact((tx) => {
     const cluster = tx.cluster();
     if (cluster === undefined) throw new ClusterError('not_found', 'cluster not found');
-    for (const other of tx.list('access')) {
-      if (other.name.toLowerCase() === name.toLowerCase()) throw nameTaken('access', name);
-    }
+    checkNameFree(tx, name);
     if (tx.count('access') >= accessesMax) {
       throw new ClusterError('failed_precondition', `too many access certificates (${accessesMax}): remove some first`);
     }
     if (limit !== undefined) checkPrefixes(tx, limit, limit);
     const { certPem, ...known } = signAccess(cluster, { id, csrPem });
     tx.create('access', { id, name, readOnly, ...defined({ limit, maker: findMaker(tx, by) }), ...known });
-    const warnings = limit && warnOfLimit(tx, { id, name, limit }, tx.now);
+    const warnings = limit && warnOfLimit({ view: tx, access: { id, name, limit }, now: tx.now }, limit.grants);
     return { id, certPem, caPem: known.caPem, ...defined({ warnings }) };
   });
 }
@@ -58,18 +54,25 @@ function findMaker(view: ClusterView, by: string | undefined): Maker | undefined
 
 /** Refuses `added` stacks whose names would also cover the volumes or images of others. */
 function checkPrefixes(view: ClusterView, limit: Limit, added: Limit): void {
-  const refuse = (what: string) =>
-    new ClusterError(
-      'failed_precondition',
-      `${what} is not part of ${added.stacks.join(' or ')}, but begins with that name, so the access would cover it: deploy one of the two under another name`,
-    );
-  for (const { spec } of view.list('service')) {
-    if (owns(limit, spec)) continue;
-    if (ownsName(added, spec.Name)) throw refuse(`service ${spec.Name}`);
-    const { repository } = shownImageName(imageIn(spec));
-    if (ownsRepository(added, repository) && pushedImage(view, imageIn(spec)) === undefined)
-      throw refuse(`the image ${repository} of service ${spec.Name}`);
-  }
+  const what = findCoveredName(view, limit, added.stacks);
+  if (what === undefined) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `${what} is not part of ${added.stacks.join(' or ')}, but begins with that name, so the access would cover it: deploy one of the two under another name, or remove it`,
+  );
+}
+
+/** Whoever repeats a name often wants to renew it, and another name alone would give full access. */
+function checkNameFree(view: ClusterView, name: string): void {
+  const all = [...view.list('access')];
+  const other = all.find((one) => one.name.toLowerCase() === name.toLowerCase());
+  if (other === undefined) return;
+  const { kind, message } = nameTaken('access', name);
+  const command = formatRenewal(
+    other,
+    all.map((one) => one.name),
+  );
+  throw new ClusterError(kind, `${message}. For a new one with the same rights, run: ${command}`);
 }
 
 export const updateAccess: Handler<'access.update'> = ({ store }, { id, add, remove }) =>
@@ -88,7 +91,7 @@ export const updateAccess: Handler<'access.update'> = ({ store }, { id, add, rem
     checkLimit(next.limit);
     checkPrefixes(tx, next.limit, add);
     tx.update('access', next);
-    return { warnings: warnOfLimit(tx, next, tx.now) };
+    return { warnings: warnOfLimit({ view: tx, access: next, now: tx.now }, add.grants) };
   });
 
 export const removeAccess: Handler<'access.remove'> = async ({ store }, request) => {

@@ -3,22 +3,17 @@
  * first, because a handler's own errors would tell of other stacks.
  */
 import { ClusterError } from '../../lib/errors.ts';
-import { hasStack, type LimitedAccess, ownsName } from '../../model/access.ts';
+import { hasStack, ownsName } from '../../model/access.ts';
 import { lookup, type NamedTables } from '../../model/lookup.ts';
 import type { ControlMethod, ControlRequest, PlanRequest } from '../../model/messages/control.ts';
-import type { ClusterView } from '../../model/view.ts';
 import { checkOpen } from '../../tasks/access/closure.ts';
+import { ownsImageName } from '../../tasks/access/images.ts';
 import { needImage } from '../../tasks/access/needs.ts';
 import { listRefusals } from '../../tasks/access/plan.ts';
+import { type Caller } from '../../tasks/access/remedies.ts';
 import { limitView } from '../../tasks/access/view.ts';
 import { guardStore, refuseNeeds, requireLimited } from '../store/guard.ts';
 import type { Store } from '../store/port.ts';
-
-interface Caller {
-  readonly access: LimitedAccess;
-  readonly view: ClusterView;
-  readonly now: number;
-}
 
 /** `guarded`: it needs no check but the guard. */
 type Verdict<M extends ControlMethod> = 'never' | 'guarded' | ((caller: Caller, request: ControlRequest<M>) => void);
@@ -48,11 +43,17 @@ export const methodVerdicts: { readonly [M in ControlMethod]: Verdict<M> } = {
   'network.create': (caller, { spec }) => checkPlanned(caller, { networks: [spec] }),
   'network.remove': requireSeen('network'),
   'plan.check': checkPlanned,
-  'image.record': ({ access }, { repository }) => refuseNeeds(access, needImage(access.limit, repository)),
+  'image.record': (caller, { repository }) => refuseNeeds(caller, needImage(caller.access.limit, repository)),
+  'image.remove'(caller, { name }) {
+    const instead = 'It removes images only by a name that begins with one of its stacks and a slash';
+    if (!ownsImageName(caller.access.limit, name))
+      refuseNeeds(caller, [{ what: `"image rm" on ${name}`, key: '', instead }]);
+  },
   'container.record': 'guarded',
   'volume.list': 'guarded', // the API leaves out those of others
-  'volume.remove'({ access, view, now }, { name }) {
-    if (!ownsName(access.limit, name)) refuseNeeds(access, [{ what: `"volume rm" on ${name}`, key: '' }]);
+  'volume.remove'(caller, { name }) {
+    const { access, view, now } = caller;
+    if (!ownsName(access.limit, name)) refuseNeeds(caller, [{ what: `"volume rm" on ${name}`, key: '' }]);
     checkOpen(view, access, now);
   },
   'task.move': 'never',
@@ -67,7 +68,6 @@ export const methodVerdicts: { readonly [M in ControlMethod]: Verdict<M> } = {
   'backups.resume': 'never',
   'backups.open': 'never',
   'image.report': 'never',
-  'image.remove': 'never',
   'image.list': 'never',
   'image.prune': 'never',
   'node.update': 'never',
@@ -94,9 +94,9 @@ export async function admitLimited<M extends ControlMethod>(
 ): Promise<Store> {
   const verdict: Verdict<M> = methodVerdicts[method];
   await store.transact((tx) => {
-    const access = requireLimited(tx, accessId);
-    if (typeof verdict === 'function') verdict({ access, view: tx, now: tx.now }, request);
-    else if (verdict !== 'guarded') refuseNeeds(access, [{ what: method, key: '' }]);
+    const caller = { access: requireLimited(tx, accessId), view: tx, now: tx.now };
+    if (typeof verdict === 'function') verdict(caller, request);
+    else if (verdict !== 'guarded') refuseNeeds(caller, [{ what: method, key: '' }]);
   });
   // It deletes the files before it writes, so its name had to decide.
   return method === 'volume.remove' ? store : guardStore(store, accessId);
@@ -116,7 +116,7 @@ function checkPlanned(caller: Caller, plan: PlanRequest): void {
   const { services = [], removedServices = [], restoredSecrets = [] } = plan;
   for (const id of [...removedServices, ...services.flatMap((one) => one.id ?? [])]) checkSeen(caller, 'service', id);
   for (const { Before } of restoredSecrets) checkSeen(caller, 'secret', Before);
-  const refusals = listRefusals(caller.view, caller.access, plan);
+  const refusals = listRefusals(caller, plan);
   if (refusals[0] === undefined) return;
   const { Kind: kind, Name: name } = refusals[0];
   const reason = refusals.flatMap((one) => (one.Kind === kind && one.Name === name ? one.Reason : [])).join('\n');

@@ -2,9 +2,12 @@
 
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
+import { ownsName } from '../../model/access.ts';
 import { covers } from '../../model/image.ts';
 import type { Image } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { ownsImage } from '../../tasks/access/images.ts';
+import { readLimit } from '../../tasks/access/view.ts';
 import { pushedImage, shortName, usersByDigest, usersByReference } from '../../tasks/cluster-images.ts';
 import type { Handler } from './context.ts';
 
@@ -60,24 +63,32 @@ export const reportCopies: Handler<'image.report'> = async ({ store }, { nodeId,
   return {};
 };
 
-/** As in Docker, an image with other names only loses this one. */
-export const removeImage: Handler<'image.remove'> = ({ store }, { name, pushedAt }) =>
+/**
+ * As in Docker, an image with other names only loses this one. So does an image that a limited
+ * access shares with another stack.
+ */
+export const removeImage: Handler<'image.remove'> = ({ store }, { name, pushedAt, limitedTo }) =>
   store.transact((tx) => {
     const image = pushedImage(tx, name) ?? byDigest(tx, name);
     if (pushedAt !== undefined && pushedAt !== image.pushedAt)
       throw new ClusterError('conflict', `image ${name} was pushed again`);
     const tag = name.includes('@') ? '' : shortName(name);
-    if (image.names.length > 1 && image.names.includes(tag)) {
+    const limit = limitedTo === undefined ? undefined : readLimit(tx, limitedTo);
+    const mayDelete = (one: Image) => limit === undefined || ownsImage(tx, limit, one);
+    const show = (service: string) => (limit === undefined || ownsName(limit, service) ? service : 'of another stack');
+    if ((image.names.length > 1 || !mayDelete(image)) && image.names.includes(tag)) {
       const unpinned = [...usersByReference(tx)].filter(([one]) => !one.includes('@') && shortName(one) === tag);
-      assertUnused(name, [...new Set(unpinned.flatMap(([, services]) => [...services]))]);
+      assertUnused(name, [...new Set(unpinned.flatMap(([, services]) => [...services].map(show)))]);
       tx.update('image', { ...image, names: image.names.filter((one) => one !== tag) });
       return { removed: [{ Untagged: tag }] };
     }
     const users = usersByDigest(tx);
     assertUnused(name, users.get(image.id) ?? []);
     tx.remove('image', image.id);
-    for (const { digest } of image.platforms)
-      if (tx.get('image', digest)?.names.length === 0 && !users.has(digest)) tx.remove('image', digest);
+    for (const { digest } of image.platforms) {
+      const part = tx.get('image', digest);
+      if (part?.names.length === 0 && !users.has(digest) && mayDelete(part)) tx.remove('image', digest);
+    }
     return { removed: [...image.names.map((Untagged) => ({ Untagged })), { Deleted: image.id }] };
   });
 

@@ -1,29 +1,29 @@
 /** The store of a limited access. It judges what would be stored, whichever method writes it. */
 import { ClusterError } from '../../lib/errors.ts';
-import { isLimited, type LimitedAccess, owns, ownsName } from '../../model/access.ts';
+import { findStack, isLimited, type LimitedAccess, owns, ownsName } from '../../model/access.ts';
 import { listAliases } from '../../model/aliases.ts';
 import { networksOf } from '../../model/network.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { checkOpen, listBorrowed, listLimited, listWaysBack } from '../../tasks/access/closure.ts';
+import { listClosingNeeds, listWaysBack } from '../../tasks/access/causes.ts';
+import { checkOpen } from '../../tasks/access/closure.ts';
+import { ownsImage } from '../../tasks/access/images.ts';
 import {
-  adviseOnNeeds,
-  describeRefusal,
   listObjectNeeds,
   listServiceNeeds,
   type Need,
   nameNeeds,
   needImage,
+  needObjectOwnership,
   needOwnership,
 } from '../../tasks/access/needs.ts';
+import { type Caller, describeRefusal, findRemedy, formatRemedy } from '../../tasks/access/remedies.ts';
 import { usersByDigest } from '../../tasks/cluster-images.ts';
 import { isLive } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';
 import type { Draft, Store, Transaction } from './port.ts';
 
-interface Write<T extends TableName> {
-  readonly tx: Transaction;
-  readonly access: LimitedAccess;
+interface Write<T extends TableName> extends Caller {
   /** Absent: a creation. */
   readonly before: Tables[T] | undefined;
   /** Absent: a removal. */
@@ -53,8 +53,8 @@ export function requireLimited(view: ClusterView, accessId: string): LimitedAcce
 }
 
 /** Errors: `permission_denied`, unless there are none. */
-export function refuseNeeds(access: LimitedAccess, needs: readonly Need[]): void {
-  if (needs.length > 0) throw new ClusterError('permission_denied', describeRefusal(access, needs));
+export function refuseNeeds(caller: Caller, needs: readonly Need[]): void {
+  if (needs.length > 0) throw new ClusterError('permission_denied', describeRefusal(caller, needs));
 }
 
 export function guardStore(store: Store, accessId: string): Store {
@@ -70,14 +70,15 @@ export function guardStore(store: Store, accessId: string): Store {
 
 function guardTransaction(tx: Transaction, accessId: string): Transaction {
   const access = requireLimited(tx, accessId);
+  const caller = { view: tx, access, now: tx.now };
   let hasWritten = false;
   const check = <T extends TableName>(table: T, id: string, after?: Draft<T>): void => {
     // Only before the first write: between two, a secret's name may have no current version.
     if (!hasWritten) checkOpen(tx, access, tx.now);
     hasWritten = true;
     const checkTable = checks[table];
-    if (checkTable === undefined) refuseNeeds(access, [{ what: `the table ${table}`, key: '' }]);
-    else checkTable({ tx, access, before: tx.get(table, id), after });
+    if (checkTable === undefined) refuseNeeds(caller, [{ what: `the table ${table}`, key: '' }]);
+    else checkTable({ ...caller, before: tx.get(table, id), after });
   };
   const put = (verb: 'create' | 'update') => (table: TableName, draft: Draft<TableName>) => {
     check(table, draft.id, draft);
@@ -102,30 +103,42 @@ function guardTransaction(tx: Transaction, accessId: string): Transaction {
   });
 }
 
-function checkOwned({ access, before, after }: Write<'service' | 'revision' | 'network' | 'secret' | 'config'>): void {
+function checkOwned(write: Write<'service' | 'revision'>): void {
+  const { access, before, after } = write;
   for (const object of [before, after])
-    if (object !== undefined) refuseNeeds(access, needOwnership(access.limit, object.spec));
+    if (object !== undefined) refuseNeeds(write, needOwnership(access.limit, object.spec));
 }
 
 function checkObject(kind: 'network' | 'secret' | 'config', write: Write<typeof kind>): void {
-  const { access, after } = write;
-  checkOwned(write);
-  if (after !== undefined) refuseNeeds(access, listObjectNeeds(access.limit, kind, after.spec));
+  const { access, before, after } = write;
+  if (before !== undefined) refuseNeeds(write, needObjectOwnership(access.limit, kind, before.spec));
+  if (after !== undefined) refuseNeeds(write, listObjectNeeds(access.limit, kind, after.spec));
 }
 
 function checkService(write: Write<'service'>): void {
-  const { tx, access, before, after } = write;
+  const { view, access, now, before, after } = write;
   checkOwned(write);
   if (after === undefined) return;
-  refuseNeeds(access, listServiceNeeds(tx, access.limit, after.spec));
-  if (before !== undefined && mayUpdate(tx, before, after)) checkWaysBack(tx, access, after);
-  // Otherwise a preview could stop the deploys of production, by naming its image.
-  for (const { name, limit } of listLimited(tx, tx.now)) {
-    const [borrowed] = listBorrowed(tx, limit, after.spec);
-    if (borrowed === undefined) continue;
-    const isClosed = [...tx.list('service')].some(({ spec }) => listBorrowed(tx, limit, spec).length > 0);
-    if (!isClosed) refuseNeeds(access, [{ what: `${borrowed}, because that would close access "${name}"`, key: '' }]);
-  }
+  refuseNeeds(write, [...listServiceNeeds(view, access.limit, after.spec), ...listClosingNeeds(view, after.spec, now)]);
+  if (before !== undefined && mayUpdate(view, before, after)) checkWaysBack(write, after);
+  checkRouteSecrets(write, after);
+}
+
+/**
+ * Refuses to record a change of a foreign secret, which `stack rollback` would undo with the rights
+ * of whoever runs it. What full access has recorded for the same deploy may be passed on.
+ */
+function checkRouteSecrets(caller: Caller, { spec, deployed }: Draft<'service'>): void {
+  if (deployed?.RouteSecrets === undefined) return;
+  const { view, access } = caller;
+  const recorded = [...view.list('service')]
+    .filter((other) => findStack(other.spec) === findStack(spec) && other.deployed?.Number === deployed.Number)
+    .flatMap((other) => other.deployed?.RouteSecrets ?? []);
+  const ids = deployed.RouteSecrets.filter(
+    ({ Before, After }) => !recorded.some((one) => one.Before === Before && one.After === After),
+  ).flatMap(({ Before, After }) => [Before, After]);
+  if (ids.flatMap((id) => view.get('secret', id) ?? []).some((secret) => !owns(access.limit, secret.spec)))
+    refuseNeeds(caller, [{ what: 'a deploy whose rollback would change a secret outside its stacks', key: '' }]);
 }
 
 /** Whether an update may follow the write. A stop counts, so that its start is never refused. */
@@ -136,15 +149,16 @@ function mayUpdate(view: ClusterView, before: Service, after: Draft<'service'>):
 }
 
 /** The leader rolls back with its own rights, and the access can make any update fail. */
-function checkWaysBack(tx: Transaction, access: LimitedAccess, service: Draft<'service'>): void {
-  const needs = listWaysBack(tx, service, tx.now).flatMap((spec) => [
+function checkWaysBack(caller: Caller, service: Draft<'service'>): void {
+  const { view, access, now } = caller;
+  const needs = listWaysBack(view, service, now).flatMap((spec) => [
     ...needOwnership(access.limit, spec),
-    ...listServiceNeeds(tx, access.limit, spec),
+    ...listServiceNeeds(view, access.limit, spec),
   ]);
   if (needs.length === 0) return;
   throw new ClusterError(
     'permission_denied',
-    `an automatic rollback could return ${service.spec.Name} to ${nameNeeds(needs)}, so first deploy it once without "failure_action: rollback". Access "${access.name}" may not use that. ${adviseOnNeeds(access, needs)}`,
+    `an automatic rollback could return ${service.spec.Name} to ${nameNeeds(needs)}, so first deploy it once without "failure_action: rollback". Access "${access.name}" may not use that. ${formatRemedy(findRemedy(caller, needs))}`,
   );
 }
 
@@ -167,8 +181,13 @@ function keepRepository(tx: Transaction, { limit }: LimitedAccess, draft: Draft<
   return needImage(limit, repository).length === 0 ? draft : { ...draft, repository };
 }
 
-function checkImage({ tx, access, before, after }: Write<'image'>): void {
-  if (after === undefined) return refuseNeeds(access, [{ what: 'the removal of images', key: '' }]);
+function checkImage(write: Write<'image'>): void {
+  const { view, access, before, after } = write;
+  if (after === undefined) {
+    if (before !== undefined && !ownsImage(view, access.limit, before))
+      refuseNeeds(write, [{ what: "the removal of another stack's image", key: '' }]);
+    return;
+  }
   const earlier = before?.names ?? [];
   const names = [
     ...[...earlier, ...after.names].filter((name) => earlier.includes(name) !== after.names.includes(name)),
@@ -176,15 +195,15 @@ function checkImage({ tx, access, before, after }: Write<'image'>): void {
     ...(after.standsFor ?? []).filter((tag) => !before?.standsFor?.includes(tag)).map(({ name }) => name),
   ];
   refuseNeeds(
-    access,
+    write,
     names.flatMap((name) => needImage(access.limit, name)),
   );
   // Nodes ask no registry for a pushed digest, and the push may lack their platform.
   if (
     before === undefined &&
-    usersByDigest(tx)
+    usersByDigest(view)
       .get(after.id)
       ?.some((name) => !ownsName(access.limit, name))
   )
-    refuseNeeds(access, [{ what: `the digest ${after.id}, which another stack pulls`, key: '' }]);
+    refuseNeeds(write, [{ what: `the digest ${after.id}, which another stack pulls`, key: '' }]);
 }

@@ -1,6 +1,7 @@
 /** The paths that a stack binds, each with all its mounts. Pure. */
 import { createHash } from 'node:crypto';
 import { isAbsolute, posix, relative, resolve, sep } from 'node:path';
+import { toFolderWords } from '../../model/folder-names.ts';
 import type { ServiceEntry, VolumeUse } from '../document.ts';
 import { dnsName } from '../names.ts';
 import type { Origin } from '../parse.ts';
@@ -60,12 +61,7 @@ export function sourcesOf(stack: string, { file, origins, directory }: LoadedSta
  */
 function nameOf(stack: string, path: string): string {
   const hash = createHash('sha256').update(`${stack}\0${path}`).digest('hex').slice(0, 8);
-  const words = (text: string) =>
-    text
-      .match(/[a-zA-Z0-9]+/g)
-      ?.join('-')
-      .slice(0, 27) ?? 'folder';
-  return `${words(stack)}.${words(path)}.${hash}`;
+  return `${toFolderWords(stack)}.${toFolderWords(path)}.${hash}`;
 }
 
 /** Also true for the folder itself. */

@@ -1,6 +1,6 @@
 /** What a spec needs beyond the stacks and grants of a limited access. Pure. */
 import { isRecord } from '../../lib/record.ts';
-import { printable, shellArgument } from '../../lib/text.ts';
+import { printable } from '../../lib/text.ts';
 import {
   findStack,
   hasStack,
@@ -8,20 +8,22 @@ import {
   isGranted,
   isStackName,
   type Limit,
-  type LimitedAccess,
   type Named,
   owns,
   ownsName,
   ownsRepository,
   readPrefix,
+  stackNameRule,
 } from '../../model/access.ts';
 import { find } from '../../model/lookup.ts';
 import { isPseudoNetwork } from '../../model/network.ts';
 import { oneOffLabel } from '../../model/one-off.ts';
+import { type Route, routeAddress } from '../../model/routes.ts';
 import { routesOf } from '../../model/routing.ts';
 import { ownLabels, stackLabel } from '../../model/service-labels.ts';
-import type { Labels, Mount, ServiceSpec } from '../../model/spec.ts';
+import type { Labels, Mount, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
+import { collide } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { followedBy } from '../neighbours.ts';
 import {
@@ -40,9 +42,16 @@ export interface Need {
   readonly what: string;
   /** The key of a stack file that asks for it. Empty: unknown. */
   readonly key: string;
-  /** The option of `access update` that allows it. Absent: only full access may. */
-  readonly option?: string;
+  /** The grant that allows it. Without this or `stack`, only full access may. */
+  readonly grant?: string;
+  /** The stack that the access would have to own. */
+  readonly stack?: string;
+  /** A sentence that says how to do without it. */
+  readonly instead?: string;
 }
+
+export const ownImageAdvice =
+  'Give the stack an image of its own: leave "image" out beside "build", or begin the name with that of the stack and a slash';
 
 const freeGrants: readonly string[] = ['bind=/etc/localtime:ro', 'bind=/etc/timezone:ro'];
 
@@ -62,18 +71,33 @@ const routeRows: Verdicts = new Map(
 export function needGrant(limit: Limit, grant: string, key = ''): readonly Need[] {
   if (!isGrantable(grant)) return [{ what: grant, key }];
   if (freeGrants.includes(grant) || isGranted(limit, grant)) return [];
-  return [{ what: grant, key, option: `--allow-add ${shellArgument(grant)}` }];
+  return [{ what: grant, key, grant }];
 }
 
 /** Returns the need to own the object, or none if the access does. */
 export function needOwnership(limit: Limit, spec: Named): readonly Need[] {
   if (owns(limit, spec)) return [];
+  const label = spec.Labels[stackLabel];
+  if (label !== undefined && !isStackName(label)) {
+    const instead = `Only full access may use such a name: give the stack one of ${stackNameRule}`;
+    return [{ what: `the stack ${label}`, key: '', instead }];
+  }
   if (ownsName(limit, spec.Name))
     return [{ what: `${spec.Name} without --label ${stackLabel}=${readPrefix(spec.Name)}`, key: 'name' }];
   const stack = findStack(spec);
   return stack !== undefined && isStackName(stack)
-    ? [{ what: `the stack ${stack}`, key: '', option: `--stack-add ${stack}` }]
+    ? [{ what: `the stack ${stack}`, key: '', stack }]
     : [{ what: `${spec.Name}, whose name and label ${stackLabel} do not both name one of its stacks`, key: 'name' }];
+}
+
+export type ObjectKind = 'network' | 'secret' | 'config';
+
+/** The same for what a stack file may give any `name`, or declare as external. */
+export function needObjectOwnership(limit: Limit, kind: ObjectKind, spec: Named): readonly Need[] {
+  const stack = spec.Labels[stackLabel];
+  if (owns(limit, spec) || !hasStack(limit, stack)) return needOwnership(limit, spec);
+  const instead = `Begin the name with ${stack}_, or make the ${kind} external, so that full access manages and grants it`;
+  return [{ what: `the name ${spec.Name} for a ${kind} that it creates, changes or removes`, key: 'name', instead }];
 }
 
 /**
@@ -84,8 +108,11 @@ export function needImage(limit: Limit, name: string): readonly Need[] {
   return ownsRepository(limit, repository) ? [] : needGrant(limit, `image=${repository}`, 'image');
 }
 
-export function listObjectNeeds(limit: Limit, kind: 'network' | 'secret' | 'config', spec: Named): readonly Need[] {
-  return [...needOwnership(limit, spec), ...listUnfree(kind === 'network' ? networkVerdicts : fileVerdicts, spec)];
+export function listObjectNeeds(limit: Limit, kind: ObjectKind, spec: Named): readonly Need[] {
+  return [
+    ...needObjectOwnership(limit, kind, spec),
+    ...listUnfree(kind === 'network' ? networkVerdicts : fileVerdicts, spec),
+  ];
 }
 
 /** Lists what the service reaches, whoever owns it. References may be ids or, in a plan, names. */
@@ -108,16 +135,37 @@ export function listServiceNeeds(view: ClusterView, limit: Limit, spec: ServiceS
       owns(limit, file) ? [] : needGrant(limit, `${kind}=${file.Name}`, key),
     ),
     ...Mounts.flatMap((mount) => listMountNeeds(limit, mount)),
-    ...(spec.EndpointSpec?.Ports ?? []).flatMap(({ PublishedPort, Protocol }) =>
-      needGrant(
-        limit,
-        `port=${PublishedPort || 'any'}${Protocol && Protocol !== 'tcp' ? `/${Protocol}` : ''}`,
-        'ports',
-      ),
-    ),
+    ...(spec.EndpointSpec?.Ports ?? []).flatMap((port) => needPort(view, limit, port)),
     ...listUnfree(routeRows, routesOf(spec)),
-    ...routesOf(spec).flatMap(({ host }) => needGrant(limit, `domain=${host}`, 'x-routes')),
+    ...routesOf(spec).flatMap((route) => needDomain(view, limit, route)),
   ];
+}
+
+/** Lists the specs of the services outside the stacks of the access. */
+export function listForeignSpecs(view: ClusterView, limit: Limit): readonly ServiceSpec[] {
+  return Array.from(view.list('service'), ({ spec }) => spec).filter((spec) => !owns(limit, spec));
+}
+
+/** Returns the need for a port. No grant helps if another stack has it on all nodes. */
+function needPort(view: ClusterView, limit: Limit, port: PortConfig): readonly Need[] {
+  const toGrant = ({ PublishedPort, Protocol }: PortConfig) =>
+    `port=${PublishedPort || 'any'}${Protocol && Protocol !== 'tcp' ? `/${Protocol}` : ''}`;
+  const collides = (other: PortConfig) => toGrant(other) === toGrant(port) && collide(port, other);
+  return needGrant(limit, toGrant(port), 'ports').map((need) =>
+    port.PublishedPort && listForeignSpecs(view, limit).some(({ EndpointSpec }) => EndpointSpec?.Ports?.some(collides))
+      ? { what: `${need.what}, which another stack publishes`, key: need.key, instead: 'Choose another port' }
+      : need,
+  );
+}
+
+/** Returns the need for a route's domain. No grant helps if another stack has the very route. */
+function needDomain(view: ClusterView, limit: Limit, route: Route): readonly Need[] {
+  const address = routeAddress(route);
+  return needGrant(limit, `domain=${route.host}`, 'x-routes').map((need) =>
+    listForeignSpecs(view, limit).flatMap(routesOf).map(routeAddress).includes(address)
+      ? { what: `the route ${address}, which another stack serves`, key: need.key, instead: 'Choose another host' }
+      : need,
+  );
 }
 
 interface FileUse {
@@ -206,16 +254,4 @@ function listUnfree(rows: Verdicts, value: unknown, path = ''): readonly Need[] 
 
 export function nameNeeds(needs: readonly Need[]): string {
   return printable([...new Set(needs.map(({ what }) => what))].join(', '));
-}
-
-/** Says how to allow all of these, or which of them cannot be allowed. */
-export function adviseOnNeeds({ name }: LimitedAccess, needs: readonly Need[]): string {
-  const never = needs.filter(({ option }) => option === undefined);
-  if (never.length > 0) return `Only full access may${never.length < needs.length ? ` use ${nameNeeds(never)}` : ''}`;
-  const options = [...new Set(needs.map(({ option }) => option))].join(' ');
-  return `To allow it, run with full access: tscluster access update ${name} ${options}`;
-}
-
-export function describeRefusal(access: LimitedAccess, needs: readonly Need[]): string {
-  return `access "${access.name}" may not use ${nameNeeds(needs)}. ${adviseOnNeeds(access, needs)}`;
 }

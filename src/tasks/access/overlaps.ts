@@ -1,10 +1,14 @@
 /** What the maker of a limited access should hear at once, and not from a later deploy. Pure. */
-import { isGranted, type LimitedAccess, owns, ownsName } from '../../model/access.ts';
+import { isGranted, type LimitedAccess, owns, ownsName, splitGrant } from '../../model/access.ts';
 import { clusterRoutes } from '../../model/routing.ts';
-import type { ClusterView } from '../../model/view.ts';
-import { explainClosure, listLimited } from './closure.ts';
+import { findImageOwner, listLimited } from './causes.ts';
+import { explainClosure } from './closure.ts';
+import { describeGrant, givesRoot, reachesOtherStack } from './grants.ts';
+import { type Caller } from './remedies.ts';
 
-export function warnOfLimit(view: ClusterView, access: LimitedAccess, now: number): readonly string[] {
+/** `added`: the grants that are new. */
+export function warnOfLimit(caller: Caller, added: readonly string[]): readonly string[] {
+  const { view, access, now } = caller;
   const { name, limit } = access;
   const sites = clusterRoutes(view)
     .filter(({ service, route }) => !owns(limit, service.spec) && isGranted(limit, `domain=${route.host}`))
@@ -13,7 +17,22 @@ export function warnOfLimit(view: ClusterView, access: LimitedAccess, now: numbe
     ...warnOfLoans(access, other),
     ...warnOfLoans(other, access),
   ]);
-  return [...explainClosure(view, access, now), ...new Set(sites), ...loans];
+  return [
+    ...added.flatMap((grant) => warnOfGrant(caller, grant)),
+    ...explainClosure(view, access, now),
+    ...new Set(sites),
+    ...loans,
+  ];
+}
+
+/** Says what a grant gives, if that is root or something of another stack. */
+function warnOfGrant({ view, access: { id, name, limit }, now }: Caller, grant: string): readonly string[] {
+  // The warning about sites says more.
+  if (splitGrant(grant).kind === 'domain') return [];
+  const text = `with ${grant}, access "${name}" can ${describeGrant(view, limit, grant)}`;
+  const owner = findImageOwner(view, grant, now);
+  if (owner !== undefined && owner.id !== id) return [`${text}. That image belongs to access "${owner.name}"`];
+  return givesRoot(grant) || reachesOtherStack(view, limit, grant) ? [text] : [];
 }
 
 /** Warns of the grants that the guard will refuse, because their use would close the owner. */
@@ -23,6 +42,6 @@ function warnOfLoans(user: LimitedAccess, owner: LimitedAccess): readonly string
     .filter((grant) => ownsName(owner.limit, /^(?:secret|route-secret|config|volume)=(.*)/.exec(grant)?.[1] ?? ''))
     .map(
       (grant) =>
-        `access "${user.name}" cannot use ${grant} without closing access "${owner.name}", which may change it: give "${owner.name}" the stacks of both, or remove it`,
+        `access "${user.name}" cannot use ${grant} without closing access "${owner.name}", which may change it: take that grant away, or give "${owner.name}" the stacks of both, with their secrets and data`,
     );
 }

@@ -1,27 +1,37 @@
 /** What the guard would refuse of a whole stack, so that a user hears of all at once. Pure. */
 import { groupBy } from '../../lib/group-by.ts';
-import type { LimitedAccess } from '../../model/access.ts';
+import { hasStack, type Named, owns } from '../../model/access.ts';
 import { imageIn } from '../../model/image-pin.ts';
 import type { AccessRefusal } from '../../model/messages/api-types.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
+import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import type { ClusterView } from '../../model/view.ts';
-import { describeRefusal, listObjectNeeds, listServiceNeeds, type Need, needImage, needOwnership } from './needs.ts';
+import { listClosingNeeds } from './causes.ts';
+import {
+  listObjectNeeds,
+  listServiceNeeds,
+  type Need,
+  needGrant,
+  needImage,
+  needOwnership,
+  type ObjectKind,
+} from './needs.ts';
+import { type Caller, describeRefusal } from './remedies.ts';
 
 /** `built`: the names of the services whose images the client is about to push. */
 export function listRefusals(
-  view: ClusterView,
-  access: LimitedAccess,
+  caller: Caller,
   plan: PlanRequest,
   built: readonly string[] = [],
 ): readonly AccessRefusal[] {
+  const { view, access, now } = caller;
   const { limit } = access;
   const refuse = (Kind: string, Name: string, needs: readonly Need[]): readonly AccessRefusal[] =>
     [...groupBy(needs, ({ key }) => key)].map(([Key, some]) => ({
       Kind,
       Name,
       Key,
-      Reason: describeRefusal(access, some),
+      Reason: describeRefusal(caller, some),
     }));
   const listNeeds = (spec: ServiceSpec): readonly Need[] => {
     const ownership = needOwnership(limit, spec);
@@ -29,12 +39,26 @@ export function listRefusals(
     return [
       ...listServiceNeeds(view, limit, spec),
       ...(built.includes(spec.Name) ? needImage(limit, imageIn(spec)) : []),
+      ...listClosingNeeds(view, spec, now),
     ];
   };
   return [
     ...(plan.services ?? []).flatMap(({ spec }) => refuse('service', spec.Name, listNeeds(spec))),
     ...(['network', 'secret', 'config'] as const).flatMap((kind) =>
-      (plan[`${kind}s`] ?? []).flatMap((spec) => refuse(kind, spec.Name, listObjectNeeds(limit, kind, spec))),
+      (plan[`${kind}s`] ?? []).flatMap((spec) => refuse(kind, spec.Name, listPlannedNeeds(caller, kind, spec))),
     ),
   ];
+}
+
+/**
+ * Lists what a deploy needs for an object of its file. One that full access has deployed for the
+ * stack only has to be usable: a network is never written again, and the guard refuses new content.
+ */
+function listPlannedNeeds({ view, access: { limit } }: Caller, kind: ObjectKind, spec: Named): readonly Need[] {
+  const stack = spec.Labels[stackLabel];
+  const stored = view[`${kind}ByName`](spec.Name)?.spec;
+  if (stored === undefined || !hasStack(limit, stack) || stored.Labels[stackLabel] !== stack)
+    return listObjectNeeds(limit, kind, spec);
+  if (!owns(limit, stored)) return needGrant(limit, `${kind}=${stored.Name}`, 'name');
+  return kind === 'network' ? [] : listObjectNeeds(limit, kind, spec);
 }
