@@ -7,19 +7,21 @@ import { givenUpTasks } from '../tasks/outcome.ts';
 import { isMigration, isSetAside, migrationsOf } from '../tasks/releases/migration.ts';
 import { findReleaseWait } from '../tasks/releases/order.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
+import { adviseRollback } from './rollback-advice.ts';
 
 /** The codes under which a migration's own failure appears. */
 const failureCodes: readonly Found['code'][] = ['given-up', 'update-paused', 'restarting', 'crash-loop'];
 
-export function* findHeldRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Found> {
+export function* findHeldRelease(facts: ServiceFacts): Iterable<Found> {
+  const { view, now, service, isDown } = facts;
   const wait = findReleaseWait(view, service, now);
   if (wait?.hasFailed !== true) return;
   const { Name, Labels } = service.spec;
   const text = `the new tasks of ${Name} wait: ${wait.text}`;
-  const back = service.previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
+  const back = adviseRollback(facts);
   if (wait.dependency !== undefined) {
     const runsOnce = isMigration(view, service);
-    const remedy = [{ run: `tscluster service explain ${wait.dependency}` }, ...(runsOnce ? [] : back)];
+    const remedy = [{ run: `tscluster service explain ${wait.dependency}` }, ...back];
     const level = isDown && !runsOnce ? 'critical' : 'warning';
     const failure = findFailedRun(view, [
       wait.dependency,
@@ -55,7 +57,7 @@ export function judgeAsMigration({ view, service }: ServiceFacts, found: readonl
   const { Name } = service.spec;
   const isFailure = ({ code }: Found): boolean => failureCodes.includes(code);
   if (!isStopped(service) && isSetAside(view, service)) {
-    const text = `the migration ${Name} has not succeeded, and does not run until a deploy brings its release again`;
+    const text = `the ${isMigration(view, service) ? 'migration' : 'job'} ${Name} has not succeeded, and does not run until a deploy brings its release again`;
     const note = {
       code: 'given-up',
       level: 'advice',

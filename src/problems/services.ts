@@ -40,6 +40,7 @@ import { about, type Found, on, serviceCommands, start } from './facts.ts';
 import { findFailingChecks } from './health.ts';
 import { findHeldRelease, judgeAsMigration } from './held-release.ts';
 import { outageOf } from './outage.ts';
+import { adviseRollback } from './rollback-advice.ts';
 import { routeProblems } from './routes.ts';
 import { notRestartedText, taskProblems } from './tasks.ts';
 
@@ -133,12 +134,12 @@ function* stopped({ service }: ServiceFacts): Iterable<Found> {
   };
 }
 
-function* ofRelease({ now, service }: ServiceFacts): Iterable<Found> {
+function* ofRelease(facts: ServiceFacts): Iterable<Found> {
+  const { now, service } = facts;
   const { spec, previousSpec, updateStatus } = service;
   const { state, message, completedAt = now } = updateStatus ?? {};
-  const back = previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
   if (isPaused(service)) {
-    const remedy = [...serviceCommands(service, 'logs'), ...(state === 'paused' ? back : [])];
+    const remedy = [...serviceCommands(service, 'logs'), ...(state === 'paused' ? adviseRollback(facts) : [])];
     const code = state === 'paused' ? 'update-paused' : 'rollback-paused';
     yield { code, check: 'services', text: `service ${spec.Name}: ${message}`, remedy };
   }

@@ -51,7 +51,10 @@ export class Outcome {
   readonly target: Target;
   /** Undefined while it is open. */
   verdict: 'done' | { readonly failure: string } | undefined;
-  /** The cluster has given the change up. Neither a time-out nor another's change counts. */
+  /**
+   * The cluster has given the change up, or its tasks have failed until the progress deadline.
+   * Neither a time-out nor another's change counts.
+   */
   hasFailedForGood = false;
   service: ApiService | undefined;
   progress: Progress | undefined;
@@ -247,7 +250,7 @@ export class Outcome {
   }
 
   /** The deadline counts from the last progress. A job may run for any time, and be waited for. */
-  #checkDeadline({ service, now }: Look, progress: Progress): void {
+  #checkDeadline({ service, tasks, now }: Look, progress: Progress): void {
     if (progress.done > this.#mostDone) [this.#mostDone, this.#progressAt] = [progress.done, now];
     for (const other of this.#dependencies()) {
       this.#progressAt = Math.max(this.#progressAt, other.#progressAt, other.#workedAt);
@@ -263,6 +266,7 @@ export class Outcome {
     // move.
     if (isUpdating(service) && failureAction !== 'continue' && service.ServiceStatus?.Held === undefined) return;
     if (now - this.#progressAt <= deadlineMs + monitorMs + (isUpdating(service) ? delayMs : 0)) return;
+    this.hasFailedForGood ||= this.#rollback === undefined && tasks.some((task) => hasFailedSinceDeploy(task, service));
     this.fail(
       `no progress within the progress deadline of ${formatDuration(deadlineMs * 1e6)}; the cluster keeps trying`,
     );
@@ -278,6 +282,11 @@ export class Outcome {
 function narrowToSlots(look: Look, slots: readonly number[]): Look {
   const { UpdateStatus: _update, ServiceStatus: _status, ...service } = look.service;
   return { ...look, service, tasks: look.tasks.filter(({ Slot = 0 }) => slots.includes(Slot)) };
+}
+
+function hasFailedSinceDeploy(task: ApiTask, service: ApiService): boolean {
+  const isNew = Date.parse(task.CreatedAt) >= (service.TsCluster?.Deployed?.At ?? 0);
+  return isNew && isOfThisRun(task, service) && ['failed', 'rejected'].includes(task.Status.State);
 }
 
 function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {

@@ -6,23 +6,24 @@ import { isMigration, lastDeployOf } from '../../stack/last-deploy.ts';
 import type { Context } from '../context.ts';
 import type { Target } from '../service/outcome.ts';
 
-/** Prints the command only if it would undo a change of this deploy that is still in force. */
+/** Prints the command only if it would undo a change of this deploy, or of its earlier tries, that is still in force. */
 export async function printWayBack(ctx: Context, stack: string, targets: readonly Target[]): Promise<void> {
   const client = await ctx.client();
   // The verdict stands, also if the managers are gone by now.
-  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] }).catch(() => []);
+  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] }, { status: true }).catch(() => []);
   const last = lastDeployOf(services)?.Number ?? 0;
   // The command would undo a later deploy of somebody else.
   if (last > (lastDeployOf(targets.flatMap(({ before }) => before ?? []))?.Number ?? 0) + 1) return;
   const isInForce = services.some((service) => {
     const { before } = targets.find(({ ref }) => ref === service.Spec.Name) ?? {};
-    if (before === undefined || isMigration(service, services)) return false;
+    const { Number: number, Before } = service.TsCluster?.Deployed ?? {};
+    if (before === undefined || Before === undefined) return false;
+    if (service.ServiceStatus?.Held?.HasFailed === true) return true;
+    if (number !== last || isMigration(service, services)) return false;
+    if (service.UpdateStatus?.State === 'paused') return true;
     // It has gone back by itself, perhaps further than to `before`.
     if (service.PreviousSpec === undefined) return false;
-    return (
-      service.TsCluster?.Deployed?.Number === last &&
-      !sameService(keepingReplicas(before.Spec, service.Spec), service.Spec)
-    );
+    return !sameService(keepingReplicas(before.Spec, service.Spec), service.Spec);
   });
   if (isInForce) ctx.stderr.write(`The deploy has failed. To take it back, run "tscluster stack rollback ${stack}"\n`);
 }

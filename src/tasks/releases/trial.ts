@@ -3,13 +3,14 @@
  * A rollback skips such revisions. An update opens the record, and a task that serves ends it.
  * Pure.
  */
+
 import { defined } from '../../lib/defined.ts';
 import { effectiveUpdateConfig } from '../../model/defaults.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
 import { networksOf } from '../../model/network.ts';
 import type { Revision, Service, Task } from '../../model/objects.ts';
-import { revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
-import { findSourceRevision, keepAccessRules } from '../../model/rollback.ts';
+import { currentRevision, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
+import { findSourceRevision } from '../../model/rollback.ts';
 import type { Skip, Trial } from '../../model/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -20,6 +21,7 @@ import { isServing } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
 import { isWanted, mayHaveStarted } from '../task.ts';
 import { measureRunMs } from '../worked.ts';
+import { getHold } from './hold.ts';
 
 /** A leader of an earlier release leaves the record of a replaced spec behind. */
 export function getTrial({ trial, specVersion }: Service): Trial | undefined {
@@ -72,25 +74,16 @@ function canWrite({ TaskTemplate }: ServiceSpec): boolean {
   return TaskTemplate.ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Boolean(Source) && !ReadOnly) === true;
 }
 
-export interface WayBack {
-  readonly spec: ServiceSpec;
-  /** Absent: it leads where it was asked to. */
-  readonly skip?: Skip;
-}
+type Tried = Omit<Revision, 'meta'>;
 
-/** Returns where a rollback to `asked` goes. `number`: its revision, if that is known. */
-export function findWayBack(
-  view: ClusterView,
-  service: Service,
-  asked: { readonly spec: ServiceSpec; readonly number?: number },
-  now: number,
-): WayBack {
-  const revisions = revisionsOf(view, service.id);
-  const skip = findSkip(view, service, asked.number ?? findSourceRevision(revisions, service.spec, asked.spec), now);
-  const target = revisions.find(({ number }) => number === skip?.to);
-  if (target === undefined) return { spec: asked.spec };
-  const earlier = { ...withPresentNetworks(view, service.id, target.spec), Mode: asked.spec.Mode };
-  return { spec: keepAccessRules(earlier, [service.spec, asked.spec]), ...defined({ skip }) };
+/** Returns the present spec as a revision, with what a later rollback has to know of it. */
+export function judgeCurrentRevision(view: ClusterView, service: Service, now: number): Tried {
+  const { id, spec, previousSpec, specVersion } = service;
+  const hold = getHold(view, service);
+  // Held code has not served, so a rollback skips it.
+  const trial = judgeTrial(getTrial(service) ?? (hold && { specVersion }), spec, view.tasksOfService(id), now);
+  const follows = trial && (hold?.runs ?? findSourceRevision(revisionsOf(view, id), spec, previousSpec));
+  return { ...currentRevision(service), ...defined({ trial, follows }) };
 }
 
 /** Finds the revisions that a rollback to revision `number` skips, and the one that it reaches. */
@@ -100,9 +93,12 @@ export function findSkip(
   number: number | undefined,
   now: number,
 ): Skip | undefined {
-  const revisions = new Map(revisionsOf(view, service.id).map((one) => [one.number, one]));
-  const failed: Revision[] = [];
-  let writer: Revision | undefined;
+  const revisions = new Map<number, Tried>(revisionsOf(view, service.id).map((one) => [one.number, one]));
+  // A deploy that only tries the same spec again makes no revision, so its way back begins here.
+  if (number === (service.revision ?? 1) && (service.updateStatus?.state === 'paused' || getHold(view, service)))
+    revisions.set(number, judgeCurrentRevision(view, service, now));
+  const failed: Tried[] = [];
+  let writer: Tried | undefined;
   let target = revisions.get(number ?? 0);
   for (; target !== undefined; target = revisions.get(target.follows ?? target.number - 1)) {
     const trial = judgeTrial(target.trial, target.spec, view.tasksOfService(service.id), now);
@@ -126,7 +122,7 @@ function runsInEachSlot(view: ClusterView, { id }: Service, spec: ServiceSpec): 
   return slots.length > 0 && slots.every(({ tasks }) => tasks.some(runs));
 }
 
-function hasItsObjects(view: ClusterView, { serviceId, spec }: Revision): boolean {
+function hasItsObjects(view: ClusterView, { serviceId, spec }: Tried): boolean {
   const { TaskTemplate } = withPresentNetworks(view, serviceId, spec);
   const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec;
   return [

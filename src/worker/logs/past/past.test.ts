@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { silentLog } from '../../../lib/log.ts';
 import { realClock } from '../../../lib/real.ts';
+import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import { pastFilesMax } from '../../../model/log-read.ts';
 import { TaskLog } from '../task-log.ts';
 import { chooseRemovals, requestGroups } from './budget.ts';
@@ -46,11 +47,11 @@ describe('the budget', () => {
   });
 });
 
-async function createNode() {
+async function createNode(timers = new VirtualClock()) {
   const root = mkdtempSync(join(tmpdir(), 'tsc-past-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const directory = join(root, 'past');
-  const clock = { ...realClock, now: () => Date.now() + node.aheadMs, timer: () => () => {} };
+  const clock = { ...realClock, now: () => Date.now() + node.aheadMs, timer: timers.timer.bind(timers) };
   const node = {
     directory,
     aheadMs: -dayMs,
@@ -105,6 +106,19 @@ test('the files of a dropped task are read in order after a restart, until seven
   await node.folder.sweep();
   await node.restart();
   expect(await node.read('web')).toEqual({ text: '', isWhole: false });
+});
+
+test('a node on which nothing happens keeps deleting what has expired', async () => {
+  const timers = new VirtualClock();
+  const node = await createNode(timers);
+  for (const id of ['t1', 't2']) {
+    node.aheadMs = 0;
+    await node.drop(id, 'web', 'a visitor\n');
+    expect(await node.read('web')).toMatchObject({ text: 'a visitor\n' });
+    node.aheadMs = 7.1 * dayMs;
+    await timers.advance(60_000);
+    await expect.poll(() => readdirSync(node.directory).filter((name) => name.includes(id))).toEqual([]);
+  }
 });
 
 test('a task that is still here is read unless it is listed, and its rotation counts as a loss', async () => {
