@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { ApiSwarm } from '../../client/index.ts';
 import { issuerOfRoot } from '../../pki/facts.ts';
 import { createAuthority } from '../../pki/root.ts';
@@ -223,6 +223,24 @@ describe('init, join, leave', () => {
       dataPathAddr: 'eth1',
     });
     expect((await api.post('/swarm/leave')).body).toEqual({ message: 'This node is not part of a swarm' });
+  });
+
+  test.each([
+    { ends: true, status: 200, leaves: [false] },
+    { ends: false, status: 503, leaves: [] },
+  ])('leaving waits for a demotion that is under way: %j', async ({ ends, status, leaves }) => {
+    const api = await TestApi.make();
+    const { node } = api;
+    await node.store.transact((tx) => {
+      const self = tx.get('node', node.info().nodeId);
+      tx.update('node', { ...self, spec: { ...self.spec, Role: 'worker' } });
+    });
+    const timer = vi.spyOn(node.clock, 'timer');
+    const answer = api.post('/swarm/leave');
+    await vi.waitUntil(() => timer.mock.calls.length > 0);
+    node.isManager = !ends;
+    await node.clock.advance(31_000);
+    expect([(await answer).status, node.leaves]).toEqual([status, leaves]);
   });
 
   test('a manager leaves only with force', async () => {

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { pollUntil } from '../../lib/poll.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
 import { assertWritable } from '../../model/kinds.ts';
@@ -18,6 +19,8 @@ import { clusterSpec, type SwarmInitBody, swarmInitBody, swarmJoinBody, swarmUnl
 import { convertSwarm } from './convert.ts';
 import { dataPathMode } from './data-path.ts';
 import { refuseMember } from './member.ts';
+
+const demotionPoll = { limitMs: 30_000, everyMs: 100 };
 
 export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, node } = context;
@@ -58,7 +61,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.post('/swarm/leave', async (request, reply) => {
     const force = flag(request, 'force');
-    checkLeave(context, force);
+    await checkLeave(context, force);
     const backup = await node.leave(force);
     if (backup === undefined) return respond.empty(reply);
     return respond.json(reply, { Backup: { File: backup.file, Token: backup.token } });
@@ -156,8 +159,19 @@ function checkAvailability(availability: string): string {
   return availability || 'active';
 }
 
+/** `node demote` returns before the node has handed over the lead and stopped its manager. */
+async function awaitDemotion({ node, clock }: ApiContext): Promise<void> {
+  const isUnderWay = () => node.manager()?.view.get('node', node.info().nodeId)?.spec.Role === 'worker';
+  if (await pollUntil(clock, demotionPoll, () => !isUnderWay())) return;
+  throw new ClusterError(
+    'unavailable',
+    'This node is still a manager, because its demotion waits for the other managers. Check with `tscluster node ls` that they are reachable, and try again.',
+  );
+}
+
 /** A manager that leaves can break the quorum, so Docker requires `--force`. */
-function checkLeave(context: ApiContext, force: boolean): void {
+async function checkLeave(context: ApiContext, force: boolean): Promise<void> {
+  if (!force) await awaitDemotion(context);
   const info = context.node.info();
   if (info.state === 'inactive') throw new ClusterError('unavailable', 'This node is not part of a swarm');
   const backend = context.node.manager();
