@@ -87,6 +87,7 @@ export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Statu
   if (hasEnded(task)) return { level: hasFailed(task) ? 'critical' : 'idle', text };
   if (nodes.get(task.nodeId)?.state === 'down')
     return isReplaced(tasks, task) ? { level: 'idle', text: 'Replaced' } : { level: 'warning', text: 'Unknown' };
+  if (task.isUnhealthy) return { level: 'warning', text: 'Unhealthy' };
   if (isStopping(task)) return { level: 'busy', text: 'Stopping' };
   if (task.state === 'running') return { level: 'ok', text };
   if (task.desired === 'ready' && followsFailure(tasks, task)) return { level: 'warning', text: 'Restarting' };

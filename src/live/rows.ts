@@ -31,7 +31,8 @@ export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNod
 /** `service` must come from a list with `status`. */
 export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
-  const { RunningTasks: running = 0, DesiredTasks: desired = 0, CompletedTasks = 0 } = ServiceStatus ?? {};
+  const { RunningTasks = 0, StoppingTasks = 0, DesiredTasks: desired = 0, CompletedTasks = 0 } = ServiceStatus ?? {};
+  const running = RunningTasks - StoppingTasks;
   // Outside jobs, the API's count includes the history of each slot.
   const completed = isOneShot(Spec) ? completedSlots(tasks, service.ID) : CompletedTasks;
   const { done, total } = serviceProgress(Spec, { running, desired, completed });
@@ -75,7 +76,7 @@ export function taskRow(task: ApiTask): TaskRow {
     error: task.Status.Err ?? '',
     createdAt: Date.parse(task.CreatedAt),
     since: Date.parse(task.Status.Timestamp),
-    ...defined({ cpuLimit: cpuLimitOf(task.Spec) || undefined }),
+    ...defined({ isUnhealthy: task.Status.Unhealthy, cpuLimit: cpuLimitOf(task.Spec) || undefined }),
     ...defined({ slot: task.Slot, reserved: reserved.cores + reserved.memoryBytes > 0 ? reserved : undefined }),
   };
 }

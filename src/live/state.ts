@@ -71,6 +71,8 @@ export interface TaskRow {
   readonly image: string;
   readonly state: string;
   readonly desired: string;
+  /** It has failed its health check, and has yet to end. */
+  readonly isUnhealthy?: true;
   /** Why it failed, or what it waits for. */
   readonly error: string;
   readonly createdAt: number;

@@ -189,6 +189,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   const host = hostnameOf(node);
   if (node.status.state === 'down') return lost(task, node, view, now);
   if (task.status.halted === true) return { text: `node ${host} to start it again: ${err}` };
+  if (task.status.unhealthy === true) return { text: 'its container to stop, because it is unhealthy' };
   if (node.status.state !== 'ready' && state < TaskState.running)
     return { text: `node ${host}, which is ${node.status.state}` };
   if (state < TaskState.ready) return { text: preparing(task, host) };

@@ -14,8 +14,9 @@ import { describeClosedPort } from '../tasks/closed-port.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { hasRun, isMigration } from '../tasks/releases/migration.ts';
 import { crashLoopRestarts } from '../tasks/restarts.ts';
+import { isHealthyOn } from '../tasks/serving.ts';
 import { currentTask } from '../tasks/slot.ts';
-import { endedByItself, isRunningOn, isWanted } from '../tasks/task.ts';
+import { endedByItself, isWanted } from '../tasks/task.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
 /** A pull, a start or a move may take this long. A message then still comes within five minutes. */
@@ -52,7 +53,7 @@ function whyDown({ view, now, service, slots }: ServiceFacts): Cause | undefined
   if (slots.length > 0 && others.length === 0)
     return { text: 'its command ends with 0, but a server has to keep running in the foreground', verb: 'logs' };
   const tasks = others.flatMap((slot) => slot.tasks);
-  const running = tasks.filter((task) => isRunningOn(task, view.get('node', task.nodeId)));
+  const running = tasks.filter((task) => isHealthyOn(task, view.get('node', task.nodeId)));
   if (running.length > 0) return findClosedRoute(service, running, now);
   if (now - downSince(service, tasks) <= patienceMs) return undefined;
   return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain' };

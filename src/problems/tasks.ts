@@ -97,6 +97,8 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   const verb = ended?.status.state === TaskState.rejected ? 'explain' : 'logs';
   // It may be running at this moment, and look well in every count.
   if (keepsCrashing(task, now)) return { code: 'crash-loop', text: `keeps failing${causeOf(ended, view)}`, verb };
+  if (task.status.unhealthy === true && isOnNode(task))
+    return { code: 'restarting', text: 'has failed its health check, and is being stopped', verb: 'logs' };
   if (task.status.state === TaskState.running) return undefined;
   // The next attempt has yet to show whether that was the last failure.
   if (task === ended || (task.failures ?? 0) > 0)

@@ -5,7 +5,8 @@ import type { Service, Task } from '../model/objects.ts';
 import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import { isLost, isRunningOn, isWanted } from './task.ts';
+import { isHealthy, isHealthyOn } from './serving.ts';
+import { hasContainer, isLost, isWanted, mayRunOn } from './task.ts';
 
 export interface TaskCounts {
   readonly running: number;
@@ -25,7 +26,7 @@ export function countTasks(view: ClusterView, service: Service): TaskCounts {
       completed += 1;
       continue;
     }
-    if (isRunningOn(task, view.get('node', task.nodeId))) running += 1;
+    if (isHealthyOn(task, view.get('node', task.nodeId))) running += 1;
     if (fillsSlot(view, task)) filled += 1;
   }
   return {
@@ -33,6 +34,20 @@ export function countTasks(view: ClusterView, service: Service): TaskCounts {
     desired: isStopped(service) || isBetweenRuns(service) ? 0 : desiredTasks(service, filled),
     completed,
   };
+}
+
+/**
+ * Counts the tasks that still run although they have to stop. Where none is desired, those that are
+ * not healthy count too, because scripts take `0/0` to mean that nothing writes any more.
+ */
+export function countStopping(view: ClusterView, service: Service, { desired }: TaskCounts): number {
+  let stopping = 0;
+  for (const task of view.tasksOfService(service.id)) {
+    const node = view.get('node', task.nodeId);
+    if (!mayRunOn(task, node) || isHealthyOn(task, node)) continue;
+    if (desired === 0 ? hasContainer(task) : isHealthy(task)) stopping += 1;
+  }
+  return stopping;
 }
 
 /** For a global service this is the number of filled slots, since only eligible nodes have one. */

@@ -13,6 +13,11 @@ export function isHealthy({ status: { state, halted, unhealthy } }: Pick<Task, '
   return state === TaskState.running && halted !== true && unhealthy !== true;
 }
 
+/** It is healthy and wanted, and its node is not lost. */
+export function isHealthyOn(task: Task, node: Node | undefined): boolean {
+  return isHealthy(task) && isLiveOn(task, node);
+}
+
 export function isServing(task: Task, ports: readonly number[] = listSlotPorts(task)): boolean {
   return isHealthy(task) && listRefusedPorts(task, ports).length === 0;
 }

@@ -115,6 +115,8 @@ export class Stops {
     // Only a node that has missed the shutdown still routes to it. A wait for that node would let
     // the returning host start a task that has been replaced.
     if (status.halted === true) return;
+    // Its own node has sent the stop signal already.
+    if (status.unhealthy === true) return;
     const world = this.#world;
     // Only the managers before a restore knew that it runs.
     if (status.state < TaskState.running && Number.isFinite(world.msSinceRecovery)) return;

@@ -134,6 +134,7 @@ function startedAt({ runningSince, status }: Task): number {
 
 /** Undefined: it has no health check. Only the node's `log` shows that of the image. */
 export function healthOf({ spec, status }: Task, log?: HealthLog): 'starting' | 'healthy' | 'unhealthy' | undefined {
+  if (status.unhealthy === true) return 'unhealthy';
   const [test = 'NONE'] = spec.ContainerSpec.Healthcheck?.Test ?? [];
   if (test === 'NONE' && log === undefined) return undefined;
   if (isTerminal(status.state)) return 'unhealthy';

@@ -7,8 +7,9 @@ import type { Service, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId, taskIdRange } from '../../tasks/container-id.ts';
 import { hostnameOf, taskName } from '../../tasks/name.ts';
+import { isHealthyOn } from '../../tasks/serving.ts';
 import { slotOf } from '../../tasks/slot.ts';
-import { hasContainer, isRunningOn } from '../../tasks/task.ts';
+import { hasContainer } from '../../tasks/task.ts';
 
 /**
  * Takes the id of the container or of its task, `web.2.TASKID`, `web.2`, `web.HOSTNAME`, `web` for
@@ -51,7 +52,7 @@ function taskByName(view: ClusterView, name: string): Task | undefined {
     return hasContainer(task) && (slot === undefined || names.includes(slot));
   };
   const tasks = [...view.tasksOfService(service.id)].filter(isMeant);
-  return tasks.findLast((task) => isRunningOn(task, nodeOf(task))) ?? tasks.at(-1);
+  return tasks.findLast((task) => isHealthyOn(task, nodeOf(task))) ?? tasks.at(-1);
 }
 
 function taskByPrefix(view: ClusterView, prefix: string): Task | undefined {

@@ -48,6 +48,21 @@ async function webApi() {
   return { api, serviceId, listed };
 }
 
+test('an unhealthy task is shown as such, and a service counts it only while it wants none', async () => {
+  const { api, serviceId, listed } = await webApi();
+  const change = (table: string, id: string, make: (old: unknown) => object) =>
+    api.node.store.transact((tx) => tx.update(table, { ...tx.get(table, id), ...make(tx.get(table, id)) }));
+  const readStatus = async () => (await api.get('/services?status=1')).body[0].ServiceStatus;
+  await change('task', first, (task) => ({ status: { ...task.status, unhealthy: true } }));
+  expect(await listed(`filters=${filters({ health: ['unhealthy'] })}`)).toEqual([`1.${first}`]);
+  expect((await api.get(`/tasks/${first}`)).body.Status).toMatchObject({ State: 'running', Unhealthy: true });
+  expect(await readStatus()).toMatchObject({ RunningTasks: 1, Problems: [{ code: 'restarting' }] });
+  for (const id of [first, second]) await change('task', id, () => ({ desired: TaskState.remove }));
+  expect(await readStatus()).toMatchObject({ RunningTasks: 1, StoppingTasks: 1, DesiredTasks: 2 });
+  await change('service', serviceId, ({ spec }) => ({ spec: { ...spec, Mode: { Replicated: { Replicas: 0 } } } }));
+  expect(await readStatus()).toMatchObject({ RunningTasks: 2, StoppingTasks: 2, DesiredTasks: 0 });
+});
+
 describe('container ids', () => {
   test('follow from task ids, and lead back to them', async () => {
     expect(containerId('0'.repeat(25))).toBe('0'.repeat(64));

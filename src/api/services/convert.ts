@@ -16,7 +16,7 @@ import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model
 import { findTakenBack } from '../../model/taken-back.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { countTasks } from '../../tasks/count.ts';
+import { countStopping, countTasks } from '../../tasks/count.ts';
 import { serviceOutcome } from '../../tasks/outcome.ts';
 import { isSetAside } from '../../tasks/releases/migration.ts';
 import { findReleaseWait } from '../../tasks/releases/order.ts';
@@ -149,14 +149,16 @@ export function serviceStatus(
   problems: readonly Problem[],
   now: number,
 ): ApiService['ServiceStatus'] {
-  const { running, desired, completed } = countTasks(view, service);
+  const counts = countTasks(view, service);
+  const stopping = countStopping(view, service, counts);
   const wait = findReleaseWait(view, service, now);
   const texts = (...codes: string[]) => problems.flatMap(({ code, text }) => (codes.includes(code) ? text : []));
   const [DataWaits, DataCopies] = [texts('volume-unavailable', 'volume-moving', 'volume-held'), texts('second-copy')];
   return {
-    RunningTasks: running,
-    DesiredTasks: desired,
-    CompletedTasks: completed,
+    RunningTasks: counts.running + stopping,
+    DesiredTasks: counts.desired,
+    CompletedTasks: counts.completed,
+    ...(stopping > 0 && { StoppingTasks: stopping }),
     Outcome: serviceOutcome(view, service),
     ...(wait && {
       Held: { Message: wait.text, HasFailed: wait.hasFailed, ...defined({ Dependency: wait.dependency }) },

@@ -387,7 +387,7 @@ describe('GET /services', () => {
     expect([answer.status, answer.body]).toEqual([400, { message }]);
   });
 
-  test('status=true counts tasks that run and are meant to, on nodes that are not down', async () => {
+  test('status=true counts tasks that run, also while they stop, on nodes that are not down', async () => {
     const api = await TestApi.make();
     const id = await api.service(web({ Mode: { Replicated: { Replicas: 3 } } }));
     await api.node.addNode('n2', { status: { state: 'down', message: '', addr: '', since: 0 } });
@@ -395,7 +395,12 @@ describe('GET /services', () => {
     await api.node.addTask('t2', id, { slot: 2, nodeId: 'n2' });
     await api.node.addTask('t3', id, { slot: 3, desired: TaskState.shutdown });
     const { body } = await api.get('/services?status=true');
-    expect(body[0]?.['ServiceStatus']).toMatchObject({ RunningTasks: 1, DesiredTasks: 3, CompletedTasks: 0 });
+    expect(body[0]?.['ServiceStatus']).toMatchObject({
+      RunningTasks: 2,
+      StoppingTasks: 1,
+      DesiredTasks: 3,
+      CompletedTasks: 0,
+    });
     expect((await api.get('/services')).body[0]).not.toHaveProperty('ServiceStatus');
   });
 
@@ -451,7 +456,7 @@ describe('ServiceStatus and JobStatus by mode', () => {
       replaces: 't1',
       status: { state: TaskState.starting, timestamp: 0, message: '', err: '' },
     });
-    expect(await status(api)).toMatchObject({ RunningTasks: 1, DesiredTasks: 1, CompletedTasks: 0 });
+    expect(await status(api)).toMatchObject({ RunningTasks: 2, StoppingTasks: 1, DesiredTasks: 1, CompletedTasks: 0 });
     expect((await api.get('/services/web')).body).not.toHaveProperty('JobStatus');
     expect((await api.get('/tasks/t1')).body).not.toHaveProperty('Slot');
   });

@@ -18,7 +18,7 @@ import { serviceProblems } from '../../problems/services.ts';
 import { findClosedCause } from '../../tasks/closed-port.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { isRunningOn } from '../../tasks/task.ts';
+import { isHealthyOn } from '../../tasks/serving.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag } from '../query.ts';
@@ -101,7 +101,7 @@ function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRo
   return routed.flatMap((service) => {
     const { running, desired } = countTasks(view, service);
     const tasks = [...view.tasksOfService(service.id)].filter((task) =>
-      isRunningOn(task, view.get('node', task.nodeId)),
+      isHealthyOn(task, view.get('node', task.nodeId)),
     );
     return routesOf(service.spec).map((route) => {
       const issued = servedCertificate(view, route);

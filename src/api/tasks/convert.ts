@@ -78,12 +78,17 @@ function convertStatus(task: Task, unknown: string) {
   const { id, shownContainerId = containerId(id), status, dataWarning = '' } = task;
   const container = status.container;
   const ports = status.ports ?? [];
-  const err = [unknown, status.err, dataWarning, ...listHiddenVolumes(task)].filter((text) => text !== '').join('; ');
+  const isUnhealthy = status.unhealthy === true && isOnNode(task);
+  const verdict = isUnhealthy ? 'unhealthy, and being stopped' : '';
+  const err = [unknown, verdict, status.err, dataWarning, ...listHiddenVolumes(task)]
+    .filter((text) => text !== '')
+    .join('; ');
   return {
     Timestamp: time(status.timestamp),
     State: stateName(status.state),
     Message: status.message,
     ...(err === '' ? {} : { Err: err }),
+    ...(isUnhealthy && { Unhealthy: true as const }),
     ...nonEmpty({ WaitsFor: waitOf(task)?.code, ClosedPorts: listOwedPorts(task) }),
     ...nonEmpty({ ClosedCauses: listOwedPorts(task).map((port) => describeClosedPort(port, task)) }),
     ...(container === undefined

@@ -12,7 +12,8 @@ import { isUnderWay, movesMax, moveText, type Rebalancing, runAfter } from '../.
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { planRebalance, whyStays } from '../../scheduler/index.ts';
 import { describeClosedPort } from '../../tasks/closed-port.ts';
-import { isRunningOn, isWanted, mayRunOn } from '../../tasks/task.ts';
+import { isHealthyOn } from '../../tasks/serving.ts';
+import { isWanted, mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { askToLeave } from '../store/leave.ts';
 import type { Transaction } from '../store/port.ts';
@@ -52,7 +53,7 @@ function decideNext(view: ClusterView): Next | undefined {
   // The trial goes on, or the old task is stopping.
   if (fresh !== undefined && isWanted(fresh) && isOldThere) return undefined;
   if (fresh !== undefined && fresh.nodeId !== move.NodeID) return fail('that node takes it no longer');
-  if (fresh === undefined || !isRunningOn(fresh, view.get('node', fresh.nodeId))) return fail(describeFailure(fresh));
+  if (fresh === undefined || !isHealthyOn(fresh, view.get('node', fresh.nodeId))) return fail(describeFailure(fresh));
   return { kind: 'record', run: { ...run, Done: run.Done + 1 } };
 }
 

@@ -43,6 +43,8 @@ export interface ApiService extends ApiObject {
     readonly RunningTasks: number;
     readonly DesiredTasks: number;
     readonly CompletedTasks: number;
+    /** A tscluster extension: how many of `RunningTasks` have to stop. Absent: none. */
+    readonly StoppingTasks?: number;
     /** A tscluster extension. Absent: the manager is of an earlier release. */
     readonly Outcome?: ServiceOutcome;
     /** A tscluster extension: its part of the list of problems. Absent: it has none. */
@@ -118,6 +120,8 @@ export interface ApiTask extends ApiObject {
     readonly Err?: string;
     /** A tscluster extension: what keeps it from getting a node. */
     readonly WaitsFor?: WaitReason['code'];
+    /** A tscluster extension: it has failed its health check, and its node is stopping it. */
+    readonly Unhealthy?: true;
     /** A tscluster extension: it runs, but its update waits for these routed ports. */
     readonly ClosedPorts?: readonly number[];
     /** Beside `ClosedPorts`: for each, where the task listens instead, in words. */

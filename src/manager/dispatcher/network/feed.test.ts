@@ -88,7 +88,13 @@ function change(tx: Transaction, random: Random): void {
           serviceId,
           serviceName: serviceId,
           desired: pick(random, [TaskState.running, TaskState.running, TaskState.shutdown]),
-          status: { state: pick(random, states), timestamp: 0, message: '', err: '' },
+          status: {
+            state: pick(random, states),
+            timestamp: 0,
+            message: '',
+            err: '',
+            ...(fraction(random) < 0.2 && { unhealthy: true }),
+          },
           ...(fraction(random) < 0.3
             ? {}
             : {

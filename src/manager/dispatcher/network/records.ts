@@ -16,7 +16,6 @@ import {
 import type { Cluster, Network, Node, Service, Task } from '../../../model/objects.ts';
 import { listRoutedPorts } from '../../../model/routing.ts';
 import type { PortConfig } from '../../../model/spec.ts';
-import { TaskState } from '../../../model/task-state.ts';
 import { contains, parseAddress, parseBlock } from '../../../model/values/ip.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
@@ -24,8 +23,8 @@ import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
 
 import { identifyRelease } from '../../../tasks/release.ts';
-import { listRefusedPorts } from '../../../tasks/serving.ts';
-import { isLiveOn, isRunningOn, isWanted } from '../../../tasks/task.ts';
+import { isHealthy, isHealthyOn, listRefusedPorts } from '../../../tasks/serving.ts';
+import { isLiveOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
   const { network, status, manager } = node;
@@ -119,7 +118,7 @@ function ingressPort(port: PortConfig): readonly IngressPort[] {
  */
 export function isListed(task: Task, node: Node | undefined): boolean {
   if (node?.description?.halting === true) return false;
-  return isRunningOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
+  return isHealthyOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
 }
 
 /**
@@ -128,7 +127,7 @@ export function isListed(task: Task, node: Node | undefined): boolean {
  */
 export function isLastResort(task: Task, node: Node | undefined): boolean {
   if (node?.status.state !== 'down' || node.description?.halting === true) return false;
-  return isWanted(task) && task.status.state === TaskState.running && task.status.halted !== true;
+  return isWanted(task) && isHealthy(task);
 }
 
 /** Builds the network record of a task that is on a node. */
@@ -152,7 +151,7 @@ export function taskRecord(task: Task, node: Node | undefined, active: boolean):
 
 /** Not by its state: a task that starts again after a shutdown of its host is still `running`. */
 function isExpected(task: Task, node: Node | undefined): boolean {
-  return isLiveOn(task, node) && node?.description?.halting !== true;
+  return isLiveOn(task, node) && node?.description?.halting !== true && task.status.unhealthy !== true;
 }
 
 /**

@@ -108,6 +108,7 @@ export function sitesFor(view: ClusterView, nodeId: string): ProxyRecords | unde
   const routing = routingOf(view);
   const tasks = [...view.tasksOfNode(nodeId)]
     .filter((task) => routing.routes.has(task.serviceId) && isWanted(task) && task.status.state === TaskState.running)
+    .filter(({ status }) => status.unhealthy !== true)
     .map((task) => taskRecord(task, node, true));
   return routing.routes.size === 0 ? undefined : { sites: sitesOf(routing), trust: trustOf(routing), tasks };
 }

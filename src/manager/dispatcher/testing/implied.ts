@@ -118,7 +118,7 @@ export function difference(implied: ImpliedState, { self, ...records }: NetworkS
 
 function willRun({ desired, status }: Task, node: Node | undefined): boolean {
   if (node === undefined || node.status.state === 'down' || node.description?.halting === true) return false;
-  return desired <= complete && !(status.halted === true && node.status.state === 'disconnected');
+  return desired <= complete && !status.unhealthy && !(status.halted === true && node.status.state === 'disconnected');
 }
 
 function nodeRecord({ id, network, status, manager }: Node): readonly Item[] {
@@ -135,7 +135,7 @@ function peer(node: Node): readonly Item[] {
 
 function runs({ status, desired }: Task, node: Node | undefined): boolean {
   if (status.halted === true || node?.description?.halting === true) return false;
-  return status.state === running && desired <= complete;
+  return status.state === running && desired <= complete && !status.unhealthy;
 }
 
 function networksOfTask(task: Task): readonly string[] {
