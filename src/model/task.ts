@@ -1,6 +1,6 @@
 /** A task: one run of one container in a slot. */
 import type { NetworkAddresses, UpdateOrder } from './service.ts';
-import type { EndpointSpec, GenericResource, Labels, PortConfig, TaskSpec } from './spec.ts';
+import type { EndpointSpec, GenericResource, Labels, PortConfig, Resources, TaskSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 import type { AnonymousVolume } from './volume.ts';
@@ -75,6 +75,15 @@ export interface Task extends StoreObject {
    * How many consecutive tasks of this slot failed soon after their start, just before this one.
    */
   readonly failures?: number;
+  /**
+   * It failed while a dependency did not serve, which uses up no attempt. `unwanted-dependency`:
+   * that service was scaled to 0, so the attempt counts.
+   */
+  readonly failedWithout?: 'dependency' | 'unwanted-dependency';
+  /** The last of its `failures` was such a one, so its back-off ends with the dependency's return. */
+  readonly followsOutage?: true;
+  /** What its slot keeps for it. It means nothing once the task has a node. */
+  readonly keptRoom?: KeptRoom;
   /** When it was first seen running, by the leader's clock, ms since the epoch. */
   readonly runningSince?: number;
   /** Its `meta.updatedAt` before a write that is no step of a start, such as a failing check. */
@@ -117,6 +126,14 @@ export interface Task extends StoreObject {
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
   /** Only failed tasks have it, and older ones lose it (`manager/orchestrator/outputs.ts`). */
   readonly output?: TaskOutput;
+}
+
+/** The resources and host ports that an earlier task of the slot had on its node. */
+export interface KeptRoom {
+  readonly nodeId: string;
+  readonly taskId: string;
+  readonly reservations?: Resources;
+  readonly endpoint: EndpointSpec;
 }
 
 /** A request that only the orchestrator acts on, by the rules of `tasks/leave.ts`. */

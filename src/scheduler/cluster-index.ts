@@ -84,6 +84,8 @@ export class ClusterIndex {
   /** Counts a failure against the task's node. Preassigned tasks are exempt: they cannot move. */
   noteFailure(task: Task, at: number): void {
     if (!endedByItself(task) || task.status.state === TaskState.complete || task.pinned === true) return;
+    // It would have failed on any node.
+    if (task.failedWithout !== undefined) return;
     this.#infos.get(task.nodeId)?.noteFailure(groupKey(task), at);
   }
 

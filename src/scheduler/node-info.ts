@@ -56,6 +56,8 @@ interface Reservation {
   readonly generic: ReadonlyMap<string, number>;
   readonly assigned: readonly GenericResource[];
   readonly ports: readonly string[];
+  /** The task that stops before this one starts. */
+  readonly startsAfter: string | undefined;
 }
 
 export class NodeInfo {
@@ -73,6 +75,8 @@ export class NodeInfo {
   #namedGeneric: Map<string, number> | undefined;
   /** The number of wanted but superseded tasks, by service. */
   #supersededCounts: Map<string, number> | undefined;
+  /** The reservations that have `startsAfter`. */
+  #waiting: Set<Reservation> | undefined;
   #failures: BoundedCache<string, readonly number[]> | undefined;
   #idHash: number | undefined;
   #node: Node;
@@ -165,6 +169,16 @@ export class NodeInfo {
     this.#reserve(task.id, reservationOf(task, { superseded: false, assigned }));
   }
 
+  /** Sets room aside for an imagined task. It counts neither for spreading nor as a neighbour. */
+  book(task: Task): void {
+    const reservation = reservationOf(task, { superseded: true, assigned: noneAssigned });
+    this.#reserve(task.id, { ...reservation, serviceName: '' });
+  }
+
+  has(taskId: string): boolean {
+    return this.#reservations.has(taskId);
+  }
+
   /** The hash of the node's id. Ties break by a hash, never at random. */
   get idHash(): number {
     this.#idHash ??= hashOf(this.node.id);
@@ -221,6 +235,7 @@ export class NodeInfo {
     this.drop(taskId);
     this.#reservations.set(taskId, reservation);
     this.#addToTotals(reservation, 1);
+    this.#discountShared(taskId, reservation, 1);
   }
 
   /** Frees what the task has reserved. */
@@ -229,6 +244,7 @@ export class NodeInfo {
     if (reservation === undefined) return;
     this.#reservations.delete(taskId);
     this.#addToTotals(reservation, -1);
+    this.#discountShared(taskId, reservation, -1);
     assert(
       this.taskCount <= this.#reservations.size,
       `node ${this.node.id} counts ${this.taskCount} of ${this.#reservations.size} tasks`,
@@ -251,6 +267,33 @@ export class NodeInfo {
     if (!reservation.isActive) return;
     this.taskCount += sign;
     this.#counts.add(reservation.serviceId, this, sign);
+  }
+
+  /**
+   * Counts only once what a task takes over from one that stops first. Otherwise a slow stop would
+   * fill the room of a neighbour that restarts meanwhile.
+   */
+  #discountShared(taskId: string, reservation: Reservation, sign: 1 | -1): void {
+    const { startsAfter, nanoCpus, memoryBytes, generic } = reservation;
+    if (nanoCpus === 0 && memoryBytes === 0 && generic.size === 0) return;
+    for (const next of this.#waiting ?? []) if (next.startsAfter === taskId) this.#addShared(reservation, next, -sign);
+    if (startsAfter === undefined) return;
+    if (sign === 1) (this.#waiting ??= new Set()).add(reservation);
+    else this.#waiting?.delete(reservation);
+    const old = this.#reservations.get(startsAfter);
+    if (old !== undefined) this.#addShared(old, reservation, -sign);
+  }
+
+  #addShared(old: Reservation, next: Reservation, sign: number): void {
+    this.nanoCpus += sign * Math.min(old.nanoCpus, next.nanoCpus);
+    this.memoryBytes += sign * Math.min(old.memoryBytes, next.memoryBytes);
+    const oldNames = old.assigned.map(nameKey);
+    for (const [kind, count] of next.generic) {
+      const own = next.assigned.filter(
+        (one) => one.NamedResourceSpec?.Kind === kind && !oldNames.includes(nameKey(one)),
+      );
+      addToCount((this.#generic ??= new Map()), kind, sign * Math.min(count - own.length, old.generic.get(kind) ?? 0));
+    }
   }
 
   /** Records that a task has failed here. `key` is its `groupKey`. */
@@ -330,6 +373,7 @@ function isUpToDate(reservation: Reservation, task: Task, superseded: boolean): 
     reservation.endpoint === task.endpoint &&
     reservation.isWanted === isWanted(task) &&
     reservation.isActive === (reservation.isWanted && !superseded) &&
+    reservation.startsAfter === getAwaitedTaskId(task) &&
     reservation.assigned.length === 0 &&
     task.genericResources === undefined
   );
@@ -355,7 +399,12 @@ function reservationOf(task: Task, { superseded, assigned }: ReservationOptions)
     generic: genericCounts(reserved),
     assigned,
     ports: hostPortNames(task),
+    startsAfter: getAwaitedTaskId(task),
   };
+}
+
+function getAwaitedTaskId({ id, handover, replaces }: Task): string | undefined {
+  return handover === 'start-first' || replaces === id ? undefined : replaces;
 }
 
 function addToCount<K>(counts: Map<K, number>, key: K, by: number): void {

@@ -293,6 +293,8 @@ function ranksBefore(one: Candidate, other: Candidate): boolean {
 interface Branch {
   /** How many tasks of the service its nodes have. */
   readonly count: number;
+  /** The node that would get its next task. Undefined: none is left. */
+  readonly best: Candidate | undefined;
   /** Assigns the task to a node of the branch, and returns that node. Undefined: none fits. */
   place(task: Task, filters: readonly Filter[]): NodeInfo | undefined;
 }
@@ -307,8 +309,7 @@ function buildBranch(candidates: readonly Candidate[], levels: readonly string[]
     if (group === undefined) groups.set(value, [one]);
     else group.push(one);
   }
-  const children = [...groups].map(([value, members]) => ({ value, branch: buildBranch(members, deeper, ranking) }));
-  return new Fork(children);
+  return new Fork(Array.from(groups.values(), (members) => buildBranch(members, deeper, ranking)));
 }
 
 /** A branch of the last level. It gives each task to its best node. */
@@ -330,6 +331,10 @@ class Leaf implements Branch {
     );
   }
 
+  get best(): Candidate | undefined {
+    return this.#heap.top;
+  }
+
   place(task: Task, filters: readonly Filter[]): NodeInfo | undefined {
     for (;;) {
       const best = this.#heap.pop();
@@ -343,30 +348,34 @@ class Leaf implements Branch {
   }
 }
 
-interface Child {
-  readonly value: string;
-  readonly branch: Branch;
+/** The branch with the fewest tasks goes first, and among equals the one with the best node. */
+function goesBefore(one: Branch, other: Branch): boolean {
+  if (one.count !== other.count) return one.count < other.count;
+  return one.best !== undefined && (other.best === undefined || ranksBefore(one.best, other.best));
 }
 
-/**
- * A branch with one child for each value of a label. The child with the fewest tasks goes first.
- */
+/** A branch with one child for each value of a label. */
 class Fork implements Branch {
   count: number;
-  readonly #heap: Heap<Child>;
+  readonly #heap: Heap<Branch>;
 
-  constructor(children: readonly Child[]) {
-    this.count = children.reduce((sum, child) => sum + child.branch.count, 0);
-    this.#heap = new Heap(children, (one, other) =>
-      one.branch.count === other.branch.count ? one.value < other.value : one.branch.count < other.branch.count,
+  constructor(children: readonly Branch[]) {
+    this.count = children.reduce((sum, child) => sum + child.count, 0);
+    this.#heap = new Heap(
+      children.filter(({ best }) => best !== undefined),
+      goesBefore,
     );
+  }
+
+  get best(): Candidate | undefined {
+    return this.#heap.top?.best;
   }
 
   place(task: Task, filters: readonly Filter[]): NodeInfo | undefined {
     for (;;) {
       const child = this.#heap.pop();
       if (child === undefined) return undefined;
-      const info = child.branch.place(task, filters);
+      const info = child.place(task, filters);
       if (info === undefined) continue;
       this.#heap.push(child);
       this.count += 1;

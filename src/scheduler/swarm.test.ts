@@ -421,15 +421,22 @@ describe('accounting', () => {
         const fresh = ClusterIndex.of([node('n1'), node('n2')], tasks.values(), 0);
         for (const id of ['n1', 'n2']) expect(sums(index, id)).toEqual(sums(fresh, id));
         const held = [...tasks.values()].filter((task) => task.nodeId === 'n1' && isOnNode(task));
-        expect(index.get('n1')?.memoryBytes).toBe(
-          held.reduce((sum, task) => sum + (task.spec.Resources?.Reservations?.MemoryBytes ?? 0), 0),
-        );
+        expect(index.get('n1')?.memoryBytes).toBe(sumMemory(held));
         expect(held.every((task) => !isTerminal(task.status.state))).toBe(true);
       }),
       { seed: 20261121, numRuns: 300 },
     );
   });
 });
+
+/** A task that waits for another of these adds only what it needs beyond that one. */
+function sumMemory(tasks: readonly Task[]): number {
+  const sizeOf = (task: Task | undefined) => task?.spec.Resources?.Reservations?.MemoryBytes ?? 0;
+  return tasks.reduce((sum, task) => {
+    const old = tasks.find((one) => one !== task && one.id === task.replaces && task.handover !== 'start-first');
+    return sum + Math.max(0, sizeOf(task) - sizeOf(old));
+  }, 0);
+}
 
 function taskOf(
   id: string,

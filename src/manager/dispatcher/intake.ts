@@ -9,6 +9,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { noteAbsentDependency } from '../../tasks/absent-dependency.ts';
 import { boundCheckOutput, boundedOutput } from '../../tasks/output.ts';
 import { isSameCondition, reported } from '../../tasks/report.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -132,7 +133,7 @@ function missing(view: ClusterView, item: Item, stored: boolean): boolean {
 function apply(tx: Transaction, item: Item): void {
   const task = tx.get('task', item.report.taskId);
   if (task === undefined || !moves(tx, item)) return;
-  const after = reported(task, item.report.status, tx.now);
+  const after = noteAbsentDependency(tx, reported(task, item.report.status, tx.now));
   tx.update('task', after);
   bindClaims(tx, after);
 }

@@ -7,6 +7,7 @@
  */
 
 import type { LeaderLoop } from '../store/port.ts';
+import { createDependantsLoop } from './dependants.ts';
 import { followersLoop } from './followers.ts';
 import { NodesLoop } from './nodes.ts';
 import type { OrchestratorOptions } from './options.ts';
@@ -31,6 +32,7 @@ export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] 
     new ScheduleLoop(options),
     new SweeperLoop(options),
     followersLoop(options),
+    createDependantsLoop(options),
     new RebalanceLoop(options),
   ];
 }

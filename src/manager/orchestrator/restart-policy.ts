@@ -9,6 +9,7 @@ import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { crashLoopRestarts, endOf, restartPolicyOf } from '../../tasks/restarts.ts';
+import { measureRunMs } from '../../tasks/worked.ts';
 
 /** After this many quick failures in a row, each restart doubles the delay. */
 const failuresBeforeBackOff = 3;
@@ -39,13 +40,14 @@ export function restartDelayMs(task: Task, failures: number): number {
 }
 
 /**
- * Counts the consecutive quick failures, including this task's. A clean exit, a healthy run or a
- * new spec version resets the count.
+ * Counts the consecutive quick failures, including this task's. A clean exit, a healthy run, a new
+ * spec version or the return of a dependency resets the count.
  */
 export function failuresAfter(task: Task, specVersion: number): number {
   if (task.status.state === TaskState.complete || task.specVersion !== specVersion) return 0;
+  if (task.followsOutage === true && task.failedWithout === undefined) return 1;
   const before = task.failures ?? 0;
-  const ranMs = task.runningSince === undefined ? 0 : endOf(task) - task.runningSince;
+  const ranMs = measureRunMs(task, endOf(task));
   const healthy = ranMs >= Math.max(healthyRunMs, restartDelayMs(task, before));
   return healthy ? 1 : Math.min(failuresMax, before + 1);
 }
@@ -54,5 +56,7 @@ export function failuresAfter(task: Task, specVersion: number): number {
 export function restartsAfter(task: Task, specVersion: number, now: number): readonly number[] {
   const { maxAttempts } = restartPolicyOf(task);
   const past = task.specVersion === specVersion ? task.restarts : [];
+  // Under a limit, each entry is an attempt.
+  if (maxAttempts > 0 && task.failedWithout === 'dependency') return past;
   return [...past, now].slice(-Math.max(maxAttempts, crashLoopRestarts));
 }

@@ -19,6 +19,7 @@ import { serviceConstraints } from '../../model/values/constraint.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import type { Placement, PlannedHomes } from '../../scheduler/index.ts';
 import {
+  Bookings,
   ClusterIndex,
   confirmGroup,
   dependencyWaitOf,
@@ -26,8 +27,10 @@ import {
   explanation,
   failureWindowMs,
   filtersFor,
+  findBond,
   firstRefusal,
   NodeInfo,
+  needsRoom,
   placeByVolumes,
   scheduleGroup,
   waitForHold,
@@ -71,6 +74,7 @@ interface Refused {
 class PlacementLoop extends CommitLoop {
   readonly #options: PlacementOptions;
   readonly #index = new ClusterIndex();
+  readonly #bookings = new Bookings(this.#index);
   #isBuilt = false;
   readonly #pending = new Pending();
   /** A change since the last run may have made a pending task schedulable. */
@@ -114,10 +118,11 @@ class PlacementLoop extends CommitLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
+      this.#bookings.record(event);
       if (this.#waitsForData && (changesSpec(event) || changesVolumes(event) || endsUse(event))) this.#retryEvery();
       if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
-    return this.#stale;
+    return this.#stale || this.#bookings.isStale;
   }
 
   *#tryAll(): Generator<undefined, void> {
@@ -148,6 +153,8 @@ class PlacementLoop extends CommitLoop {
       this.#pending.delete(before);
     }
     if (before !== undefined && isOnNode(before) && frees(before, after)) this.#noteFreed(before.nodeId);
+    // It may need less than its slot has kept.
+    if (before?.keptRoom !== undefined && after?.keptRoom === undefined) this.#noteFreed(before.keptRoom.nodeId);
     if (this.#hasFollowers && after?.status.state === TaskState.assigned) this.#noteFreed(after.nodeId);
     // From now on the old task does not count for spreading, and its successor may take its place.
     const over = after?.handover === undefined ? undefined : this.#index.infoOfTask(after.replaces ?? '');
@@ -156,6 +163,7 @@ class PlacementLoop extends CommitLoop {
 
   #noteFreed(nodeId: string): void {
     this.#freed.add(nodeId);
+    this.#bookings.markNode(nodeId);
     this.#stale = true;
   }
 
@@ -167,6 +175,7 @@ class PlacementLoop extends CommitLoop {
     const { view } = store;
     const began = { version: view.version, now: clock.now() };
     for (const node of view.list('node')) this.#index.putNode(node);
+    for (const after of view.list('service')) this.#bookings.record({ table: 'service', after });
     for (const { id } of [...view.list('task')]) {
       const task = view.get('task', id);
       if (task !== undefined) this.#adopt(task, began);
@@ -177,6 +186,7 @@ class PlacementLoop extends CommitLoop {
   #adopt(task: Task, began: { readonly version: number; readonly now: number }): void {
     this.#index.changeTask(undefined, task);
     if (isPending(task)) this.#pending.put(task);
+    if (!isOnNode(task)) this.#bookings.markSlot(task);
     const endedAt = task.endedAt ?? task.meta.updatedAt;
     const isRecent = endedAt > began.now - failureWindowMs;
     // `#recordTask` has already counted failures that happened during the build.
@@ -184,6 +194,8 @@ class PlacementLoop extends CommitLoop {
   }
 
   *#steps(): Generator<Step<Placement | Refused>, void> {
+    if (this.#retryAll) yield* this.#markBoundTasks();
+    yield* this.#refreshBookings();
     if (!this.#stale) return;
     this.#stale = false;
     const freed = this.#retryAll ? undefined : this.#freed;
@@ -195,13 +207,39 @@ class PlacementLoop extends CommitLoop {
     this.#hasFollowers = [...this.#pending.groups()].some(
       ({ sample }) => serviceConstraints(sample?.spec.Placement).length > 0,
     );
-    for (const group of this.#pending.groups()) yield this.#schedule(group, freed);
+    for (const group of this.#pending.groups()) {
+      // The store may have changed since the last step.
+      if (this.#bookings.isStale) yield* this.#refreshBookings();
+      yield this.#schedule(group, freed);
+    }
+  }
+
+  /** A change of one node can leave a pending task with only one other, or move its volume. */
+  *#markBoundTasks(): Generator<undefined, void> {
+    for (const group of this.#pending.groups()) {
+      const { sample } = group;
+      if (sample === undefined || sample.pinned === true || !needsRoom(sample)) continue;
+      if (hasNamedVolume(sample.spec) || findBond(this.#options.store.view, sample) !== undefined)
+        for (const task of group.tasks) this.#bookings.markSlot(task);
+      this.spend(this.#index.size / nodesPerStep);
+      yield;
+    }
+  }
+
+  *#refreshBookings(): Generator<undefined, void> {
+    for (const freed of this.#bookings.refresh(this.#options.store.view)) {
+      for (const nodeId of freed) this.#noteFreed(nodeId);
+      if (freed.length > 0) this.trigger();
+      yield;
+    }
   }
 
   /** `freed`: the nodes where something was freed, if nothing else changed since the last run. */
   #schedule(group: PendingGroup, freed: ReadonlySet<string> | undefined): readonly (Placement | Refused)[] {
     const { sample } = group;
-    const first = sample && dependencyWaitOf(this.#options.store.view, sample, this.#options.clock.now());
+    const { view } = this.#options.store;
+    if (sample === undefined) return [];
+    const first = dependencyWaitOf(view, sample, this.#options.clock.now());
     if (first !== undefined) {
       this.#hasWaiting = true;
       this.spend(group.size);
@@ -210,12 +248,28 @@ class PlacementLoop extends CommitLoop {
         .map((task): Refused => ({ task, err: first.text, waitsFor: { code: 'dependency' } }))
         .filter(isNews);
     }
-    if (freed !== undefined && this.#isStillUnschedulable(group, freed)) {
-      this.spend(freed.size / nodesPerStep);
-      return [];
-    }
-    const isPinned = sample?.pinned === true;
-    const tasks = isPinned && freed !== undefined ? group.concernedBy(freed) : group.tasks;
+    if (!this.#bookings.hasRoomFor(view, sample)) return this.#place(group, this.#listWorthTrying(group, freed));
+    // These go first, so that no other task of their own service gets their room.
+    const entitled = this.#bookings.listEntitled(view, group.tasks);
+    const tried = new Set(entitled);
+    const others = this.#listWorthTrying(group, freed).filter((task) => !tried.has(task));
+    return [
+      ...this.#bookings.redeem(view, entitled, () => this.#place(group, entitled)),
+      ...this.#place(group, others),
+    ];
+  }
+
+  #listWorthTrying(group: PendingGroup, freed: ReadonlySet<string> | undefined): readonly Task[] {
+    if (freed === undefined) return group.tasks;
+    if (group.sample?.pinned === true) return group.concernedBy(freed);
+    if (!this.#isStillUnschedulable(group, freed)) return group.tasks;
+    this.spend(freed.size / nodesPerStep);
+    return [];
+  }
+
+  #place(group: PendingGroup, tasks: readonly Task[]): readonly (Placement | Refused)[] {
+    if (tasks.length === 0) return [];
+    const isPinned = tasks[0]?.pinned === true;
     this.spend(tasks.length + (isPinned ? 0 : this.#index.size / nodesPerStep));
     return isPinned ? this.#confirm(group, tasks) : this.#choose(group, tasks);
   }
@@ -257,7 +311,7 @@ class PlacementLoop extends CommitLoop {
    * nodes would cost nodes × groups.
    */
   #isStillUnschedulable({ sample, isTried }: PendingGroup, freed: ReadonlySet<string>): boolean {
-    if (sample === undefined || sample.pinned === true || !isTried) return false;
+    if (sample === undefined || !isTried) return false;
     const filters = filtersFor(sample);
     for (const id of freed) {
       const info = this.#index.get(id);
@@ -297,6 +351,7 @@ class PlacementLoop extends CommitLoop {
       const current = this.#options.store.view.get('task', task.id);
       if (current !== undefined && current.nodeId === nodeId && isOnNode(current)) continue;
       this.#index.release(nodeId, task.id);
+      this.#bookings.markSlot(task);
       this.#noteFreed(nodeId);
     }
     // After a failed write the loop pauses, since the next one would fail too.
@@ -338,7 +393,7 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if (node === undefined || firstRefusal(filters, new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }
-  const { meta: _, waitsFor: __, ...draft } = task;
+  const { meta: _, waitsFor: __, keptRoom: ___, ...draft } = task;
   const generic = item.generic.length === 0 ? {} : { genericResources: item.generic };
   const message = task.pinned === true ? confirmedMessage : assignedMessage;
   const status = { ...task.status, state: TaskState.assigned, timestamp: tx.now, message, err: '' };

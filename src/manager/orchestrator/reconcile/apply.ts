@@ -20,6 +20,7 @@ import { cancelLeave } from '../../store/leave.ts';
 import type { Transaction } from '../../store/port.ts';
 import { newTask, templateOf } from '../task.ts';
 import type { Action, Creation, Queue } from './action.ts';
+import { findPredecessor, inherit } from './inheritance.ts';
 import type { Intent } from './slot.ts';
 import { decideSlot } from './slot.ts';
 
@@ -62,7 +63,9 @@ export interface SlotActions {
 export function applyActions(tx: Transaction, service: Service, { slot, actions, random }: SlotActions): void {
   const listServing = () => tasksInSlot(tx, service.id, slot).filter((task) => isWanted(task) && isServing(task));
   const servingCount = listServing().length;
-  for (const action of actions) applyAction(tx, service, action, { slot, random });
+  const creates = actions.some(({ kind }) => kind === 'create');
+  const last = creates ? findPredecessor(tasksInSlot(tx, service.id, slot), service, actions) : undefined;
+  for (const action of actions) applyAction(tx, service, action, { slot, random, last });
   const staying = servingCount > 1 ? listServing() : [];
   if (staying.length === servingCount) return;
   for (const { meta, lastStepAt = meta.updatedAt, ...draft } of staying) tx.update('task', { ...draft, lastStepAt });
@@ -72,11 +75,11 @@ function applyAction(
   tx: Transaction,
   service: Service,
   action: Action,
-  { slot, random }: Omit<SlotActions, 'actions'>,
+  { slot, random, last }: Omit<SlotActions, 'actions'> & { readonly last: Task | undefined },
 ): void {
   switch (action.kind) {
     case 'create':
-      return create(tx, service, action, { id: newId(random), slot });
+      return create(tx, service, action, { id: newId(random), slot, last });
     case 'desire':
       return setDesired(tx, action.taskId, action.desired);
     case 'start':
@@ -98,7 +101,7 @@ function create(
   tx: Transaction,
   service: Service,
   action: Creation,
-  { id, slot }: { readonly id: string; readonly slot: Slot },
+  { id, slot, last }: { readonly id: string; readonly slot: Slot; readonly last: Task | undefined },
 ): void {
   const { kind: _, like, ...rest } = action;
   const older = like === undefined ? undefined : tx.get('task', like);
@@ -118,7 +121,8 @@ function create(
     ...nonEmpty({ expectedPorts }),
     ...imageOriginOf(template.spec, tx),
   };
-  const task = newTask({ serviceId: service.id, slot, now: tx.now, template, ...options });
+  const made = newTask({ serviceId: service.id, slot, now: tx.now, template, ...options });
+  const task = last === undefined ? made : inherit(tx, last, made);
   const volumeDrivers = listInheritedDrivers(tx, task);
   tx.create('task', volumeDrivers.length === 0 ? task : { ...task, volumeDrivers });
 }

@@ -14,6 +14,7 @@ import type { Node, Service, Task } from '../../../model/objects.ts';
 import type { ClusterSpec, EndpointSpec, NodeSpec, Resources, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { manualRollbackMessage, respecced, rolledBack } from '../../../model/update.ts';
+import { noteAbsentDependency } from '../../../tasks/absent-dependency.ts';
 import { reported } from '../../../tasks/report.ts';
 import { createAllocator } from '../../allocator/index.ts';
 import { createClaimsLoop } from '../../placement/claims-loop.ts';
@@ -178,7 +179,7 @@ export class World {
       const task = tx.get('task', id);
       if (task === undefined) return;
       const status = { ...task.status, state, timestamp: tx.now, message: 'reported', err: '', ...more };
-      tx.update('task', reported(task, status, tx.now));
+      tx.update('task', noteAbsentDependency(tx, reported(task, status, tx.now)));
       bindClaims(tx, { ...task, status });
     });
   }

@@ -1,0 +1,31 @@
+/** What a new task takes over from the one before it, whichever decision creates it. Pure. */
+import { defined } from '../../../lib/defined.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { inheritRoom, listOngoingTasks } from '../../../scheduler/index.ts';
+import { endedByItself, isWanted } from '../../../tasks/task.ts';
+import type { Action } from './action.ts';
+
+/**
+ * Finds the task that a new one follows: the one that the same actions end, or else the newest.
+ * `tasks`: all tasks of the slot before the actions, oldest first.
+ */
+export function findPredecessor(
+  tasks: readonly Task[],
+  service: Service,
+  actions: readonly Action[],
+): Task | undefined {
+  const ongoing = listOngoingTasks(tasks, service);
+  const ends = ({ id }: Task) => actions.some((one) => one.kind === 'desire' && one.taskId === id && !isWanted(one));
+  return ongoing.findLast(ends) ?? ongoing.at(-1);
+}
+
+/** Gives `next` the slot's room, and the reason for its back-off. */
+export function inherit(view: ClusterView, last: Task, next: Omit<Task, 'meta'>): Omit<Task, 'meta'> {
+  const wasOutage = endedByItself(last) ? last.failedWithout !== undefined : last.followsOutage === true;
+  return {
+    ...next,
+    ...defined({ keptRoom: inheritRoom(view, last, next) }),
+    ...(wasOutage && next.failures !== undefined && { followsOutage: true }),
+  };
+}

@@ -1,0 +1,43 @@
+/** Whether a task has only one possible node. Pure. */
+import type { Node, Task } from '../../model/objects.ts';
+import { constraintsMatch } from '../../model/values/constraint.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { getConsumer } from '../../volumes/consumers.ts';
+import { findHomes } from '../../volumes/home.ts';
+import { filtersFor, firstRefusal } from '../filters.ts';
+import { NodeInfo } from '../node-info.ts';
+
+/** What binds a task to a node. */
+export interface Bond {
+  readonly nodeId: string;
+  readonly reason: 'global' | 'volume' | 'spec';
+}
+
+/** Finds the task's only possible node. A caller with many equal tasks can cache `findBySpec`. */
+export function findBond(view: ClusterView, task: Task, findBySpec = findBondOfSpec): Bond | undefined {
+  if (task.pinned === true) return { nodeId: task.nodeId, reason: 'global' };
+  const consumer = hasNamedVolume(task.spec) ? getConsumer(view, task) : undefined;
+  const home = consumer && findHomes(view, consumer)[0];
+  return home === undefined ? findBySpec(view, task) : { nodeId: home.node.id, reason: 'volume' };
+}
+
+/**
+ * Finds the only node that suits the task's spec. Nodes that are down or drained count, or the
+ * first one to return would be the only node of every task. For the same reason, the size of a
+ * cluster of one binds nothing.
+ */
+export function findBondOfSpec(view: ClusterView, task: Task): Bond | undefined {
+  if (view.count('node') === 1 && !task.spec.Placement?.Constraints?.length) return undefined;
+  const [only, second] = listSuitableNodes(view, task);
+  return only === undefined || second !== undefined ? undefined : { nodeId: only.id, reason: 'spec' };
+}
+
+/** Yields the nodes that would take the task if they were available and empty. */
+function* listSuitableNodes(view: ClusterView, task: Task): Iterable<Node> {
+  const filters = filtersFor(task).filter(({ name }) => name !== 'ready' && name !== 'neighbours');
+  for (const node of view.list('node')) {
+    if (!constraintsMatch(task.spec.Placement?.Constraints, node)) continue;
+    if (firstRefusal(filters, new NodeInfo(node)) === undefined) yield node;
+  }
+}

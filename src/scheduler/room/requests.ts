@@ -1,0 +1,77 @@
+/** The room that a slot asks to have set aside before its task is placed. Pure. */
+import { defined } from '../../lib/defined.ts';
+import { isBetweenRuns } from '../../model/job.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { openRun } from '../../model/runs.ts';
+import { isStopped } from '../../model/stopped.ts';
+import type { KeptRoom } from '../../model/task.ts';
+import { TaskState } from '../../model/task-state.ts';
+import { constraintsMatch } from '../../model/values/constraint.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { imaginedTask } from '../../tasks/imagined.ts';
+import { followedBy } from '../../tasks/neighbours.ts';
+import { slotOutcome } from '../../tasks/outcome.ts';
+import { isSetAside } from '../../tasks/releases/migration.ts';
+import { type Slot, slotKey, tasksInSlot } from '../../tasks/slot.ts';
+import { isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
+import { getRoom, listOngoingTasks, needsRoom } from './kept.ts';
+import { type Bond, findBond, type findBondOfSpec } from './only-node.ts';
+
+export interface RoomRequest {
+  readonly nodeId: string;
+  /** `kept`: the slot had this room. Otherwise it has no other node. */
+  readonly reason: 'kept' | Bond['reason'];
+  /** An imagined task of the slot that is as large as the room, with an id of its own. */
+  readonly task: Task;
+}
+
+/** Lists the slot's requests. It has two only if both tasks of a handover have ended. */
+export function listRoomRequests(
+  view: ClusterView,
+  service: Service,
+  slot: Slot,
+  findBySpec: typeof findBondOfSpec,
+): readonly RoomRequest[] {
+  if (isStopped(service) || isBetweenRuns(service) || isSetAside(view, service)) return [];
+  const tasks = tasksInSlot(view, service.id, slot).filter(
+    (task) => isKept(task) && task.jobIteration === service.jobStatus?.iteration,
+  );
+  const kept = new Map<string, RoomRequest>();
+  for (const task of listOngoingTasks(tasks, service)) {
+    const room = getRoom(task);
+    if (room !== undefined && mayReturnTo(view, task, room)) kept.set(room.taskId, requestKeptRoom(task, room));
+  }
+  if (kept.size > 0) return [...kept.values()];
+  const next = tasks.some(isWanted) ? tasks.findLast(awaitsNode) : imagineGlobalTask(service, slot, tasks);
+  if (next === undefined || !needsRoom(next)) return [];
+  const bond = findBond(view, next, findBySpec);
+  return bond === undefined ? [] : [{ ...bond, task: { ...next, id: `room of ${slotKey(service.id, slot)}` } }];
+}
+
+/** Whether the room's last task has left it, and its node is still a place for the slot. */
+function mayReturnTo(view: ClusterView, task: Task, { nodeId, taskId }: KeptRoom): boolean {
+  const [node, last] = [view.get('node', nodeId), view.get('task', taskId)];
+  if (node === undefined || node.spec.Availability === 'drain' || (last !== undefined && isOnNode(last))) return false;
+  return (waitOf(task)?.nodeId ?? nodeId) === nodeId && constraintsMatch(task.spec.Placement?.Constraints, node);
+}
+
+function requestKeptRoom(task: Task, { nodeId, taskId, endpoint, reservations }: KeptRoom): RoomRequest {
+  const spec = { ...task.spec, Resources: defined({ Reservations: reservations }) };
+  return { nodeId, reason: 'kept', task: { ...task, id: `room of ${taskId}`, spec, endpoint } };
+}
+
+/** A task that lacks addresses or another service may never start, so no room stays idle for it. */
+function awaitsNode(task: Task): boolean {
+  const code = waitOf(task)?.code;
+  return isWanted(task) && task.status.state < TaskState.assigned && code !== 'addresses' && code !== 'dependency';
+}
+
+/**
+ * Imagines the task that the orchestrator is about to create, if the slot's node takes it. A
+ * follower comes after the services that it follows.
+ */
+function imagineGlobalTask(service: Service, slot: Slot, tasks: readonly Task[]): Task | undefined {
+  if (typeof slot !== 'string' || slotOutcome(tasks, service.startVersion) !== 'open') return undefined;
+  if (followedBy(service.spec).length > 0 || openRun(service.jobStatus?.schedule)?.isRestored) return undefined;
+  return { ...imaginedTask(service, 0), nodeId: slot, pinned: true };
+}

@@ -1,0 +1,58 @@
+/**
+ * A task that fails while a service that it depends on is down says nothing about its own service.
+ * The leader records that with the task's end, so that the verdict on it never changes. Pure.
+ */
+import { replicasOf } from '../model/defaults.ts';
+import type { Service, Task } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
+import { ownLabels } from '../model/service-labels.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { completionOf } from './outcome.ts';
+import { isOneShot } from './progress.ts';
+import { collectUpstream, mustComplete } from './releases/dependencies.ts';
+import { isMigration } from './releases/migration.ts';
+import { isServingOn } from './serving.ts';
+import { isJob } from './slot.ts';
+import { isWanted } from './task.ts';
+
+/** Adds `failedWithout` to a task that has just failed, if a dependency does not serve. */
+export function noteAbsentDependency(view: ClusterView, task: Task): Task {
+  if (task.status.state !== TaskState.failed || !isWanted(task)) return task;
+  const service = view.get('service', task.serviceId);
+  if (service === undefined) return task;
+  const absent = listAbsentDependencies(view, service);
+  if (absent.length === 0 || !isLongRunning(view, service)) return task;
+  return { ...task, failedWithout: absent.every(isScaledAway) ? 'unwanted-dependency' : 'dependency' };
+}
+
+/**
+ * Lists the long-running dependencies of which no task serves. The members of a circle are left
+ * out, because they would excuse each other for ever.
+ */
+export function listAbsentDependencies(view: ClusterView, { spec }: Service): readonly Service[] {
+  return ownLabels.dependsOn
+    .read(spec.Labels)
+    .flatMap((one) => (mustComplete(one) ? [] : (view.serviceByName(one.name) ?? [])))
+    .filter((other) => !serves(view, other) && isLongRunning(view, other))
+    .filter((other) => !collectUpstream(view, other.spec.Name).has(spec.Name));
+}
+
+/** After a power cut, the store has running tasks on nodes that have yet to return. */
+function serves(view: ClusterView, { id }: Service): boolean {
+  for (const task of view.tasksOfService(id)) {
+    const node = view.get('node', task.nodeId);
+    if (node?.status.state === 'ready' && isServingOn(task, node)) return true;
+  }
+  return false;
+}
+
+function isLongRunning(view: ClusterView, service: Service): boolean {
+  const { spec } = service;
+  if (isJob(service) || isOneOff(spec.Labels) || spec.TaskTemplate.RestartPolicy?.Condition === 'none') return false;
+  return !(isOneShot(spec) && completionOf(view, service) === 'succeeded') && !isMigration(view, service);
+}
+
+function isScaledAway({ spec }: Service): boolean {
+  return spec.Mode.Replicated !== undefined && replicasOf(spec) === 0;
+}
