@@ -19,6 +19,7 @@ import { realWorld } from '../../src/cli/world.ts';
 import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
 import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
+import { MachineSettings } from './machine-settings.ts';
 
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
 /** The bundled program, which users get. The build writes it. */
@@ -346,12 +347,13 @@ export class Hosts {
   /** Registry mirrors that daemons started from now on use. */
   mirrors: string[] = [];
   readonly containerdPids: (number | undefined)[] = [];
-  readonly #undo: (() => Promise<void>)[] = [];
+  readonly #machine: MachineSettings;
 
   constructor(options: HostsOptions) {
     this.options = options;
     this.dir = join(tmpdir(), `tscluster-${options.prefix}`);
     this.containerdSocket = join(this.dir, 'c.sock');
+    this.#machine = new MachineSettings(`/run/tscluster-${options.prefix}-settings.json`);
     this.hosts = Array.from({ length: options.count }, (_, at) => new Host(this, at + 1));
   }
 
@@ -381,20 +383,16 @@ export class Hosts {
 
   /**
    * Lets the hosts reach what this machine reaches: forwarding and masquerade, undone by {@link
-   * down}. For the demo, never for a test.
+   * down}. For the demo: a test may use it only in a namespace without a way out.
    */
   async openInternet(): Promise<void> {
     await this.removeFence();
-    const forwarding = '/proc/sys/net/ipv4/ip_forward';
-    const before = readFileSync(forwarding, 'utf8').trim();
-    writeFileSync(forwarding, '1');
+    // The kernel sets the second whenever the first changes.
+    this.#machine.remember('net/ipv4/ip_forward', 'net/ipv4/conf/all/accept_redirects');
+    this.#machine.raise('net/ipv4/ip_forward', 1);
     const table = `tsc_${this.options.prefix}`;
     const rules = `table ip ${table} { }\ndelete table ip ${table}\ntable ip ${table} {\n  chain post {\n    type nat hook postrouting priority srcnat;\n    ip saddr ${this.options.network}.0/24 oifname != "${this.options.prefix}0" masquerade\n  }\n}\n`;
     await must('nft', ['-f', '-'], rules);
-    this.#undo.push(async () => {
-      writeFileSync(forwarding, before);
-      await execute('nft', ['delete', 'table', 'ip', table]);
-    });
   }
 
   /**
@@ -403,17 +401,8 @@ export class Hosts {
    */
   makeRoomForNeighbours(): void {
     for (const family of ['ipv4', 'ipv6']) {
-      for (const [name, room] of [
-        ['gc_thresh3', 16_384],
-        ['gc_thresh2', 8_192],
-      ] as const) {
-        const path = `/proc/sys/net/${family}/neigh/default/${name}`;
-        if (!existsSync(path)) continue; // a container's network namespace has no say in it
-        const before = readFileSync(path, 'utf8').trim();
-        if (Number(before) >= room) continue;
-        writeFileSync(path, String(room));
-        this.#undo.push(async () => writeFileSync(path, before));
-      }
+      this.#machine.raise(`net/${family}/neigh/default/gc_thresh3`, 16_384);
+      this.#machine.raise(`net/${family}/neigh/default/gc_thresh2`, 8_192);
     }
   }
 
@@ -438,7 +427,8 @@ export class Hosts {
       for (const socket of [this.containerdSocket, join(dir, 'c.sock')])
         if (existsSync(socket)) await this.#removeContainers(containerdNamespace, socket);
     await killAll((command) => command.includes(`${this.dir}/`));
-    for (const undo of this.#undo.reverse()) await undo();
+    this.#machine.restore();
+    await execute('nft', ['delete', 'table', 'ip', `tsc_${this.options.prefix}`]);
     for (const host of this.hosts) await removeRemains(host);
     await removeNamespaces(this.options.prefix);
     await removeFolder(this.dir);
@@ -491,7 +481,7 @@ export class Hosts {
         'version = 2',
         `root = "${join(dir, 'c/root')}"`,
         `state = "${join(dir, 'c/state')}"`,
-        'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.zfs"]',
+        'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.zfs"]',
         '[grpc]',
         `address = "${socket}"`,
         '',
