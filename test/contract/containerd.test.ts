@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { flatten } from '../../src/lib/testing/flatten.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../src/model/messages/assignment.ts';
 import type { ContainerSpec, TaskSpec } from '../../src/model/spec.ts';
+import { readCgroup } from '../../src/worker/containerd/cgroups.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import type { Dependencies, ExecOptions } from '../../src/worker/executor/port.ts';
 import { executorContract } from '../../src/worker/executor/testing/contract.ts';
@@ -256,13 +257,10 @@ describe('running containers', () => {
     const task = shell('x=1; while true; do x=$x$x; done', {}, { Resources: resources });
     const controller = executor.controller(task, nothing);
     await controller.prepare(never());
-    const root = `/sys/fs/cgroup`;
-    const cgroup = `${host.namespace}/${task.id}`;
-    if (existsSync(`${root}/memory/${cgroup}`)) {
-      expect(readFileSync(`${root}/memory/${cgroup}/memory.limit_in_bytes`, 'utf8').trim()).toBe('33554432');
-      expect(readFileSync(`${root}/cpu/${cgroup}/cpu.cfs_quota_us`, 'utf8').trim()).toBe('50000');
-      expect(readFileSync(`${root}/pids/${cgroup}/pids.max`, 'utf8').trim()).toBe('50');
-    }
+    const cgroup = `/${host.namespace}/${task.id}`;
+    expect(readCgroup(cgroup, 'memory', 'memory.limit_in_bytes', 'memory.max')).toBe('33554432\n');
+    expect(readCgroup(cgroup, 'cpu', 'cpu.cfs_quota_us', 'cpu.max')).toMatch(/^50000( 100000)?\n$/);
+    expect(readCgroup(cgroup, 'pids', 'pids.max')).toBe('50\n');
     await controller.start(never());
     expect(await controller.wait(never())).toMatchObject({ exitCode: 137, reason: 'out of memory' });
     await controller.remove();

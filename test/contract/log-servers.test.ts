@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import { FluentServer } from '@fluent-org/logger';
@@ -28,7 +28,7 @@ const lines = [
   { log: 'it is not', stream: 'stderr', time, end: 1 },
 ] as const;
 
-describe.skipIf(findProgram('rsyslogd') === undefined)('rsyslog', () => {
+describe.skipIf(lacks('rsyslogd'))('rsyslog', () => {
   const directory = mkdtempSync('/tmp/tsc-syslog-');
   const output = join(directory, 'out');
   const socket = join(directory, 'socket');
@@ -51,7 +51,10 @@ describe.skipIf(findProgram('rsyslogd') === undefined)('rsyslog', () => {
        template(name="fields" type="string" string="${fields}")
        action(type="omfile" file="${output}" template="fields")`,
     );
-    server = spawn('rsyslogd', ['-n', '-f', join(directory, 'conf'), '-i', join(directory, 'pid')], {
+    // Ubuntu's AppArmor keeps the program at its usual path from reading this folder.
+    const copy = join(directory, 'rsyslogd');
+    copyFileSync(findProgram('rsyslogd'), copy);
+    server = spawn(copy, ['-n', '-f', join(directory, 'conf'), '-i', join(directory, 'pid')], {
       stdio: 'inherit',
     });
     // Datagrams before that would vanish.

@@ -231,6 +231,9 @@ describe('the daemon', () => {
       '--reuid=65534',
       '--regid=65534',
       '--clear-groups',
+      // Only to read the checkout and Node.js, which may lie in a private home folder.
+      '--inh-caps=+dac_override',
+      '--ambient-caps=+dac_override',
       process.execPath,
       tscluster,
       'daemon',
