@@ -72,6 +72,7 @@ async function storeIn(dataDir: string, unlockKey?: string) {
   const stored = await identityIn(dataDir);
   const { raft, advertiseAddr: addr } = unlockKey === undefined ? stored : unlockIdentity(stored, unlockKey);
   const { store, close } = await openAlone({
+    tickMs: 5,
     self: { raftId: raft?.id ?? 0, nodeId: 'n', addr },
     directory: join(dataDir, 'raft'),
     dataKeys: raft?.dataKeys ?? [],

@@ -5,6 +5,7 @@
 import type { Transport } from 'raft-ts';
 import type { FileSystem } from 'raft-ts/wal';
 import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { DataKey } from '../../pki/sealer.ts';
@@ -20,6 +21,8 @@ export interface AloneOptions {
   readonly dataKeys: readonly DataKey[];
   /** Default: the host's file system. */
   readonly fileSystem?: FileSystem;
+  /** Tests shorten the election. A daemon must not: on a slow disk, its own vote would never be durable in time. */
+  readonly tickMs?: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -28,13 +31,14 @@ export interface AloneOptions {
 /**
  * Opens a member's files as a group of one, and returns its store once the whole log is applied.
  */
-export async function openAlone({ self, clock, random, log, ...files }: AloneOptions): Promise<{
+export async function openAlone({ self, clock, random, log, tickMs, ...files }: AloneOptions): Promise<{
   readonly store: MemoryStore;
   close(): Promise<void>;
 }> {
   const store = new MemoryStore({ now: () => clock.now() });
   const ports = { ...openRaftStorage({ ...files, random }), transport, runtime: raftRuntime(clock, random) };
-  const member = await RaftMember.open({ self, store, ports, clock, log, bootstrap: false, forceNewCluster: true });
+  const alone = { bootstrap: false, forceNewCluster: true, ...defined({ tickMs }) };
+  const member = await RaftMember.open({ self, store, ports, clock, log, ...alone });
   const close = () => member.close({ transfer: false });
   try {
     await elected(member);

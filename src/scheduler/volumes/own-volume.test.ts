@@ -106,11 +106,13 @@ describe('a task with its own volume', () => {
     await world.node('n1', fault);
     await keeps(world, 'n1');
     await world.report(task?.id ?? '', TaskState.failed);
-    await world.advance(day);
+    // Only the tasks of a node that is down meet a limit after a day.
+    const longMs = why === 'down' ? day : day / 24;
+    await world.advance(longMs);
     await world.spec('db', { TaskTemplate: db('data', needs, 'db:2') });
     await rests(world, 0);
     await world.start();
-    await world.advance(day);
+    await world.advance(longMs);
     expect(nodesOf(world)).toEqual([]);
     expect(notes(world).waits).toEqual([expect.stringContaining(why)]);
     await world.store.transact((tx) => {
