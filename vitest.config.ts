@@ -1,11 +1,13 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
-import { isLinux, missingForContainers } from './test/support/ability.ts';
+import { isDebian, isLinux, missingForContainers } from './test/support/ability.ts';
 import { debian13Path, hasDebian13 } from './test/support/debian13.ts';
 import { useDeclaredPath } from './test/support/declared-path.ts';
 import { GroupTimes } from './test/support/group-times.ts';
 import { linuxOnly } from './test/support/linux-only.ts';
 import { LongestFirst } from './test/support/longest-first.ts';
+import { listLeftOut } from './test/support/needs.ts';
 import { Progress, readPassed } from './test/support/progress.ts';
 import { Skips } from './test/support/skips.ts';
 import { isAll } from './test/support/tier.ts';
@@ -14,6 +16,7 @@ useDeclaredPath();
 
 const conditions = ['source', 'import', 'node', 'default'];
 const lacking = missingForContainers();
+const leftOut = lacking === undefined ? listLeftOut() : [];
 const cores = availableParallelism();
 /** `scripts/test.ts` sets it for `test:all`. */
 const record = process.env['TESTS_PASSED'];
@@ -29,35 +32,38 @@ const suites = {
   e2e: ['test/e2e/**/*.test.ts'],
 };
 
-/**
- * What `npm test` leaves to `npm run test:ci`, by suite: it tries thousands of cases, compiles
- * packages, or proves one part of hosts.
- */
-const more = {
-  unit: [
-    'packages/raft-ts/test/{sim,readme,bench,fuzz}/**/*.test.ts',
-    'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
-    'src/manager/**/*properties.test.ts',
-    'src/legacy/asking.test.ts',
-    'test/integration/{outcomes,hostile-text,merge,scale}.test.ts',
-    'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
-    'src/worker/network/dns/names-part.test.ts',
-    'test/releases/{package,npm}.test.ts',
-    'test/repository/test-runs.test.ts',
-    'test/integration/{claims,clients,crowd,dashboard,demo,managers,manual,volume-move,own-images}.test.ts',
-  ],
-  sim: [
-    'test/sim/{access,failed-deploys}.test.ts',
-    'test/sim/{sim,data-path,holds,notifications,reworded,leases,migrations,rebalance,remedies,shutdown,silence}.test.ts',
-    'test/sim/{seeds*,moves,mutants*,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
-    'test/sim/{copies,obstacles,restore-commands,unfit,clones,releases,release-order,constraints,shapes}.test.ts',
-    'test/sim/{planned-stops,failing-checks}.test.ts',
-  ],
+/** What `npm test` runs of the slower suites. A new file there is left to `npm run test:ci`. */
+const quick = {
+  sim: ['test/sim/{backups,disks,kinds,restores,root-rotation,scenarios}.test.ts'],
   contract: [
-    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,last-user,mount-debian13,nfs,proxy*,restic,restic-storage,volume-archives,volume-move,volume-passes,volume-saves,volume-snapshots,volume-plugins}.test.ts',
+    'test/contract/{calls,containerd,doctor-probe,isolation,log-servers,network,programs,protections}.test.ts',
+    'test/contract/{restic-input,volume-own-disk,volumes}.test.ts',
   ],
-  e2e: ['test/e2e/!(cluster).test.ts'],
+  e2e: ['test/e2e/cluster.test.ts'],
 };
+
+/** The unit tests that `npm test` leaves out: they try thousands of cases, or compile packages. */
+const slowUnit = [
+  'packages/raft-ts/test/{sim,readme,bench,fuzz}/**/*.test.ts',
+  'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
+  'src/manager/**/*properties.test.ts',
+  'src/legacy/asking.test.ts',
+  'test/integration/{outcomes,hostile-text,merge,scale}.test.ts',
+  'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
+  'src/worker/network/dns/names-part.test.ts',
+  'test/releases/{package,npm}.test.ts',
+  'test/repository/test-runs.test.ts',
+  'test/integration/{claims,clients,crowd,dashboard,demo,managers,manual,volume-move,own-images}.test.ts',
+];
+
+/**
+ * These get modules of their own, while the simulator's other files share theirs. The worlds of many
+ * seeds stay in memory, and a spy would outlast its file.
+ */
+const isolatedSim = readdirSync(new URL('test/sim', import.meta.url), { recursive: true, encoding: 'utf8' })
+  .map((name) => `test/sim/${name}`)
+  .filter((file) => file.endsWith('.test.ts'))
+  .filter((file) => /\bvi\.|\/seeds\.ts'/.test(readFileSync(new URL(file, import.meta.url), 'utf8')));
 
 /**
  * These meet Debian 13's `ip`, `bridge`, `ss`, `nft`, HAProxy and Pebble. The e2e tests meet the
@@ -104,7 +110,12 @@ function project(name: string, group: Group, options: Options) {
       // Below the test's limit, so that a failure shows the last value.
       expect: { poll: { timeout: 100_000 } },
       ...options,
-      exclude: [...(options.exclude ?? []), ...(isLinux ? [] : linuxOnly), ...passed],
+      exclude: [
+        ...(options.exclude ?? []),
+        ...(isLinux ? [] : linuxOnly),
+        ...leftOut.flatMap(({ files }) => files),
+        ...passed,
+      ],
     },
   };
 }
@@ -114,20 +125,31 @@ function withHosts(name: string, group: Group, options: Options, canRun = true) 
   return project(name, group, { ...options, ...skipping });
 }
 
-const quickPart = (suite: keyof typeof suites) => ({ include: suites[suite], exclude: more[suite] });
-
 export default defineConfig({
   test: {
     cache: false, // a run by root would leave files that its next user cannot write
     projects: [
       // Many small files: loading the sources anew for each would take longer than running it.
-      project('unit', 'the quick tests', { ...quickPart('unit'), isolate: false, testTimeout: 120_000 }),
-      project('sim', 'the quick tests', quickPart('sim')),
-      withHosts('contract', 'the quick tests', quickPart('contract')),
-      withHosts('e2e', 'the quick tests', quickPart('e2e')),
-      project('more-unit', 'unit and sim', { include: more.unit }),
-      project('more-sim', 'unit and sim', { include: more.sim }),
-      withHosts('more-contract', 'contract and e2e', { include: more.contract, exclude: onDebian13 }),
+      project('unit', 'the quick tests', {
+        include: suites.unit,
+        exclude: slowUnit,
+        isolate: false,
+        testTimeout: 120_000,
+      }),
+      project('sim', 'the quick tests', { include: quick.sim }),
+      withHosts('contract', 'the quick tests', { include: quick.contract }),
+      withHosts('e2e', 'the quick tests', { include: quick.e2e }),
+      project('more-unit', 'unit and sim', { include: slowUnit }),
+      project('more-sim', 'unit and sim', {
+        include: suites.sim,
+        exclude: [...quick.sim, ...isolatedSim],
+        isolate: false,
+      }),
+      project('more-sim-isolated', 'unit and sim', { include: isolatedSim, exclude: quick.sim }),
+      withHosts('more-contract', 'contract and e2e', {
+        include: suites.contract,
+        exclude: [...quick.contract, ...onDebian13],
+      }),
       withHosts(
         'more-contract-debian13',
         'contract and e2e',
@@ -135,8 +157,8 @@ export default defineConfig({
         hasDebian13(),
       ),
       withHosts('more-e2e', 'contract and e2e', {
-        include: more.e2e,
-        exclude: [...failovers, ...(isAll ? [] : onlyInAll)],
+        include: suites.e2e,
+        exclude: [...quick.e2e, ...failovers, ...(isAll ? [] : onlyInAll)],
       }),
       withHosts('more-failovers', 'failovers and apps', { include: failovers, exclude: isAll ? [] : onlyInAll }),
       withHosts('more-apps', 'failovers and apps', {
@@ -150,7 +172,7 @@ export default defineConfig({
     reporters: [
       'default',
       new GroupTimes(Object.keys(groups)),
-      new Skips(lacking),
+      new Skips(lacking, leftOut, isDebian()),
       ...(record ? [new Progress(record)] : []),
     ],
   },

@@ -1,12 +1,12 @@
 /**
- * The last part of set-up: installs the Debian packages of the programs that are missing
+ * A part of set-up: installs the Debian packages of the programs that are missing
  * (`src/worker/system/programs.ts`), and makes `.cache/path`, a folder of links to the declared programs
  * and the system's basic tools. Tests have no other `PATH`, so none passes because of a program
  * that happens to be on this machine.
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findProgram, isNeeded, programs } from '../src/worker/system/programs.ts';
@@ -15,47 +15,35 @@ import { installCompose } from '../test/support/compose.ts';
 import { buildDebian13 } from '../test/support/debian13.ts';
 import { installDockerClient } from '../test/support/docker-client.ts';
 import { installMinio } from '../test/support/minio.ts';
+import { neededForDemo } from '../test/support/needs.ts';
 import { installTraefik } from '../test/support/traefik.ts';
 
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const withPeers = process.argv.includes('peer');
-const wanted = programs.filter(
-  ({ use }) => !['peer', 'guests', 'arm64', 'apps'].includes(use) || process.argv.includes(use),
+const wanted = programs.filter(({ name, use }) =>
+  process.argv.includes('demo')
+    ? neededForDemo.includes(name)
+    : !['peer', 'guests', 'arm64', 'apps'].includes(use) || process.argv.includes(use),
 );
+/** They have no program to look for. The newest Node.js needs the first, and two clients of the API the second. */
+const peerLibraries = ['libatomic1', 'python3-docker'];
 
 function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);
 }
 
-/**
- * Only the files are wanted: exit code 101 keeps the services of the packages from starting
- * (Debian's policy-rc.d).
- */
+/** Elsewhere than in CI, the demo and the tests go on with what the machine has. */
 function install(packages: readonly string[]): void {
-  say(`installing ${packages.join(' ')}`);
-  const policy = '/usr/sbin/policy-rc.d';
-  const isOurs = !existsSync(policy);
-  if (isOurs) writeFileSync(policy, '#!/bin/sh\nexit 101\n', { mode: 0o755 });
-  if (packages.includes('openssh-server')) {
-    // Otherwise this machine would accept logins from its next boot on.
-    mkdirSync('/etc/ssh', { recursive: true });
-    writeFileSync('/etc/ssh/sshd_not_to_be_run', '');
-    say('sshd is only for test hosts: /etc/ssh/sshd_not_to_be_run keeps its service off');
-  }
-  const apt = (...args: string[]) =>
-    spawnSync('apt-get', args, { encoding: 'utf8', env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
-  try {
-    const get = () => apt('install', '-y', '-qq', '--no-install-recommends', ...packages);
-    let result = get();
-    if (result.status !== 0) {
-      apt('update', '-qq');
-      result = get();
-    }
-    if (result.status !== 0) say(`apt-get install ${packages.join(' ')}: ${result.stderr || result.error}`);
-  } finally {
-    if (isOurs) rmSync(policy);
-  }
+  if (findProgram('apt-get') === undefined)
+    return say(`this system has no apt: install ${packages.join(' ')} yourself`);
+  const script = fileURLToPath(new URL('apt/install', import.meta.url));
+  const { status } = spawnSync('bash', [script, ...packages], { stdio: ['ignore', 2, 2] });
+  if (status !== 0 && process.env['CI'] === 'true') process.exit(1);
+}
+
+function isInstalled(name: string): boolean {
+  return String(spawnSync('dpkg-query', ['-W', '-f', '${db:Status-Status}', name]).stdout).startsWith('installed');
 }
 
 /** The programs of the packages that every Debian has; empty elsewhere. */
@@ -72,8 +60,7 @@ function basicTools(): readonly string[] {
 process.env['PATH'] = [process.env['PATH'], ...systemFolders].join(delimiter);
 const missing = wanted.filter((program) => isNeeded(program) && findProgram(program.name) === undefined);
 const packages = new Set(missing.flatMap((program) => program.package.split(' ')));
-// The newest Node.js does not start without this library.
-if (withPeers && spawnSync('dpkg', ['--status', 'libatomic1']).status === 1) packages.add('libatomic1');
+if (withPeers) for (const name of peerLibraries) if (!isInstalled(name)) packages.add(name);
 // The programs are not needed without the privileges to create containers.
 if (packages.size > 0 && missingRight() === undefined) install([...packages]);
 

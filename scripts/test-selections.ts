@@ -28,7 +28,7 @@ const slow = ['addresses', 'backups', 'data-path', 'doctor', 'own-volume', 'week
 export const selections: Readonly<Record<string, readonly Run[]>> = {
   quick: [{ args: quick }],
   ci: [{ args: selectProjects('more-*') }, ...repeatOnOtherNodes(brief)],
-  'ci-code': [{ args: selectProjects('more-unit', 'more-sim') }, ...repeatOnOtherNodes(brief)],
+  'ci-code': [{ args: selectProjects('more-unit', 'more-sim', 'more-sim-isolated') }, ...repeatOnOtherNodes(brief)],
   'ci-e2e': [{ args: selectProjects('more-contract', 'more-contract-debian13', 'more-e2e') }],
   'ci-apps': [{ args: selectProjects('more-failovers', 'more-apps') }],
   all: [{ args: [], isAll: true }, ...repeatOnOtherNodes(quick)],

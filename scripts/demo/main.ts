@@ -4,8 +4,10 @@
  * running.
  */
 
+import { spawnSync } from 'node:child_process';
 import { Hosts } from '../../test/e2e/hosts.ts';
 import { missingForContainers } from '../../test/support/ability.ts';
+import { neededForDemo } from '../../test/support/needs.ts';
 import { containerHosts, containerStage, embeddedStage, type Stage } from './stages.ts';
 import { tell } from './story.ts';
 
@@ -41,7 +43,7 @@ function howToLook({ hosts }: Stage): void {
   );
 }
 
-const reason = missingForContainers();
+const reason = missingForContainers(neededForDemo);
 if (process.argv.includes('--down')) {
   if (reason === undefined) await new Hosts(containerHosts).down();
   else process.stderr.write(`demo: no hosts can be ended here: that needs ${reason}\n`);
@@ -51,6 +53,14 @@ const started = performance.now();
 const runtime = reason === undefined ? 'containerd' : 'embedded';
 if (reason !== undefined)
   process.stdout.write(`No containers can run here: that needs ${reason}. The demo does without them.\n`);
+// The hosts' processes are detached, and would outlive Ctrl-C with their link and firewall table. This
+// process blocks meanwhile, so that the demo starts nothing more.
+if (reason === undefined)
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+    process.on(signal, () => {
+      spawnSync('setsid', ['--wait', process.execPath, ...process.execArgv, import.meta.filename, '--down']);
+      process.exit(130);
+    });
 let stage: Stage | undefined;
 let failed = false;
 try {

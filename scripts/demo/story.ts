@@ -146,6 +146,10 @@ async function stack({ stage, step, show }: Narration): Promise<void> {
     const text = await answers(hostNamed(stage, task.node), 8081);
     check(/config/i.test(text) && /secret/i.test(text), `the page does not show secret and config:\n${text}`);
     show(text);
+    await until('all replicas of hello', async () => {
+      const counts = await manager.ok(['stack', 'services', '--format', '{{.Replicas}}', 'hello']);
+      return [...counts.matchAll(/^(\d+)\/(\d+)/gm)].every(([, have, wanted]) => have === wanted) || undefined;
+    });
     show(await manager.ok(['stack', 'services', 'hello']));
   });
 }

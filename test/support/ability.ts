@@ -1,7 +1,8 @@
 /** What this machine lets tests and the demo do. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { findProgram, isNeeded, notInstalled, programs } from '../../src/worker/system/programs.ts';
+import { findProgram, notInstalled } from '../../src/worker/system/programs.ts';
+import { neededForHosts } from './needs.ts';
 
 /** The bits of Linux's capability sets, as `/proc/PID/status` shows them. */
 const capabilities = { CAP_NET_ADMIN: 12n, CAP_SYS_ADMIN: 21n };
@@ -21,16 +22,13 @@ export function missingRight(): string | undefined {
 }
 
 /** The missing prerequisite for hosts with containers, if any. */
-export function missingForContainers(): string | undefined {
-  const right = missingRight();
-  if (right !== undefined) return right;
-  const missing = programs.filter(
-    (program) =>
-      !['peer', 'guests', 'arm64', 'apps', 'lint'].includes(program.use) &&
-      isNeeded(program) &&
-      findProgram(program.name) === undefined,
-  );
-  return missing.length === 0 ? undefined : missing.map(({ name }) => name).join(', ');
+export function missingForContainers(needed = neededForHosts): string | undefined {
+  return missingRight() ?? (needed.filter((name) => findProgram(name) === undefined).join(', ') || undefined);
+}
+
+/** Debian has every package of the tests. Ubuntu lacks some. */
+export function isDebian(): boolean {
+  return existsSync('/etc/os-release') && /^ID=debian$/m.test(readFileSync('/etc/os-release', 'utf8'));
 }
 
 /** For `skipIf`: true when one of these programs is missing, and says which. */

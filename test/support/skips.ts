@@ -1,5 +1,7 @@
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
+import { programs } from '../../src/worker/system/programs.ts';
 import { linuxOnly } from './linux-only.ts';
+import type { LeftOut } from './needs.ts';
 
 /** The only tests that CI may skip. `project` is vitest's, and `title` a part of the test's. */
 const allowed: readonly { readonly project: string; readonly title: string; readonly reason: string }[] = [
@@ -18,10 +20,14 @@ const allowed: readonly { readonly project: string; readonly title: string; read
 /** Ends a run with the tests that it skipped. In CI, one that is not allowed fails the run. */
 export class Skips implements Reporter {
   readonly #lacking: string | undefined;
+  readonly #leftOut: readonly LeftOut[];
+  readonly #isDebian: boolean;
 
-  /** `lacking` is the result of `missingForContainers`. */
-  constructor(lacking: string | undefined) {
+  /** `lacking` is the result of `missingForContainers`. `leftOut` has the files that the run does not even load. */
+  constructor(lacking: string | undefined, leftOut: readonly LeftOut[], isDebian: boolean) {
     this.#lacking = lacking;
+    this.#leftOut = leftOut;
+    this.#isDebian = isDebian;
   }
 
   onTestRunEnd(modules: readonly TestModule[]): void {
@@ -31,7 +37,17 @@ export class Skips implements Reporter {
         `${linuxOnly.length} files of unit tests need Linux, and are skipped: see test/support/linux-only.ts\n`,
       );
     this.#sayWhatIsLacking(skipped);
-    if (process.env['CI'] === 'true') judge(skipped);
+    const isCi = process.env['CI'] === 'true';
+    if (isCi) judge(skipped);
+    const isQuick = modules.every(({ project }) => !/^(more|all)-/.test(project.name));
+    for (const { program, files } of this.#leftOut) {
+      // `npm test` neither installs nor needs the peers.
+      if (isQuick && programs.some(({ name, use }) => name === program && use === 'peer')) continue;
+      const isRefused = isCi && this.#isDebian;
+      const verdict = isRefused ? ': NOT ALLOWED in CI on Debian' : '';
+      process.stdout.write(`left out, since ${program} is not installed: ${files.join(' ')}${verdict}\n`);
+      if (isRefused) process.exitCode = 1;
+    }
   }
 
   #sayWhatIsLacking(skipped: readonly TestCase[]): void {

@@ -156,7 +156,8 @@ export const programs: readonly Program[] = [
   { name: 'chromium', package: 'chromium', use: 'peer', without: 'the dashboard is not tried in a browser' },
   { name: 'docker-proxy', package: 'docker.io', use: 'peer', without: 'dockerd publishes no ports' },
   { name: 'iptables', package: 'iptables', use: 'peer', without: 'dockerd has no networks' },
-  { name: 'ansible-playbook', package: 'ansible python3-docker', use: 'peer', without: 'its modules are not tried' },
+  // By path: one from pip does not see the system's Python modules.
+  { name: '/usr/bin/ansible-playbook', package: 'ansible', use: 'peer', without: 'its modules are not tried' },
   { name: 'prometheus', package: 'prometheus', use: 'peer', without: 'its service discovery is not tried' },
   { name: 'skopeo', package: 'skopeo', use: 'peer', without: 'its pushes and archives are not tried' },
   { name: 'podman', package: 'podman', use: 'peer', without: 'its builds are not tried' },
