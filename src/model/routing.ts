@@ -37,6 +37,11 @@ export function routesOf(spec: Pick<ServiceSpec, 'Labels'>): readonly Route[] {
   return routes;
 }
 
+/** Whether it has a route or a published port. Its command is then a server, and should not end. */
+export function isServer(spec: Pick<ServiceSpec, 'Labels' | 'EndpointSpec'>): boolean {
+  return (spec.EndpointSpec?.Ports ?? []).length > 0 || routesOf(spec).length > 0;
+}
+
 /** Lists the ports of its containers to which routes lead. */
 export function listRoutedPorts(spec: Pick<ServiceSpec, 'Labels'>): readonly number[] {
   return [...new Set(routesOf(spec).flatMap(({ port }) => port ?? []))];

@@ -8,13 +8,16 @@ import { withoutPrefix } from '../model/values/ip.ts';
 export function describeClosedPort(port: number, task?: Pick<Task, 'status' | 'attachments'>): string {
   const listeners = task?.status.listeners ?? [];
   const need = `has to listen on 0.0.0.0:${port}`;
-  if (listeners.length === 0) return `port ${port} is closed: the program ${need}, not on 127.0.0.1 or another port`;
+  if (listeners.length === 0)
+    return `port ${port} is closed: the program's log shows whether it is still starting; it ${need}, not on 127.0.0.1 or another port`;
   const onPort = listeners.filter((listener) => listener.port === port);
   const shown = onPort.length > 0 ? onPort : listeners;
   const cause = `port ${port} is closed: the program listens on ${listed(shown.map(formatListener))}, but ${need}`;
   const ofHostname = (task?.attachments ?? []).flatMap(({ addresses }) => addresses.map(withoutPrefix));
   const remedies = [
-    ...(onPort.length === 0 ? ['change its port or that of the route'] : []),
+    ...(onPort.length === 0
+      ? ['unless its log shows that it is still starting, change its port or that of the route']
+      : []),
     ...(shown.some(({ address }) => ofHostname.includes(address))
       ? ['it uses the address of its hostname, so write environment: { HOSTNAME: 0.0.0.0 }']
       : []),

@@ -1,7 +1,9 @@
 import type { Task, TaskStatus } from '../model/objects.ts';
 import { routesMax } from '../model/routes.ts';
+import { isServer } from '../model/routing.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import { boundedOutput } from './output.ts';
+import { crashLoopRestarts } from './restarts.ts';
 import { isServing } from './serving.ts';
 
 /** Applies a status report to the task. `now` is the leader's time. */
@@ -10,7 +12,7 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
   const ends = isTerminal(status.state) && !isTerminal(task.status.state);
   const stamps = { ...(starts ? { runningSince: now } : {}), ...(ends ? { endedAt: now } : {}) };
   const isEvicted = task.leave?.reason === 'eviction' && status.state === TaskState.shutdown;
-  const kept = output !== undefined && status.state === TaskState.failed ? { output: boundedOutput(output) } : {};
+  const kept = output !== undefined && keepsOutput(task, status) ? { output: boundedOutput(output) } : {};
   return notePorts(
     { ...noteLastStep(task, status), status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept },
     now,
@@ -26,6 +28,15 @@ export function isSameCondition(one: TaskStatus, other: TaskStatus): boolean {
     one.failingCheck === other.failingCheck &&
     JSON.stringify(one.routed) === JSON.stringify(other.routed)
   );
+}
+
+/**
+ * Whether the output of a task that has ended may explain a fault. Of a worker that exits with 0
+ * after each piece of work, only the first few may, and the rest would only fill Raft's log.
+ */
+function keepsOutput({ restarts, serviceLabels, endpoint }: Task, { state }: TaskStatus): boolean {
+  if (state !== TaskState.complete) return state === TaskState.failed;
+  return restarts.length < crashLoopRestarts || isServer({ Labels: serviceLabels, EndpointSpec: endpoint });
 }
 
 function noteLastStep({ lastStepAt, ...task }: Task, { failingCheck, unhealthy }: TaskStatus): Task {

@@ -30,7 +30,9 @@ export function serviceText(service: ServiceExplanation, now: number, width?: nu
     taskLines(task, now, width && width - taskIndent.length).map((line) => `${taskIndent}${line}`);
   for (const task of tasks) lines.push('', ...renderTask(task));
   if (service.More > 0) lines.push('', `${taskIndent}and ${service.More} more that run`);
-  if (service.LastFailure !== undefined) lines.push('', 'Last failure:', ...renderTask(service.LastFailure));
+  const { LastFailure: last } = service;
+  if (last !== undefined)
+    lines.push('', last.State === 'complete' ? 'Last exit:' : 'Last failure:', ...renderTask(last));
   const { Nodes: nodes = [], MoreNodes: more = 0 } = service;
   if (nodes.length > 0)
     lines.push('', `${taskIndent}Nodes without a task:`, ...fitLines(nodes, taskIndent.repeat(2), width));

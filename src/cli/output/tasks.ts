@@ -3,6 +3,8 @@
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { capitalize, printableLines } from '../../lib/text.ts';
 import { portText } from '../../live/ports.ts';
+import { isJobSpec } from '../../model/job.ts';
+import { isServer } from '../../model/routing.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
@@ -59,7 +61,7 @@ export async function printTasks(
     spare: options.trunc ? ['DESIRED STATE', 'IMAGE'] : [],
   });
   if (options.format !== undefined) return;
-  if (!options.trunc) await printFailures(ctx, rows);
+  if (!options.trunc) await printFailures(ctx, rows, referents);
   const shown = new Set(tasks.map(({ ServiceID }) => ServiceID));
   printProblems(
     ctx,
@@ -68,9 +70,12 @@ export async function printTasks(
 }
 
 /** These go to the error stream, so that scripts read Docker's table and nothing else. */
-async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> {
+async function printFailures(ctx: Context, rows: readonly Row[], { services }: Referents): Promise<void> {
   const client = await ctx.client();
-  const failed = rows.filter(({ task }) => ['failed', 'starting'].includes(task.Status.State));
+  const serverIds = new Set(services.filter(({ Spec }) => isServer(Spec) && !isJobSpec(Spec)).map(({ ID }) => ID));
+  const failed = rows.filter(({ task: { Status, ServiceID } }) =>
+    Status.State === 'complete' ? serverIds.has(ServiceID) : ['failed', 'starting'].includes(Status.State),
+  );
   const newest = failed.filter(
     ({ name }, at) => failed[at - 1]?.name !== name || failed[at - 1]?.task.Status.State === 'starting',
   );

@@ -6,6 +6,7 @@ import { appendCommit } from '../../live/update-text.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
 import { isJobSpec } from '../../model/job.ts';
+import { isServer } from '../../model/routing.ts';
 import { outputLines } from '../output/explain.ts';
 import { imageWithoutDigest, shortId } from '../output/text.ts';
 
@@ -39,7 +40,7 @@ export async function failureReport(client: Client, service: ApiService, verdict
   return [
     verdict.replace(`: ${task.Status.Err}`, '').replace(where, ''),
     ...lines.map(printable),
-    ...taskReport(task, where),
+    ...taskReport(task, service, where),
   ];
 }
 
@@ -50,20 +51,25 @@ async function describePlace(client: Client, { NodeID, Status }: ApiTask): Promi
   return node === undefined ? '' : ` (on node ${node.Description?.Hostname || node.ID})`;
 }
 
-/** `task` must have been read with its output. */
-export function taskReport(task: ApiTask, where = ''): readonly string[] {
+/** `task` must have been read with its output. One that has ended with 0 needs its `service`. */
+export function taskReport(task: ApiTask, service?: ApiService, where = ''): readonly string[] {
   const { State, Output, NeverHealthy } = task.Status;
   const slow =
     "  It was never healthy, and was stopped for that. If the check is right and it only starts slowly, give it more time: start_period: 5m (--health-start-period). If the check calls the service's own name, write hostname: NAME";
   return [
-    printable(`Task ${shortId(task.ID)}: ${State}${causeText(task)}${where}`),
+    printable(`Task ${shortId(task.ID)}: ${State}${causeText(task, service)}${where}`),
     ...outputLines(Output),
     ...(NeverHealthy === true ? [slow] : []),
   ];
 }
 
-function causeText({ Spec, JobIteration, Status: { State, Err = '' } }: ApiTask): string {
+function causeText({ Spec, JobIteration, Status: { State, Err = '', Output } }: ApiTask, service?: ApiService): string {
   if (State === 'complete' && JobIteration === undefined) {
+    if (service !== undefined && isServer(service.Spec)) {
+      // An older node sends no output.
+      const see = Output === undefined ? `; see "tscluster service logs ${service.Spec.Name}"` : '';
+      return `: its command ended with 0, but a server has to keep running${see}`;
+    }
     const { condition } = effectiveRestartPolicy(Spec.RestartPolicy);
     const once = 'for a command that runs once, use the mode replicated-job';
     return condition === 'any'

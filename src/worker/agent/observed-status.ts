@@ -9,7 +9,7 @@ import { advance } from './task-step.ts';
 export interface ObservedStatusOptions {
   readonly initial: TaskStatus;
   readonly controller: Pick<Controller, 'status' | 'ports' | 'verdict'>;
-  /** What the task wrote last. Called when it has failed. */
+  /** What the task wrote last. Called when it has failed, or has ended unasked. */
   readonly lastOutput: () => Promise<TaskOutput | undefined>;
   readonly clock: Clock;
   /** Called with every new status. */
@@ -25,6 +25,8 @@ interface Details {
   readonly exitReason?: ExitReason;
   readonly routed?: RoutedPorts | undefined;
   readonly mayHaveRun?: true;
+  /** It has exited though it was to keep running. A supervisor does so with 0 if its server dies. */
+  readonly isUnasked?: boolean;
 }
 
 /** The observed status of one task. Its state is monotonic, and terminal states are final. */
@@ -64,10 +66,10 @@ export class ObservedStatus {
 
   /** Like `reach`, but refreshes the container status from the executor. */
   async reachWithContainer(state: TaskState, details: Details): Promise<void> {
-    const { message, err = '', at, routed, mayHaveRun, ...exit } = details;
+    const { message, err = '', at, routed, mayHaveRun, isUnasked = false, ...exit } = details;
     const known = (await this.#container()) ?? this.#current.container;
     const container = known && { ...known, ...exit };
-    const output = state === TaskState.failed ? await this.#options.lastOutput() : undefined;
+    const output = state === TaskState.failed || isUnasked ? await this.#options.lastOutput() : undefined;
     const now = this.#options.clock.now();
     const ports = isTerminal(state) ? [] : this.#options.controller.ports();
     if (state === TaskState.running && this.state < state) this.#runningSince = this.#options.clock.monotonic();

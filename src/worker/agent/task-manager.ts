@@ -35,7 +35,7 @@ export interface TaskManagerOptions {
   /** The status is from the disk, where it may lag: an earlier agent may have started the task. */
   readonly isResumed: boolean;
   readonly controller: Controller;
-  /** What the task wrote last. Called when it has failed. */
+  /** What the task wrote last. Called when it has failed, or has ended unasked. */
   readonly lastOutput: () => Promise<TaskOutput | undefined>;
   readonly clock: Clock;
   readonly random: Random;
@@ -292,6 +292,7 @@ export class TaskManager {
       err,
       at: exit.at,
       exitCode: exit.exitCode,
+      isUnasked: this.#desired === TaskState.running,
       ...defined({ exitReason: exitReasons.find((known) => known === exit.reason) }),
     });
   }
