@@ -5,8 +5,8 @@ import { type Host, must, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { measureHostsMs } from '../processes.ts';
 import { median } from './report.ts';
+import { createService, removeService, serviceSpec } from './services.ts';
 import { addressOf, type Ground } from './subject.ts';
-import { createService, removeService, serviceSpec } from './tests.ts';
 
 type Figures = Record<string, number>;
 

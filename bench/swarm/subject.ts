@@ -49,8 +49,8 @@ export function swarmObstacle(): string | undefined {
 const strays = ['/run/docker/plugins', '/run/docker', '/etc/docker/key.json'].filter((path) => !existsSync(path));
 
 /** Ends whatever stands on the bench's hosts, and the hosts. */
-export async function clearHosts(): Promise<void> {
-  await new Hosts(options).down();
+export async function clearHosts(hosts = options): Promise<void> {
+  await new Hosts(hosts).down();
   await execute('rm', ['-fd', ...strays]); // no folder that somebody else uses by now
 }
 
@@ -114,7 +114,7 @@ export class Subject {
 /**
  * Pulls the image, too. Each engine has a containerd of its own: sharing one would slow them down.
  */
-async function startDocker(hosts: Hosts, host: Host, image: string): Promise<void> {
+export async function startDocker(hosts: Hosts, host: Host, image: string): Promise<void> {
   const flags = {
     host: `unix://${host.socket}`,
     'data-root': join(host.dir, 'data'),
@@ -126,10 +126,9 @@ async function startDocker(hosts: Hosts, host: Host, image: string): Promise<voi
     'insecure-registry': `${hosts.outside}:5000`,
     'registry-mirror': hosts.mirrors[0],
   };
-  await host.startEngine(
-    'dockerd',
-    Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
-  );
+  // Its own host name, so that `node.hostname` means the same as for tscluster.
+  const named = ['--uts', 'sh', '-c', 'hostname "$0" && exec dockerd "$@"', host.name];
+  await host.startEngine('unshare', [...named, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)]);
   const transport = new DaemonTransport({ kind: 'unix', path: host.socket });
   await transport.send('POST', '/images/create', { query: { fromImage: image } });
   transport.close();

@@ -15,6 +15,7 @@ import { buildAndDeploy, largeImage } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
 import { compareRequestFiles, routeRate, routeUpdates } from './routes.ts';
+import { allRun, createService, removeService, serviceSpec } from './services.ts';
 import { addressOf, type Ground } from './subject.ts';
 import { distantMove, moveDowntime, volumeMove } from './volume-move.ts';
 
@@ -213,8 +214,7 @@ async function failover(ground: Ground, replicas: number): Promise<Figures> {
   } finally {
     await follower.heal();
     await pause(8_000);
-    await call(leader, 'DELETE', '/services/failover');
-    await pause(3_000);
+    await removeService(ground, 'failover', replicas);
   }
 }
 
@@ -290,42 +290,4 @@ async function load(clients: number, seconds: number, ask: () => Promise<unknown
   };
   await Promise.all(Array.from({ length: clients }, client));
   return times.sort((a, b) => a - b);
-}
-
-export function serviceSpec({ image }: Ground, name: string, replicas: number, runtime = 'runc') {
-  return {
-    Name: name,
-    Labels: { 'tscluster.runtime': runtime },
-    TaskTemplate: {
-      ContainerSpec: { Image: image, Command: ['sleep', '1000000'], StopGracePeriod: 100_000_000 },
-      RestartPolicy: { Condition: 'any', Delay: 0 },
-    },
-    Mode: { Replicated: { Replicas: replicas } },
-  };
-}
-
-/** Returns once all replicas run. */
-export async function createService({ leader }: Ground, spec: ReturnType<typeof serviceSpec>): Promise<void> {
-  await call(leader, 'POST', '/services/create', spec);
-  await allRun(leader, spec.Name, spec.Mode.Replicated.Replicas);
-}
-
-/** Also waits for the nodes, which remove containers after the API has forgotten their tasks. */
-export async function removeService({ leader }: Ground, name: string, replicas: number): Promise<void> {
-  await call(leader, 'DELETE', `/services/${name}`);
-  await pause(replicas * 60 + 1_500);
-}
-
-function allRun(
-  ask: Host,
-  service: string,
-  replicas: number,
-  counts: (task: ApiTask) => boolean = () => true,
-): Promise<true> {
-  const filters = encodeURIComponent(JSON.stringify({ service: [service] }));
-  return until(`${replicas} replicas running`, async () => {
-    const tasks = await get<ApiTask[]>(ask, `/tasks?filters=${filters}`);
-    const running = tasks.filter((task) => task.Status.State === 'running' && task.DesiredState === 'running');
-    return running.filter(counts).length >= replicas ? true : undefined;
-  });
 }

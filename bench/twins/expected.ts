@@ -1,0 +1,107 @@
+/** The differences from Swarm that are meant, by scenario. docs/reference/swarm.md has those that a user can notice. */
+import type { Difference } from './compare.ts';
+
+const noSecondWriter: Difference = {
+  reason: 'A task waits until its predecessor has ended. Swarm runs both.',
+  ours: { story: /^start1 TERM1 end1 start\d( end2)?$/ },
+};
+const backOff: Difference = {
+  reason: 'The growing delay pushes attempts out of the window, so the slot is not given up.',
+  ours: { givenUp: false },
+};
+const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 when it is stopped.';
+
+export const expected: Readonly<Record<string, Difference>> = {
+  'health-check-hangs': { reason: unhealthyFails, ours: { states: 'failed' } },
+  'health-sick-in-monitor-slow-stop': {
+    reason: 'A task has worked until its unhealthy verdict. Swarm counts its slow stop, too.',
+    ours: { update: 'rollback_completed' },
+  },
+  'job-gives-up': {
+    reason: 'A job goes on with its other slots after one is given up.',
+    ours: { states: '2×complete failed(1)', ls: '0/1 (2/3 completed)' },
+  },
+  'job-max-concurrent': { reason: "A job's first slot is 0. Swarm gives a node's id.", ours: { slots: '0 1 2 3 4' } },
+  'job-update-while-running': noSecondWriter,
+  'node-busy-bad-release': {
+    reason: "The node measures how long a task ran. Swarm counts a busy node's clean-up, too.",
+    ours: { update: 'rollback_completed' },
+  },
+  'node-drained': {
+    reason:
+      'A drain keeps a task that fits nowhere else, and moves jobs. A global task returns whatever its restart policy.',
+    ours: {
+      'drain one': '+3 -0',
+      'drain pinned': '+1 -0',
+      'drain job': '+4 -1',
+      'active one': '+3 -0',
+      'active pinned': '+1 -0',
+      'active globalNever': '+4 -1',
+      'active job': '+4 -1',
+    },
+  },
+  'node-paused': {
+    reason: 'A global task that has crashed on a paused node counts as missing.',
+    ours: { paused: 'replicated 3/3, crashed global 2/3, updated global v1 2×v2' },
+  },
+  'place-max-per-node-start-first': {
+    reason: 'A task and its successor count as one replica of their node. Swarm waits for ever.',
+    ours: { cli: 0, running: '3×v2' },
+  },
+  'place-room-after-crash': {
+    reason: 'A slot that will be restarted keeps its room. In Swarm a pending task takes that of a replicated one.',
+    ours: { globalReturns: 4, replicatedReturns: 4, missed: '' },
+  },
+  'place-spread-of-small-services': {
+    reason: 'The load decides between equal zones. Swarm chooses by chance.',
+    ours: { allOnOne: false },
+  },
+  'restart-no-such-program': {
+    reason: 'A container that cannot be created is rejected.',
+    ours: { states: '3×rejected' },
+  },
+  'restart-unhealthy-exits-0': {
+    reason: unhealthyFails,
+    ours: { story: 'start1 TERM1 end1 start1 TERM1 end1', states: '2×failed', missed: '' },
+  },
+  'restart-window-of-a-minute': backOff,
+  'restart-window-with-back-off': backOff,
+  'stop-longer-than-a-minute': {
+    reason: 'The successor waits for the whole grace period. Swarm waits a minute.',
+    ours: { ...noSecondWriter.ours, states: 'running shutdown' },
+  },
+  'stop-rm-and-create-volume': noSecondWriter,
+  'stop-scale-0-and-back-volume': noSecondWriter,
+  'update-crash-in-delay': {
+    reason: 'A crash within the update delay keeps the update from the next slot.',
+    ours: { cli: 0, update: 'rollback_completed', oldStopped: 1, oldAlive: 2, missed: '' },
+  },
+  'update-daily-restart': {
+    reason: 'A worker that ends with 0 after its monitor period has worked, also within the update delay.',
+    ours: { update: 'completed' },
+  },
+  'update-during-slow-stop': noSecondWriter,
+  'update-fails-continue-start-first': {
+    reason: 'With start-first, no old task stops for a new one that never ran.',
+    ours: { oldStopped: 0, oldAlive: 3 },
+  },
+  'update-fits-nowhere': { reason: 'No old task stops before its successor has a node.', ours: { left: 2 } },
+  'update-global-start-first': {
+    reason: 'On both sides, the number of old tasks that are still stopping depends on how fast the new ones start.',
+    ours: { most: /^[456]$/ },
+  },
+  'update-old-task-crashes-while-paused': {
+    reason:
+      'While an update is paused, an old task restarts with its own spec, and scaling does not resume the update.',
+    ours: { afterCrash: 2, afterScale: 2 },
+  },
+  'update-scale-then-fails': {
+    reason: 'Scaling during an update keeps the way back. Swarm takes back only the scaling.',
+    ours: { update: 'rollback_completed', running: '3×v1', spec: 'V=1', ls: '3/3', missed: '' },
+  },
+  'update-start-first': {
+    reason: 'The task that is being replaced does not count for the spread.',
+    ours: { spread: '1+1+1' },
+  },
+  'update-what-restarts': { reason: 'A variable that keeps its value restarts nothing.', ours: { '--env-add V=1': 0 } },
+};
