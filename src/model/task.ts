@@ -50,6 +50,10 @@ export interface Task extends StoreObject {
    * version.
    */
   readonly updateBegunAt?: number;
+  /** It follows a worker that has done its work (`tasks/renewal.ts`). */
+  readonly renews?: Renewal;
+  /** It waits or has waited for another task to stop (`manager/orchestrator/stop-waits.ts`). */
+  readonly stopWait?: StopWait;
   /** It carries the old release on beside `replaces`, the new task of a start-first update. */
   readonly isStandIn?: true;
   /** The routed ports that its slot had open before it (`tasks/serving.ts`). */
@@ -136,6 +140,20 @@ export interface KeptRoom {
   readonly endpoint: EndpointSpec;
 }
 
+/** The first task of a slot and spec that outlived the monitor period, and then ended with 0. */
+export interface Renewal {
+  readonly taskId: string;
+  /** When it began to work, by the leader's clock, ms since the epoch. */
+  readonly since: number;
+}
+
+export interface StopWait {
+  /** The task that is stopping. Absent: the wait is over. */
+  readonly taskId?: string;
+  /** When the wait ended, or will end at the latest, by the leader's clock, ms since the epoch. */
+  readonly until: number;
+}
+
 /** A request that only the orchestrator acts on, by the rules of `tasks/leave.ts`. */
 export interface Leave {
   /**
@@ -158,6 +176,8 @@ export interface WaitReason {
    */
   readonly code: 'addresses' | 'node' | 'dependency' | 'writer' | 'move' | 'volume';
   readonly volume?: string;
+  /** `writer`: the task that has to stop. */
+  readonly taskId?: string;
   /** The node that it waits for. Absent: none in particular. */
   readonly nodeId?: string;
 }

@@ -16,6 +16,7 @@ import { ReaperLoop } from './reaper.ts';
 import { RebalanceLoop } from './rebalance.ts';
 import { ReconcileLoop } from './reconcile/loop.ts';
 import { ScheduleLoop } from './schedule/loop.ts';
+import { StopWaitsLoop } from './stop-waits.ts';
 import { SweeperLoop } from './sweeper.ts';
 import { UpdateLoop } from './update/loop.ts';
 
@@ -26,6 +27,7 @@ export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] 
   return [
     new ReconcileLoop(options),
     new UpdateLoop(options),
+    new StopWaitsLoop(options),
     new NodesLoop(options),
     new ReaperLoop(options),
     new OutputsLoop(options),

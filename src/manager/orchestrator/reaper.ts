@@ -14,8 +14,9 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isPaused, isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { hasRun, migrationsOf } from '../../tasks/releases/migration.ts';
+import { hasCrashed } from '../../tasks/renewal.ts';
 import { isJob, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
-import { endedByItself, isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
+import { isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { type Transaction } from '../store/port.ts';
@@ -64,7 +65,7 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
   }
   if (!isUpdating(service)) return new Set();
   const belongsToUpdate = (task: Task) => task.specVersion === specVersion && task.updateBegunAt !== undefined;
-  return new Set(history.filter((task) => belongsToUpdate(task) && endedByItself(task)).slice(-crashesMax));
+  return new Set(history.filter((task) => belongsToUpdate(task) && hasCrashed(task, service)).slice(-crashesMax));
 }
 
 /**

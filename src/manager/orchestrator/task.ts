@@ -1,8 +1,7 @@
 /** Creates tasks of a service. */
 import { needsAllocation } from '../../model/network.ts';
-import type { Service, Task, UpdateOrder } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import type { EndpointSpec, TaskSpec } from '../../model/spec.ts';
-import type { DesiredState } from '../../model/task-state.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { Slot } from '../../tasks/slot.ts';
 import type { Draft } from '../store/port.ts';
@@ -26,27 +25,30 @@ export function templateOf(service: Service): Template {
   };
 }
 
-export interface NewTask {
-  readonly id: string;
-  readonly serviceId: string;
+/** The fields of a new task that the decision about its slot gives it. */
+export type DecidedFields = Pick<
+  Task,
+  | 'desired'
+  | 'restarts'
+  | 'failures'
+  | 'notBefore'
+  | 'replaces'
+  | 'handover'
+  | 'updateBegunAt'
+  | 'renews'
+  | 'stopWait'
+  | 'isStandIn'
+  | 'awaitedPorts'
+  | 'moveBegunAt'
+  | 'rebalancesTo'
+>;
+
+export interface NewTask
+  extends DecidedFields,
+    Pick<Task, 'id' | 'serviceId' | 'jobIteration' | 'expectedPorts' | 'hasPushedImage' | 'logDriver'> {
   readonly slot: Slot;
   readonly now: number;
   readonly template: Template;
-  readonly desired: DesiredState;
-  readonly restarts: readonly number[];
-  readonly failures?: number;
-  readonly jobIteration?: number;
-  readonly notBefore?: number;
-  readonly replaces?: string;
-  readonly handover?: UpdateOrder;
-  readonly updateBegunAt?: number;
-  readonly isStandIn?: true;
-  readonly expectedPorts?: readonly number[];
-  readonly awaitedPorts?: readonly number[];
-  readonly moveBegunAt?: number;
-  readonly rebalancesTo?: string;
-  readonly hasPushedImage?: true;
-  readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
 }
 
 export function newTask({ slot, now, template, ...rest }: NewTask): Draft<'task'> {

@@ -172,7 +172,7 @@ function placeOnVolumeNode(
   if (writer !== undefined && !mustLeave(task, info)) {
     const name = displayName(writer, node);
     const err = `waiting for task ${writer.id} of ${name}, which has its volume, to stop`;
-    return { wait: { err, until: forever, waitsFor: { code: 'writer' } } };
+    return { wait: { err, until: forever, waitsFor: { code: 'writer', taskId: writer.id } } };
   }
   // The node takes it, unless a further volume has the name of a leftover there.
   if (refusal === undefined) return defined({ wait: waitForLeftover(request, node) });

@@ -1,34 +1,24 @@
 /**
  * What can happen to the tasks of one slot, as data: decisions return it, and `apply.ts` writes it.
  */
-import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
+import type { Node, Service, Task } from '../../../model/objects.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isLost } from '../../../tasks/task.ts';
+import type { DecidedFields } from '../task.ts';
 
-export interface Creation {
+export interface Creation extends DecidedFields {
   readonly kind: 'create';
   /** Absent: a new one. */
   readonly id?: string;
-  readonly desired: DesiredState;
-  readonly restarts: readonly number[];
-  readonly failures?: number;
   /**
    * Id of a task whose spec to copy instead of the service's. Only the update loop moves a slot to
    * a new spec.
    */
   readonly like?: string;
-  readonly notBefore?: number;
-  readonly replaces?: string;
-  readonly handover?: UpdateOrder;
-  readonly updateBegunAt?: number;
-  readonly isStandIn?: true;
-  readonly awaitedPorts?: readonly number[];
-  readonly moveBegunAt?: number;
-  readonly rebalancesTo?: string;
 }
 
 export type Action =

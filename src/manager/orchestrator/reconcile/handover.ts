@@ -14,11 +14,13 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
+import { findRenewal } from '../../../tasks/renewal.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isServing, listOpenPorts, listRefusedPorts } from '../../../tasks/serving.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
+import { measureWorkMs } from '../../../tasks/worked.ts';
 import { findFailedMove } from '../../../volumes/moves.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
@@ -112,7 +114,7 @@ function decideTrial({ old, fresh }: Pair, context: SlotContext): SlotDecision {
   const giveUp = { actions: [desire(fresh, TaskState.shutdown)] };
   const isElsewhere = fresh.nodeId !== '' && fresh.nodeId !== fresh.rebalancesTo;
   // It has failed, or the move would not even out the nodes.
-  if (!canStay(fresh, context) || isStuck(fresh) || isElsewhere) return giveUp;
+  if (!canStay(fresh, context) || fresh.status.unhealthy || isStuck(fresh) || isElsewhere) return giveUp;
   const deadline = moveDeadline(fresh.meta.createdAt, service);
   // It may take as long to start as in an update.
   if (!mayTakeOver({ old, fresh }, context)) return deadline <= now ? giveUp : wakeBy({ actions: [] }, deadline);
@@ -179,7 +181,10 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   const { now, service } = context;
   const end = desire(fresh, TaskState.shutdown);
   if (!endedByItself(fresh)) return mayMove(fresh) ? retryElsewhere(pair, context) : { actions: [end] };
-  if (awaitsUpdateLoop(fresh, context)) return { actions: [] };
+  // The leader may hear of a task's start so late that its monitor period is over by then.
+  if (findRenewal(fresh, service)?.taskId === fresh.id) return { actions: [stop(pair.old, context)] };
+  const isEarly = measureWorkMs(fresh, now) <= updateConfigOf(service).monitorMs;
+  if (isEarly && awaitsUpdateLoop(fresh, context)) return { actions: [] };
   // Ending the last attempt of a move would only begin the next move.
   if (!shouldRestart(fresh)) return { actions: canStay(pair.old, context) ? [end] : [] };
   // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot loop.
@@ -202,7 +207,7 @@ function retryElsewhere(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creation {
-  const { restarts, handover, updateBegunAt, awaitedPorts, moveBegunAt, notBefore = 0 } = fresh;
+  const { restarts, handover, updateBegunAt, awaitedPorts, moveBegunAt, stopWait, notBefore = 0 } = fresh;
   return {
     kind: 'create',
     desired: TaskState.ready,
@@ -211,7 +216,7 @@ function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creatio
     replaces: old.id,
     // A move keeps the old spec in every attempt: the new one may be held, or have failed.
     ...(moveBegunAt !== undefined && !isSettled(fresh, service) && { like: fresh.id }),
-    ...defined({ handover, updateBegunAt, awaitedPorts, moveBegunAt }),
+    ...defined({ handover, updateBegunAt, awaitedPorts, moveBegunAt, stopWait }),
   };
 }
 

@@ -11,6 +11,7 @@ import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import type { Slot } from '../../../tasks/slot.ts';
+import { skipStopWait } from '../../../tasks/stopping.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
 import { Alarms } from '../../store/alarms.ts';
 import type { Transaction } from '../../store/port.ts';
@@ -79,7 +80,7 @@ export function confirmTurn(tx: Transaction, item: SlotItem): SlotItem {
 }
 
 function hasArrived(task: Task): boolean {
-  return task.status.state === TaskState.running && listOwedPorts(task).length === 0;
+  return task.status.state === TaskState.running && !task.status.unhealthy && listOwedPorts(task).length === 0;
 }
 
 /** A start-first task that runs alone with a closed port has followed one that refused, too. */
@@ -105,7 +106,7 @@ function turnsOf(service: Service, view: ClusterView, now: number): Turns {
     isReachable ||= isLiveOn(task, view.get('node', task.nodeId));
     if (task.moveBegunAt === undefined || !isWanted(task) || hasArrived(task)) continue;
     const old = view.get('task', task.replaces ?? '');
-    const deadline = moveDeadline(task.moveBegunAt, service);
+    const deadline = moveDeadline(skipStopWait(task.moveBegunAt, task), service);
     if (old !== undefined && isLiveOn(old, view.get('node', old.nodeId))) moving += 1;
     else if (isAwaitedAlone(task) && !isStuck(task) && deadline > now) {
       moving += 1;

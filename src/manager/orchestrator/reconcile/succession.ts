@@ -7,6 +7,7 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isUpdated, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import { workedSince } from '../../../tasks/proof.ts';
+import { findRenewal } from '../../../tasks/renewal.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isLost, mayRunOn } from '../../../tasks/task.ts';
@@ -90,6 +91,9 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
   const isSame = last.specVersion === specVersion;
   const restarts = counts === true ? restartsAfter(last, specVersion, now) : isSame ? last.restarts : [];
   const failures = counts === true ? failuresAfter(last, specVersion) : isSame ? (last.failures ?? 0) : 0;
+  const renews = findRenewal(last, service);
+  // A task that is cut off in its work is replaced, and not renewed.
+  const isCutOff = last.runningSince !== undefined && !endedByItself(last);
   const waits = (dueAt ?? now) > now || after !== undefined;
   return {
     kind: 'create',
@@ -98,16 +102,19 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
     ...(failures === 0 ? {} : { failures }),
     ...(alike ? { like: last.id } : {}),
     ...(isSame ? begunAfter(last, now) : {}),
+    ...(renews !== undefined && !isCutOff && (alike || isSettled(last, service)) && { renews }),
     ...(waits ? { notBefore: dueAt ?? now } : {}),
     ...defined({ replaces: after?.id, moveBegunAt: last.runningSince === undefined ? last.moveBegunAt : undefined }),
   };
 }
 
 /** If the update's task has worked, its successor owes nothing, and gets a fresh deadline. */
-function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | 'awaitedPorts'> {
-  const { updateBegunAt, awaitedPorts } = last;
+function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | 'awaitedPorts' | 'stopWait'> {
+  const { updateBegunAt, awaitedPorts, stopWait } = last;
   if (updateBegunAt === undefined) return {};
-  return workedSince(last) === undefined ? { updateBegunAt, ...defined({ awaitedPorts }) } : { updateBegunAt: now };
+  return workedSince(last) === undefined
+    ? { updateBegunAt, ...defined({ awaitedPorts, stopWait }) }
+    : { updateBegunAt: now };
 }
 
 /** Returns the desired state of a started task: `complete` for jobs, otherwise `running`. */

@@ -6,13 +6,16 @@ import { isRollback } from '../../../model/update.ts';
 import { describeClosedPort } from '../../../tasks/closed-port.ts';
 import { describeTaskError } from '../../../tasks/name.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
+import { findRenewal, hasCrashed } from '../../../tasks/renewal.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { isServing } from '../../../tasks/serving.ts';
 import { currentTask } from '../../../tasks/slot.ts';
-import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, waitOf } from '../../../tasks/task.ts';
+import { getStopLimitMs, skipStopWait } from '../../../tasks/stopping.ts';
+import { awaitsMove, isKept, isLiveOn, isLost, waitOf } from '../../../tasks/task.ts';
+import { measureRunMs, measureWorkMs } from '../../../tasks/worked.ts';
 import { assignRoles } from '../reconcile/roles.ts';
 
-/** This many exits in one slot during an update are a crash loop, however long each task ran. */
+/** This many crashes in one slot during an update are a crash loop, however long each task ran. */
 export const crashesMax = 3;
 
 export interface Failure {
@@ -24,14 +27,15 @@ export interface Failure {
 export interface Assessment {
   /**
    * `outdated`: the update has to begin here. `underway`: it began, and the new task does not work
-   * yet. `updated`: a task of the service's spec works. `settled`: the slot needs no update.
+   * yet. `updated`: a task of the service's spec works, or has done its work.
+   * `settled`: the slot needs no update.
    */
   readonly stage: 'outdated' | 'underway' | 'updated' | 'settled';
   /** A task serves here. Slots where none does are updated first. */
   readonly running: boolean;
   /** An old task is still live alongside the up-to-date one. */
   readonly isOverlapping: boolean;
-  /** When the update began in this slot. */
+  /** When the update began in this slot. `underway`: from when its deadline counts. */
   readonly begunAt?: number;
   /** `updated`: since when the new task works. Absent: no update created it. */
   readonly since?: number;
@@ -72,12 +76,14 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   // The old task of a handover is up to date in a move, or if the update was taken back.
   const current = [fresh, old].find((task) => task && !isOutdated(task, context) && !isStateUnknown(task, context));
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
+  const last = currentTask(kept);
+  const done = progressOfWorker(current ?? last, context);
+  if (done !== undefined) return { ...common, isOverlapping, ...done };
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
     return { ...common, isOverlapping, ...progressOfMissing(current, context) };
   if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current, context) };
   if (fresh !== undefined && isUntried(fresh, context))
     return { ...common, isOverlapping, ...progressOf(fresh, context) };
-  const last = currentTask(kept);
   if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
   // Set if the update already tried this slot, and the restart policy or a pause ended the attempt.
   const begunAt = kept.findLast((task) => task.specVersion === context.service.specVersion)?.updateBegunAt;
@@ -93,6 +99,13 @@ function isUntried(task: Task, { service }: AssessContext): boolean {
 
 type Progress = Pick<Assessment, 'stage' | 'begunAt' | 'since' | 'taskId' | 'err' | 'isClosed'>;
 
+/** A worker that has done its work has updated its slot, whenever its successor may start. */
+function progressOfWorker(task: Task | undefined, context: AssessContext): Progress | undefined {
+  if (task?.updateBegunAt === undefined || context.isMigration || isOutdated(task, context)) return undefined;
+  const renewal = findRenewal(task, context.service);
+  return renewal && { stage: 'updated', since: renewal.since };
+}
+
 /**
  * In a rollback, of a slot in which nothing runs. One that fits no node is no fault of the earlier
  * spec, and must not keep the other slots on the bad one. Its time counts from its last step.
@@ -102,36 +115,42 @@ function progressOfMissing(current: Task, context: AssessContext): Progress {
   if (waitOf(current)?.code === 'node' || owesEarlierUpdate) return { stage: 'settled' };
   const progress = progressOf(current, context);
   const isStarting = progress.begunAt !== undefined && current.runningSince === undefined && current.status.err === '';
-  return isStarting ? { ...progress, begunAt: current.lastStepAt ?? current.meta.updatedAt } : progress;
+  return isStarting
+    ? { ...progress, begunAt: skipStopWait(current.lastStepAt ?? current.meta.updatedAt, current) }
+    : progress;
 }
 
 function progressOf(current: Task, context: AssessContext): Progress {
   const { updateBegunAt } = current;
   const since = workedSince(current);
   const [port] = listOwedPorts(current);
-  if (current.status.state === TaskState.running && port === undefined && current.desired === TaskState.running) {
+  const { state, unhealthy } = current.status;
+  if (state === TaskState.running && !unhealthy && port === undefined && current.desired === TaskState.running) {
     if (updateBegunAt === undefined || since === undefined) return { stage: 'updated' };
     return { stage: 'updated', begunAt: updateBegunAt, since };
   }
   if (updateBegunAt === undefined) return { stage: 'settled' };
   // Copying a volume may take longer than any progress deadline.
   if (awaitsMove(current)) return { stage: 'underway', taskId: current.id, err: current.status.err };
-  if (port !== undefined)
-    return {
-      stage: 'underway',
-      begunAt: updateBegunAt,
-      taskId: current.id,
-      err: describeClosedPort(port, current),
-      isClosed: true,
-    };
-  // It ran and ended, and has no successor yet.
-  const begunAt = since === undefined ? updateBegunAt : endOf(current);
-  return {
-    stage: 'underway',
-    begunAt,
-    taskId: current.id,
-    err: describeTaskError(current, context.nodeOf(current.nodeId)),
-  };
+  const underway = { stage: 'underway', taskId: current.id } as const;
+  const begunAt = since === undefined ? skipStopWait(updateBegunAt, current) : getLatestEnd(current);
+  if (port !== undefined) return { ...underway, begunAt, err: describeClosedPort(port, current), isClosed: true };
+  return { ...underway, begunAt, err: describeFault(current, context) };
+}
+
+/** Returns when a task that has worked ended, or by when its node has to have stopped it. */
+function getLatestEnd(task: Task): number {
+  if (!hasTurnedUnhealthy(task)) return endOf(task);
+  return (task.runningSince ?? 0) + measureRunMs(task, endOf(task)) + getStopLimitMs(task);
+}
+
+/** It was healthy, and its node is stopping it, which may take long. */
+function hasTurnedUnhealthy({ status }: Task): boolean {
+  return status.state === TaskState.running && status.unhealthy === true;
+}
+
+function describeFault(task: Task, { nodeOf }: AssessContext): string {
+  return hasTurnedUnhealthy(task) ? 'unhealthy container' : describeTaskError(task, nodeOf(task.nodeId));
 }
 
 /** Whether the running update created the task, or inherited it from an update to the same spec. */
@@ -142,19 +161,14 @@ function belongsToUpdate(task: Task, { service, startedAt }: AssessContext): boo
 }
 
 function failureOf(made: readonly Task[], context: AssessContext): Failure | undefined {
-  // A clean exit counts too: a service's tasks must keep running.
-  const ended = made.filter(
-    (task) => endedByItself(task) && !(context.isMigration && task.status.state === TaskState.complete),
-  );
-  const early = ended.find((task) => ranMs(task) <= context.monitorMs);
-  if (early !== undefined) return { taskId: early.id, why: describeTaskError(early, context.nodeOf(early.nodeId)) };
+  const ended = made
+    .filter((task) => hasCrashed(task, context.service) || hasTurnedUnhealthy(task))
+    .filter((task) => !(context.isMigration && task.status.state === TaskState.complete));
+  const early = ended.find((task) => measureWorkMs(task, endOf(task)) <= context.monitorMs);
+  if (early !== undefined) return { taskId: early.id, why: describeFault(early, context) };
   const last = ended.at(-1);
   if (last === undefined || ended.length < crashesMax) return undefined;
   return { taskId: last.id, why: `it ended ${ended.length} times` };
-}
-
-function ranMs(task: Task): number {
-  return endOf(task) - (workedSince(task) ?? endOf(task));
 }
 
 function isRunning(task: Task, context: AssessContext): boolean {

@@ -1,0 +1,34 @@
+/**
+ * Many workers end on purpose, after some jobs or some time, and leave it to the restart policy to
+ * renew them. Such an end is no failure of their release. Pure.
+ */
+import type { Service, Task } from '../model/objects.ts';
+import { isServer } from '../model/routing.ts';
+import type { Renewal } from '../model/task.ts';
+import { TaskState } from '../model/task-state.ts';
+import { updateConfigOf } from '../model/update.ts';
+import { workedSince } from './proof.ts';
+import { endOf } from './restarts.ts';
+import { isJob } from './slot.ts';
+import { endedByItself } from './task.ts';
+import { measureWorkMs } from './worked.ts';
+
+/**
+ * Returns the slot's first task that outlived the monitor period and ended with 0, if that is this
+ * task or one that it renews. A failure since then ends the record.
+ */
+export function findRenewal(task: Task, service: Service): Renewal | undefined {
+  const isComplete = task.status.state === TaskState.complete;
+  if (!isComplete && (task.renews === undefined || task.status.unhealthy || endedByItself(task))) return undefined;
+  // A service that clients connect to is down whenever its task ends.
+  if (isJob(service) || isServer(service.spec)) return undefined;
+  if (task.renews !== undefined) return task.renews;
+  const workMs = measureWorkMs(task, endOf(task));
+  if (workMs <= updateConfigOf(service).monitorMs) return undefined;
+  return { taskId: task.id, since: workedSince(task) ?? endOf(task) - workMs };
+}
+
+/** Whether the task has ended by itself, and not as a worker that renews itself. */
+export function hasCrashed(task: Task, service: Service): boolean {
+  return endedByItself(task) && findRenewal(task, service) === undefined;
+}

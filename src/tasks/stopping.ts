@@ -1,0 +1,29 @@
+/** The time that a user has granted a task for stopping. No deadline counts it. Pure. */
+import { stopGraceMs } from '../model/defaults.ts';
+import type { Task } from '../model/objects.ts';
+import { drainLimitMs } from '../model/service-labels.ts';
+import { TaskState } from '../model/task-state.ts';
+import { isWanted } from './task.ts';
+
+/** How long anything waits for a task beyond its drain delay and stop grace period. */
+const stopPatienceMs = 60_000;
+
+/** Returns the longest that a stop of the task is waited for. */
+export function getStopLimitMs({ spec, serviceLabels }: Pick<Task, 'spec' | 'serviceLabels'>): number {
+  return drainLimitMs(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
+}
+
+/** Returns the task's stop deadline, counted from now if its stop has not been requested yet. */
+export function getStopDeadline(task: Task, now: number): number {
+  return (task.stopAskedAt ?? now) + getStopLimitMs(task);
+}
+
+/** Returns the id of the task whose end this one waits for. An older leader ends no such record. */
+export function getAwaitedStop(task: Task): string | undefined {
+  return isWanted(task) && task.status.state <= TaskState.ready ? task.stopWait?.taskId : undefined;
+}
+
+/** Returns from when the task's deadline counts: `since`, or the end of its wait for a stop. */
+export function skipStopWait(since: number, { stopWait }: Task): number {
+  return Math.max(since, stopWait?.until ?? since);
+}
