@@ -114,7 +114,7 @@ describe('a rollback skips the releases that have never served', () => {
       await site.begin(image, 10_000, { others: { worker: { image: `worker:${at}` } } });
     expect(await site.shell.run('stack rollback -d shop')).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('never served for shop_web, but not for shop_worker'),
+      stderr: expect.stringContaining('shop_web will run an earlier release than shop_worker'),
     });
   });
 
