@@ -72,9 +72,13 @@ export class Forwarder {
   async #run(): Promise<void> {
     const { log, path, sender } = this.#options;
     const { signal } = this.#stopping;
+    const stored = log.files.offsets;
     try {
       const text = await readOrUndefined(path);
       if (text !== undefined && text !== '') this.#sent = JSON.parse(text) as Sent;
+      // A power cut may have taken lines that were sent, and new ones then get their offsets.
+      for (const stream of ['stdout', 'stderr'] as const)
+        this.#sent[stream] = Math.min(this.#sent[stream], stored[stream]);
       for await (const { lines, lostBytes } of unsentLines(log, this.#sent, signal)) {
         if (lostBytes > 0) this.#lost(lostBytes);
         await this.#send(lines);

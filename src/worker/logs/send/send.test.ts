@@ -362,6 +362,16 @@ describe('a log on its way', () => {
     expect(next.unsentBytes).toBe(0);
   });
 
+  test('new lines are sent although a power cut has left the position beyond the log', async () => {
+    appendFileSync(join(directory, 'sent'), '{"stdout":6,"stderr":0}');
+    const { sender, complete, got } = server('two\n');
+    const forwarder = forward(sender);
+    appendFileSync(join(directory, 'log/stdout'), 'one\ntwo\n');
+    await complete;
+    await forwarder.stop();
+    expect(got).toEqual(['one\n', 'two\n']);
+  });
+
   test('lines that the server never accepts are passed over; a removed task does not wait for a dead server', async () => {
     appendFileSync(join(directory, 'log/stdout'), 'bad\n');
     const { got, complete, sender } = server('good\n', [new ClusterError('invalid', '400 too old')]);
