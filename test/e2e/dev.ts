@@ -64,7 +64,7 @@ export class DevHosts {
     this.process = process;
     this.introduction = introduction;
     this.dir = dir;
-    const socket = /TSCLUSTER_HOST=unix:\/\/(\S+)/.exec(introduction)?.[1] ?? '';
+    const socket = /DOCKER_HOST=unix:\/\/(\S+)/.exec(introduction)?.[1] ?? '';
     this.hosts = Array.from({ length: count }, (_, at) => {
       const name = `n${at + 1}`;
       return new DevHost(name, join(dirname(socket), `${name}.sock`), environment(dir));

@@ -32,6 +32,9 @@ test('a stack runs on it, outlives a node, and nothing is left in the end', asyn
     return tasks.length === 2 && tasks.every(({ node }) => node !== lost) ? true : undefined;
   });
   expect(await first.ok(['dev', 'start', lost])).toBe(`${lost} is back\n`);
+  const addresses = /TSCLUSTER_HOST=(\S+)/.exec(dev.introduction)?.[1] ?? '';
+  await first.ok(['dev', 'stop', 'n1']);
+  expect(await first.ok(['-H', addresses, 'service', 'ls'])).toContain('hello_ticker');
   const again = await first.cli(['dev']);
   expect(again).toMatchObject({ code: 1, stderr: expect.stringContaining('your dev cluster runs already') });
   dev.process.kill('SIGINT');

@@ -64,17 +64,17 @@ function commandOf({ env }: Context): string {
 
 function introduction({ nodes, managers, routePort }: DevCluster, command: string): string {
   const [first, ...others] = managers;
-  const host = `unix://${first?.socket}`;
+  const hosts = managers.map(({ socket }) => `unix://${socket}`);
   const count = plural(nodes.length, 'node');
   const named = managers.map(({ name }) => name).join(', ');
   return `A cluster of ${count} runs in this process (managers: ${named}).
 Nothing is isolated and no image runs: a container is a web page, a log and an exit code here.
 
-  export DOCKER_HOST=${host} TSCLUSTER_HOST=${host}
+  export DOCKER_HOST=${hosts[0]} TSCLUSTER_HOST=${hosts.join(',')}
 ${
   others.length === 0
     ? ''
-    : `  # ${others.map(({ name }) => `${name}.sock`).join(' and ')} beside it answer too, when ${first?.name} is stopped
+    : `  # docker takes one address: while ${first?.name} is stopped, give it ${others.map(({ name }) => `${name}.sock`).join(' or ')}
 `
 }
   docker service create --name web --replicas 3 --publish 8080:80 nginx    # or ${command} service create …
