@@ -18,6 +18,7 @@ import { describeSpec } from '../model/spec-diff.ts';
 import { type Action, networkNames, prepareAction } from './actions.ts';
 import { newSecret } from './guard.ts';
 import { lists } from './lists.ts';
+import { searchLogs } from './logs.ts';
 import { changesOf, withoutEnvironment } from './plan-text.ts';
 import { type About, type Calls, listKinds, type ServiceDetails, type TaskDetails } from './protocol.ts';
 
@@ -52,6 +53,7 @@ export function createCalls(client: Client, clock: Clock, random: Random): Handl
       if (log === undefined) throw invalid('This manager keeps no log of routes: upgrade it.');
       return { requests: log.Requests.slice(-requestsMax).reverse(), warnings: log.Warnings };
     },
+    pastLogs: (params) => searchLogs(client, params, clock),
     async names() {
       const all = listKinds.map(async (kind) => {
         const { rows } = await lists[kind](client, { now: clock.now(), measure: false });

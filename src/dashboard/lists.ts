@@ -1,13 +1,14 @@
 /** The lists of what no event stream keeps up to date, in the words of the CLI's `ls` commands. */
 import type { ApiService, Client } from '../client/index.ts';
 import { humanSize } from '../lib/text.ts';
-import type { Status } from '../live/health.ts';
+import type { Level, Status } from '../live/health.ts';
 import { copiesText, originText, shortenDigest } from '../live/images.ts';
 import { answersText, certificateText, describeAccess, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
 import { shortenCommit } from '../live/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
+import type { ApiRoute } from '../model/messages/routes.ts';
 import { routesOf } from '../model/routing.ts';
 import { secretSettings } from '../model/secret-settings.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -29,7 +30,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         Certificate: { text: certificateText(route, now), level } as const,
         Access: describeAccess(route),
         Target: targetText(route),
-        Tasks: tasksText(route),
+        Tasks: { text: tasksText(route), level: rateTasks(route) },
         Answers: answersText(route),
       };
       return { id: route.URL, name: route.URL, cells };
@@ -92,6 +93,12 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
   secrets: (client) => files(client, 'secrets'),
   configs: (client) => files(client, 'configs'),
 };
+
+function rateTasks({ RunningTasks, AcceptingTasks = RunningTasks, DesiredTasks }: ApiRoute): Level {
+  if (DesiredTasks === 0) return 'idle';
+  if (AcceptingTasks === 0) return 'critical';
+  return AcceptingTasks < DesiredTasks ? 'warning' : 'ok';
+}
 
 /** Tells the images of one name apart. Each form says what it is, since both are hexadecimal. */
 function describeVersion(digest: string, commit: string | undefined): string {

@@ -107,6 +107,11 @@ export interface LogLine {
 
 /** `POST /api/NAME?PARAMS`. A failure is `{ message }`. */
 export interface Calls {
+  /** The times are in seconds since the epoch. `text` is what each line must contain. */
+  pastLogs: {
+    params: Selection & Record<'since' | 'until' | 'text', string>;
+    result: { readonly lines: readonly LogLine[]; readonly warnings: readonly string[] };
+  };
   about: { params: Record<string, never>; result: About };
   /** Repeats a recent report, unless that is the one made at `not`. */
   doctor: { params: { not: string }; result: { readonly at: number; readonly problems: readonly Problem[] } };

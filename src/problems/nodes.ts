@@ -6,7 +6,7 @@ import { kindsReadBy } from '../model/kinds.ts';
 import type { NetworkProblem } from '../model/node.ts';
 import type { Node } from '../model/objects.ts';
 import { makeWay } from '../model/outline.ts';
-import type { Problem } from '../model/problem.ts';
+import type { Problem, Way } from '../model/problem.ts';
 import { undrainedCode, wholeCluster } from '../model/problem.ts';
 import { routesOf } from '../model/routing.ts';
 import { scopeOf } from '../model/values/ip.ts';
@@ -16,7 +16,7 @@ import { hostnameOf, nodeReference } from '../tasks/name.ts';
 import { describeRemoval, offerRemoval } from '../tasks/node-removal.ts';
 import { isOnNode } from '../tasks/task.ts';
 import { describeUnneededImages, offerImageRemoval } from '../tasks/unneeded-images.ts';
-import { listBackupRecords } from '../volumes/backups.ts';
+import { findBackupRecord, findUsableCopy, listBackupRecords } from '../volumes/backups.ts';
 import { hasFiles, listClaimedCopies } from '../volumes/claims.ts';
 import { listDependants } from '../volumes/home.ts';
 import { listAllOperations } from '../volumes/operations.ts';
@@ -65,6 +65,7 @@ function* ofNode(
     const ways = [
       { text: 'start it again', steps: remedy },
       ...(hasData ? [makeWay('to see its volumes', 'tscluster volume ls')] : []),
+      ...offerRestoreOfAll(view, node),
       offerRemoval(view, node, hasData ? ', which gives up its volumes without a backup' : ''),
     ];
     const outline = { summary: `node ${name} is down`, ways };
@@ -184,4 +185,15 @@ export function dataPathWarnings({
   return [
     `traffic between containers uses the private address ${own} on this node, and the public address ${far.underlay} on another: overlay networks and published ports need UDP between the two in both directions; behind 1:1 NAT, run the join command here with the public address as --data-path-addr; behind other NAT, connect the nodes with a VPN`,
   ];
+}
+
+/** Offers one command for a dead node's saved volumes. A single one has its service's advice. */
+function offerRestoreOfAll(view: ClusterView, node: Node): readonly Way[] {
+  const lost = (node.volumes ?? []).filter(({ name }) => {
+    const saved = findBackupRecord(view, { volume: name, node });
+    return saved !== undefined && findUsableCopy(view, saved) === undefined;
+  });
+  if (lost.length < 2) return [];
+  const purpose = 'to restore every volume that no running node has, without what was written after its backup';
+  return [makeWay(purpose, 'tscluster volume restore --all')];
 }

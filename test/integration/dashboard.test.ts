@@ -154,6 +154,20 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     expect(await page.getByRole('log').innerText()).not.toContain('listening');
   });
 
+  test('the logs of a chosen period can be searched', async () => {
+    await page.getByLabel('Period').selectOption('Last 7 days');
+    await sees(page.getByRole('log'), 'listening');
+    await page.getByLabel('Lines that contain').fill('CART');
+    await click(page, 'button', 'Show');
+    await sees(page.getByRole('log'), 'shop_web.10 GET /cart 200');
+    expect(await page.getByRole('log').innerText()).not.toContain('listening');
+    await page.getByLabel('From').fill('2020-01-01T00:00');
+    await page.getByLabel('Until').fill('2020-01-02T00:00');
+    await click(page, 'button', 'Show');
+    await sees(page.getByRole('log'), 'No line was found.');
+    await page.getByLabel('Period').selectOption('Live');
+  });
+
   test('a restart warns of downtime, and Escape changes nothing', async () => {
     await visit(page, 'shop_db');
     await click(page, 'button', 'Restart');

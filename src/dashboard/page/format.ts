@@ -12,6 +12,12 @@ export function timeText(at: number): string {
   return new Date(at).toTimeString().slice(0, 8);
 }
 
+/** Writes `2026-01-02 14:05:09`, in the user's time zone. */
+export function formatMoment(at: number): string {
+  const local = new Date(at - new Date(at).getTimezoneOffset() * 60_000);
+  return local.toISOString().slice(0, 19).replace('T', ' ');
+}
+
 export function linkTo(kind: 'service' | 'task' | 'node' | 'stack', id: string): string {
   return `#/${kind}s/${encodeURIComponent(id)}`;
 }

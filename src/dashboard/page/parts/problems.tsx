@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks';
 import { asSentence } from '../../../lib/text.ts';
 import { problemStatus } from '../../../live/health.ts';
+import { groupByDeadNode, isRemedyOf, type ProblemGroup } from '../../../live/problem-groups.ts';
 import { outlineProblem } from '../../../model/outline.ts';
 import { type Problem, stepText, type Way } from '../../../model/problem.ts';
 import { linkTo } from '../format.ts';
@@ -14,19 +15,20 @@ const firstShown = 6;
 export function ProblemList({ problems }: { problems: readonly Problem[] }) {
   const [shown, setShown] = useState(firstShown);
   if (problems.length === 0) return null;
+  const cards = groupByDeadNode(problems);
   return (
     <section class="troubles" aria-label="Problems">
-      <ol>{problems.slice(0, shown).map(drawProblem)}</ol>
-      {problems.length > shown && (
-        <button type="button" onClick={() => setShown(problems.length)}>
-          Show {problems.length - shown} more
+      <ol>{cards.slice(0, shown).map(drawProblem)}</ol>
+      {cards.length > shown && (
+        <button type="button" onClick={() => setShown(cards.length)}>
+          Show {cards.length - shown} more
         </button>
       )}
     </section>
   );
 }
 
-function drawProblem(problem: Problem) {
+function drawProblem({ problem, effects }: ProblemGroup) {
   const { summary, ways } = outlineProblem(problem);
   const status = problemStatus(problem);
   return (
@@ -40,8 +42,23 @@ function drawProblem(problem: Problem) {
       <div>
         <strong>{asSentence(summary)}</strong>
         {ways.map(drawWay)}
+        {effects.map((effect) => drawEffect(effect, problem))}
       </div>
     </li>
+  );
+}
+
+/** Shows one line, which opens to the ways on that its node's card does not have. */
+function drawEffect(effect: Problem, cause: Problem) {
+  const { summary, ways } = outlineProblem(effect);
+  return (
+    <details key={summary}>
+      <summary>{asSentence(summary)}</summary>
+      {ways.filter((way) => !isRemedyOf(cause, way)).map(drawWay)}
+      <a class="name" href={linkToSubject(effect)}>
+        {effect.subject.name}
+      </a>
+    </details>
   );
 }
 

@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks';
 import { asSentence } from '../../../lib/text.ts';
 import type { Level } from '../../../live/health.ts';
+import type { ApiLoggedRequest } from '../../../model/messages/routes.ts';
 import { timeText } from '../format.ts';
 import { useCall, useTick } from '../hooks.ts';
 import { Problem, Section } from './basics.tsx';
@@ -29,7 +30,7 @@ export function Requests() {
           columns={{
             Request: ({ Method, Host, Path }) => `${Method} ${Host}${Path}`,
             Status: ({ Status }) => ({ text: `${Status}`, order: Status, level: rateStatus(Status) }),
-            'Answered by': ({ Task = 'the proxy', Reason }) => (Reason === undefined ? Task : `${Task} (${Reason})`),
+            'Answered by': drawAnswerer,
             Duration: ({ DurationMs }) => ({ text: `${DurationMs}ms`, order: DurationMs }),
             Client: ({ Client }) => Client,
             Time: ({ Time }) => ({ text: timeText(Date.parse(Time)), order: Date.parse(Time) }),
@@ -43,6 +44,18 @@ export function Requests() {
       ))}
     </Section>
   );
+}
+
+/** Names a listed task by its slot, and a dropped one by its short id, to leave the path room. */
+function drawAnswerer({ Task = 'the proxy', Reason }: ApiLoggedRequest) {
+  const name = Task.replace(/\.\w{25}$/, '').replace(/^(\w{12})\w{13}$/, '$1');
+  const view = (
+    <>
+      <span title={Task}>{name}</span>
+      {Reason && <p class="muted wrap cause">{Reason}</p>}
+    </>
+  );
+  return { text: `${name} ${Reason ?? ''}`, view };
 }
 
 /** Gives an HTTP status its colour. A client's mistake is no trouble of the cluster. */
