@@ -104,7 +104,7 @@ export class ServicesClient {
   }
 
   /** Restarts, stops or starts a service, or those of a stack. Returns their names. */
-  act(verb: Verb, of: 'service' | 'stack', id: string): Promise<{ Services: string[] }> {
+  act(verb: Verb, of: 'service' | 'stack', id: string): Promise<{ Services: string[]; Warnings?: string[] }> {
     return this.#http.json('POST', `/tscluster/${of}s/${enc(id)}/${verb}`);
   }
 

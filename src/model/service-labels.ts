@@ -73,6 +73,12 @@ export const ownLabels = {
     default: [],
     help: 'Services that start and are updated before this one, as depends_on sets them (SERVICE=CONDITION)',
   }),
+  // 0.5.0 would read the label above as empty if it had a further word.
+  optionalDependencies: row('tscluster.depends-on.optional', {
+    value: list((name) => name),
+    default: [],
+    help: 'Those of them that are not awaited once they have failed, as required: false sets them (SERVICE)',
+  }),
   routes: row('tscluster.routes', {
     value: routeList,
     default: [],

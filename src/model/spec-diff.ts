@@ -156,6 +156,7 @@ function listMountSettings({ Target, BindOptions, VolumeOptions, TmpfsOptions, .
 
 function labelField(name: string): string {
   if (name === ownLabels.dependsOn.name) return 'depends_on';
+  if (name === ownLabels.optionalDependencies.name) return 'optional depends_on';
   return Object.values(ownLabels).find((row) => row.name === name)?.stackKey ?? `deploy.labels.${name}`;
 }
 

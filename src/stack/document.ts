@@ -60,7 +60,9 @@ export interface ServiceEntry {
   readonly oom_score_adj?: number;
   readonly restart?: string;
   /** A list has no effect, as in Docker's stacks. */
-  readonly depends_on?: readonly string[] | Readonly<Record<string, { readonly condition: StartCondition }>>;
+  readonly depends_on?:
+    | readonly string[]
+    | Readonly<Record<string, { readonly condition: StartCondition; readonly required?: boolean }>>;
   readonly extends?: { readonly service: string; readonly file?: string };
   readonly group_add?: readonly string[];
   readonly platform?: string;

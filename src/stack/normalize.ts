@@ -183,7 +183,8 @@ function dependencies(value: unknown): ServiceEntry['depends_on'] {
     Object.entries(value).map(([name, use]) => {
       const word = (isRecord(use) ? use['condition'] : undefined) ?? 'service_started';
       const condition = startConditions.find((known) => known === word);
-      if (condition !== undefined) return [name, { condition }];
+      const required = isRecord(use) ? use['required'] : undefined;
+      if (condition !== undefined) return [name, { condition, ...(typeof required === 'boolean' && { required }) }];
       throw new PathError([name, 'condition'], `: "${String(word)}" is none of ${startConditions.join(', ')}`);
     }),
   );

@@ -46,6 +46,7 @@ const cautionKinds = [
   'ancestor',
   'secret-in-build',
   'open-database',
+  'missing-dependency',
   'pruned-route',
   'open-route',
   'open-port',

@@ -21,6 +21,7 @@ import type { Notice } from './notices.ts';
 import type { Origin } from './parse.ts';
 import { declaredName, type ParsedSource, parseSource } from './parse.ts';
 import { atRoute } from './routes.ts';
+import { warnOfMissingDependencies } from './start-order.ts';
 import { stackWarnings } from './warnings.ts';
 
 export interface ReadRequest {
@@ -99,6 +100,7 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
     ...environments.notices,
     ...all.flatMap((part) => part.notices),
     ...all.flatMap((part) => part.ignored.flatMap(ignoredFindings).map((one) => noticeOf([part], one))),
+    ...warnOfMissingDependencies(file, merged).map((one) => noticeOf(parts, one)),
     ...stackWarnings(file).map((one) => noticeOf(parts, one)),
   ];
   return {

@@ -1,17 +1,49 @@
+import { suggestion } from '../lib/suggestion.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Pairs, ServiceEntry, StackFile } from './document.ts';
+import type { Finding } from './location.ts';
 import { PathError } from './location.ts';
 import type { ConvertInput } from './names.ts';
 import { dnsName } from './names.ts';
 
-/** Converts `depends_on` with conditions to the label that delays a service's first start. */
+/** Converts `depends_on` with conditions to the labels that order starts and updates. */
 export function startOrder(key: string, { stack, file }: ConvertInput): Pairs {
   if (orderOf(file).circular === key) throw new PathError(['depends_on'], ': it waits for a service that waits for it');
   const scheduled = scheduledDependencies(key, file);
-  const text = conditionsOf(file, key)
-    .filter(([name]) => !scheduled.includes(name))
-    .map(([name, { condition }]) => `${dnsName(stack, name)}=${condition}`);
-  return text.length === 0 ? {} : { [ownLabels.dependsOn.name]: text.sort().join(',') };
+  const awaited = conditionsOf(file, key).filter(([name]) => !scheduled.includes(name));
+  const optional = awaited.flatMap(([name, { required }]) => (required === false ? dnsName(stack, name) : []));
+  const text = awaited.map(([name, { condition }]) => `${dnsName(stack, name)}=${condition}`);
+  return {
+    ...(text.length > 0 && { [ownLabels.dependsOn.name]: text.sort().join(',') }),
+    ...(optional.length > 0 && { [ownLabels.optionalDependencies.name]: optional.sort().join(',') }),
+  };
+}
+
+/**
+ * Warns of each required dependency that the deploy lacks. Compose refuses such a file, but earlier
+ * releases have deployed it. `whole` also has the services of inactive profiles.
+ */
+export function warnOfMissingDependencies(file: StackFile, whole: StackFile): readonly Finding[] {
+  return Object.entries(file.services).flatMap(([key, { depends_on: needed = [] }]) => {
+    const names = isList(needed) ? needed : Object.keys(needed).filter((name) => needed[name]?.required !== false);
+    return names
+      .filter((name) => !Object.hasOwn(file.services, name))
+      .map((name) => ({
+        kind: 'missing-dependency',
+        path: ['services', key, 'depends_on'],
+        text: `it starts without ${name}, ${explainAbsence(name, whole)}`,
+      }));
+  });
+}
+
+function explainAbsence(name: string, { services }: StackFile): string {
+  const [profile] = services[name]?.profiles ?? [];
+  if (profile !== undefined)
+    return `whose profile is not active. Pass --profile ${profile}, or give that dependency "required: false"`;
+  const keys = Object.keys(services);
+  // Such as "migration" for "migrate".
+  const meant = suggestion(name, keys) ?? keys.find((key) => key.slice(0, 5) === name.slice(0, 5));
+  return `which is no service of the file. ${meant === undefined ? 'Correct that name in depends_on' : `Did you mean ${meant}?`}`;
 }
 
 /** Nothing waits for a scheduled job: its first run may be months away. */

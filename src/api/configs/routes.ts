@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Config } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -43,8 +44,8 @@ export function configRoutes(app: FastifyInstance, context: ApiContext): void {
     const version = versionParam(request, 'config');
     const spec = decodeBody(request.body, configSpec);
     const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
-    const { id = update.id, services = [] } = await control.call('config.update', update);
-    return respond.json(reply, { ID: id, Services: services });
+    const { id = update.id, services = [], warnings = [] } = await control.call('config.update', update);
+    return respond.json(reply, { ID: id, Services: services, ...nonEmpty({ Warnings: warnings }) });
   });
 
   app.delete('/configs/:id', async (request, reply) => {

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Secret } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -43,10 +44,10 @@ export function secretRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const version = versionParam(request, 'secret');
     const spec = decodeBody(request.body, secretSpec);
-    const Warnings = await prepareBackupSecret(context, { spec });
+    const ofBackups = await prepareBackupSecret(context, { spec });
     const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
-    const { id = update.id, services = [] } = await control.call('secret.update', update);
-    return respond.json(reply, { ID: id, Services: services, ...(Warnings.length > 0 && { Warnings }) });
+    const { id = update.id, services = [], warnings = [] } = await control.call('secret.update', update);
+    return respond.json(reply, { ID: id, Services: services, ...nonEmpty({ Warnings: [...ofBackups, ...warnings] }) });
   });
 
   app.post('/tscluster/secrets/:id/restore', async (request, reply) => {

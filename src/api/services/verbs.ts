@@ -1,5 +1,7 @@
 /** Extension: `restart`, `stop` and `start` of services and stacks. */
+
 import type { FastifyInstance } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { verbs } from '../../model/stopped.ts';
 import { controlOf } from '../access/rights.ts';
 import type { ApiContext } from '../context.ts';
@@ -9,12 +11,12 @@ export function verbRoutes(app: FastifyInstance, context: ApiContext): void {
   for (const noun of ['service', 'stack'] as const) {
     for (const verb of verbs) {
       app.post(`/tscluster/${noun}s/:id/${verb}`, async (request, reply) => {
-        const { services } = await controlOf(context, request).call('service.act', {
+        const { services, warnings = [] } = await controlOf(context, request).call('service.act', {
           verb,
           of: noun,
           id: pathId(request),
         });
-        return context.respond.json(reply, { Services: services });
+        return context.respond.json(reply, { Services: services, ...nonEmpty({ Warnings: warnings }) });
       });
     }
   }

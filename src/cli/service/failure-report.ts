@@ -33,7 +33,13 @@ export async function failureReport(client: Client, service: ApiService, verdict
       'Fix the migration and deploy again, or take this change back:',
       ...held.remedy.map(({ run }) => `  ${run}`),
     );
-  if (cause === undefined || held !== undefined) return [verdict, ...lines.map(printable)];
+  // A task that is held only repeats the verdict.
+  if (
+    cause === undefined ||
+    held !== undefined ||
+    (service.ServiceStatus?.Held?.HasFailed && cause.Status.State === 'pending')
+  )
+    return [verdict, ...lines.map(printable)];
   const task = await client.tasks.inspect(cause.ID);
   const where = await describePlace(client, task);
   // The message of an update quotes the task's error, which belongs at the end.

@@ -1,6 +1,10 @@
-import type { ApiRevision } from '../../client/index.ts';
+import type { ApiRevision, ApiService } from '../../client/index.ts';
+import { problemsIn } from '../../legacy/answers.ts';
+import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import { shortenCommit } from '../../live/update-text.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import { isAwaited } from '../../stack/last-deploy.ts';
 import type { Context } from '../context.ts';
 import { imageWithoutDigest } from '../output/text.ts';
 
@@ -19,4 +23,42 @@ export async function noteHeldRelease(ctx: Context, reference: string): Promise<
 function nameRevision(revision: ApiRevision): string {
   const { Image } = revision.Spec.TaskTemplate.ContainerSpec;
   return `revision ${revision.Revision} (${shortenCommit(revision.Commit) || imageWithoutDigest(Image)})`;
+}
+
+/** Prints the ways out for those of the services whose new code is held. */
+export async function adviseOnHolds(ctx: Context, services: readonly ApiService[]): Promise<void> {
+  const held = services.filter(({ ServiceStatus }) => ServiceStatus?.Held?.HasFailed);
+  const lines = held.length === 0 ? [] : [describeWaysOut(held)];
+  const labels = services.map(({ Spec }) => Spec.Labels);
+  const client = await ctx.client();
+  for (const name of new Set(services.flatMap(findRequiredDependency))) {
+    // The verdict stands, also if the dependency or the managers are gone by now.
+    const dependency = await client.services.inspect(name, { status: true }).catch(() => undefined);
+    // A migration is no service to do without, and one that is held itself is not broken.
+    if (dependency !== undefined && !isAwaited(name, labels) && dependency.ServiceStatus?.Held === undefined)
+      lines.push(describeWayPast(dependency));
+  }
+  for (const line of lines) ctx.stderr.write(`${printable(line)}\n`);
+}
+
+function findRequiredDependency({ Spec, ServiceStatus }: ApiService): string | [] {
+  const name = ServiceStatus?.Held?.Dependency;
+  return name === undefined || ownLabels.optionalDependencies.read(Spec.Labels).includes(name) ? [] : name;
+}
+
+function describeWaysOut(held: readonly ApiService[]): string {
+  const rollbacks = held
+    .flatMap(problemsIn)
+    .filter(({ code }) => code === 'migration-failed' || code === 'dependency-failed')
+    .flatMap(({ remedy }) => remedy.flatMap(({ run }) => (run.split(' ')[2] === 'rollback' ? `"${run}"` : [])));
+  const back = rollbacks.length === 0 ? '' : `, or roll back with ${listed([...new Set(rollbacks)])}`;
+  return `The new code of ${listed(held.map(({ Spec }) => Spec.Name))} stays held. Deploy a fix${back}`;
+}
+
+/** A stop is advised only where it ends no service to anybody. */
+function describeWayPast({ Spec: { Name }, ServiceStatus, Stopped }: ApiService): string {
+  const optional = `If its dependants can do without ${Name}, add "required: false" to their depends_on, and deploy again`;
+  return ServiceStatus?.RunningTasks === 0 && !Stopped
+    ? `${optional}. No task of it serves, so you can also run "tscluster service stop ${Name}" before you deploy again`
+    : optional;
 }

@@ -11,6 +11,8 @@ import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { isAwaited } from '../../stack/last-deploy.ts';
+import { isOneShot } from '../../tasks/progress.ts';
+import { sameCode } from '../../tasks/releases/migration.ts';
 import { ClosedPorts } from './closed-ports.ts';
 import { isOfThisRun, type Progress, progressOf } from './converge.ts';
 
@@ -24,6 +26,8 @@ export interface Target {
   readonly isUnchanged?: boolean;
   /** Its update was paused or held before and stays so. Tasks of any version count. */
   readonly staysPaused?: boolean;
+  /** It was stopped. While its new code is held, the old code will do. */
+  readonly isStart?: boolean;
   /** Only these replicas have to run. */
   readonly slots?: readonly number[];
 }
@@ -32,6 +36,11 @@ export interface Target {
 export function isStalled({ UpdateStatus, ServiceStatus }: ApiService): boolean {
   const { HasFailed = false, Dependency } = ServiceStatus?.Held ?? {};
   return UpdateStatus?.State?.endsWith('paused') === true || HasFailed || Dependency !== undefined;
+}
+
+/** Whether tasks of earlier versions count for the target. */
+export function acceptsOldCode({ staysPaused = false, isStart = false }: Target, service: ApiService): boolean {
+  return staysPaused || (isStart && service.ServiceStatus?.Held !== undefined && !isOneShot(service.Spec));
 }
 
 export interface Look {
@@ -85,9 +94,22 @@ export class Outcome {
 
   /** The failed service that has kept its new tasks from starting. */
   get blocker(): Outcome | undefined {
-    return this.progress?.hasBegun
-      ? undefined
-      : this.#dependencies().find(({ verdict }) => typeof verdict === 'object');
+    if (this.progress?.hasBegun) return undefined;
+    const optional = ownLabels.optionalDependencies.read(this.asked?.Labels);
+    return this.#dependencies().find(
+      ({ verdict, name, isExcused }) => typeof verdict === 'object' && !isExcused && !optional.includes(name),
+    );
+  }
+
+  /**
+   * Whether its failure is only a warning. A start is about the services that keep running, and
+   * these fail themselves if they need a migration or a held job that starts with them.
+   */
+  get isExcused(): boolean {
+    if (this.target.isStart !== true || this.#all.length === 1) return false;
+    return (
+      this.#mustComplete() || (this.progress?.job === true && this.service?.ServiceStatus?.Held?.HasFailed === true)
+    );
   }
 
   fail(failure: string): void {
@@ -102,11 +124,7 @@ export class Outcome {
     const isFirst = this.service === undefined;
     this.service = service;
     this.asked ??= service.Spec;
-    const mustComplete = isAwaited(
-      this.name,
-      this.#all.map(({ asked }) => asked?.Labels),
-    );
-    const progress = progressOf(service, tasks, nodes, mustComplete, slots?.length);
+    const progress = progressOf(service, tasks, nodes, this.#mustComplete(), slots?.length);
     this.progress = progress;
     const isOther = slots === undefined && !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
     const news = this.#noteRollback(service, isOther);
@@ -124,6 +142,8 @@ export class Outcome {
     const { service } = this;
     if (service === undefined || this.#hasCrashed || this.verdict !== undefined || this.progress?.converged)
       return undefined;
+    // Those tasks may be from before the stop.
+    if (this.target.isStart && acceptsOldCode(this.target, service)) return undefined;
     const slotOf = ({ Slot, NodeID }: ApiTask) => Slot ?? NodeID;
     const sound = new Set(tasks.filter(({ Status }) => ['running', 'complete'].includes(Status.State)).map(slotOf));
     const before = Date.parse(service.UpdateStatus?.StartedAt ?? '');
@@ -187,11 +207,14 @@ export class Outcome {
     if (this.#rollback !== undefined) return State === 'rollback_started' ? undefined : '';
     if (isOther) return 'another change has replaced this one';
     const held = service.ServiceStatus?.Held;
-    if (held?.HasFailed && !progress.converged && this.#needsNewCode(tasks)) return held.Message;
+    if (held?.HasFailed && !progress.converged && this.#needsNewCode(service, tasks)) return held.Message;
     if (progress.converged || isUpdating(service)) return undefined;
     if (progress.isGivenUp) return 'a task has failed, and its restart policy allows no further attempt';
     const blocker = this.blocker;
-    return blocker && `it waits for ${blocker.name}, which has failed`;
+    if (blocker === undefined) return undefined;
+    // Old code is restarted beside a dependency that has failed, so the leader has to confirm it.
+    const isHeldByIt = held?.HasFailed === false && (held.Dependency ?? blocker.name) === blocker.name;
+    return isHeldByIt || tasks.some(waitsForDependency) ? `it waits for ${blocker.name}, which has failed` : undefined;
   }
 
   #isGivenUp({ UpdateStatus, ServiceStatus, PreviousSpec }: ApiService, progress: Progress, isOther: boolean): boolean {
@@ -200,9 +223,11 @@ export class Outcome {
     return UpdateStatus?.State === 'paused' || ServiceStatus?.Held?.HasFailed === true || progress.isGivenUp;
   }
 
-  /** Scaling makes do with the old code, unless a task says that it is held. */
-  #needsNewCode(tasks: readonly ApiTask[]): boolean {
-    return !this.target.staysPaused || tasks.some(waitsForDependency);
+  /** Scaling and a start make do with the old code, unless a task of the new is held. */
+  #needsNewCode(service: ApiService, tasks: readonly ApiTask[]): boolean {
+    const isHeld = (task: ApiTask) =>
+      task.DesiredState !== 'shutdown' && waitsForDependency(task) && sameCode(task.Spec, service.Spec.TaskTemplate);
+    return !acceptsOldCode(this.target, service) || tasks.some(isHeld);
   }
 
   /** The same tasks must run for the monitor period. */
@@ -269,6 +294,13 @@ export class Outcome {
     this.hasFailedForGood ||= this.#rollback === undefined && tasks.some((task) => hasFailedSinceDeploy(task, service));
     this.fail(
       `no progress within the progress deadline of ${formatDuration(deadlineMs * 1e6)}; the cluster keeps trying`,
+    );
+  }
+
+  #mustComplete(): boolean {
+    return isAwaited(
+      this.name,
+      this.#all.map(({ asked }) => asked?.Labels),
     );
   }
 

@@ -13,7 +13,8 @@ import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';
 import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
 import { failureReport, taskReport } from './failure-report.ts';
-import { Outcome, type Target } from './outcome.ts';
+import { adviseOnHolds } from './held-release.ts';
+import { acceptsOldCode, Outcome, type Target } from './outcome.ts';
 import { SlowStarts } from './slow-start.ts';
 
 export interface WaitOptions {
@@ -52,17 +53,24 @@ export async function waitForServices(
   const isInterrupted = all.some(({ verdict }) => verdict === undefined);
   const failed = isInterrupted ? [] : all.filter(({ hasFailedForGood }) => hasFailedForGood).map(({ name }) => name);
   if (all.some(({ verdict }) => typeof verdict === 'object')) await options.onFailure?.(failed);
+  const unreached = all.flatMap(({ verdict, target, service }) =>
+    typeof verdict === 'object' || target.isStart ? (service ?? []) : [],
+  );
+  if (!isInterrupted) await adviseOnHolds(ctx, unreached);
   // The root cause belongs in the last lines. A service that waited for it only says what it runs.
   const blocked = all.filter(({ blocker }) => blocker !== undefined);
-  for (const { verdict, name, service, blocker } of new Set([...blocked.toReversed(), ...all.toReversed()])) {
+  for (const { verdict, name, service, blocker, isExcused } of new Set([
+    ...blocked.toReversed(),
+    ...all.toReversed(),
+  ])) {
     if (typeof verdict !== 'object') continue;
-    ctx.fail(exitCodes.failure);
-    const first = `${named ? `${name}: ` : ''}Error: ${verdict.failure}`;
+    if (!isExcused) ctx.fail(exitCodes.failure);
+    const first = `${named ? `${name}: ` : ''}${isExcused ? 'WARNING' : 'Error'}: ${verdict.failure}`;
     // The verdict stands, also if the service or the managers are gone by now.
     const lines = service === undefined ? [first] : await failureReport(client, service, first).catch(() => [first]);
     for (const line of blocker === undefined ? lines : lines.slice(0, 2)) ctx.stderr.write(`${line}\n`);
   }
-  return all.every(({ verdict }) => verdict === 'done');
+  return !isInterrupted && all.every(({ verdict, isExcused }) => verdict === 'done' || isExcused);
 }
 
 async function watch(
@@ -104,7 +112,7 @@ async function lookAt(
   for (const one of open) {
     try {
       const service = await withStatus(client, one.target.ref);
-      const versions = one.target.staysPaused || service.Stopped ? {} : { '_up-to-date': ['true'] };
+      const versions = acceptsOldCode(one.target, service) || service.Stopped ? {} : { '_up-to-date': ['true'] };
       const tasks = await client.tasks.list({ service: [service.ID], ...versions });
       // A task that has failed since the status was read would be in neither count.
       const latest =

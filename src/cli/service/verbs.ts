@@ -1,10 +1,12 @@
 /** `restart`, `stop` and `start`, of services and of stacks. */
+
 import type { Command } from 'commander';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { Verb } from '../../model/stopped.ts';
 import { groupDependants } from '../../stack/stop-order.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { awaitOpenRoutes } from '../route/announce.ts';
 import { timeLimit } from '../waiting.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
@@ -29,17 +31,18 @@ export function verbCommand(verb: Verb, of: 'service' | 'stack') {
         if (!(await stopInTurn(ctx, groups, options))) return;
         const changed: string[] = [];
         await forEach(ctx, names, async (name) => {
-          const { Services } = await services.act(verb, of, name);
+          const { Services, ...said } = await services.act(verb, of, name);
+          printWarnings(ctx, said);
           for (const service of Services) ctx.stdout.write(`${service}\n`);
           changed.push(...Services);
         });
         const targets = earlier
           .filter(({ Spec }) => changed.includes(Spec.Name) && !groups.some((group) => group.includes(Spec.Name)))
-          .map((before) => ({ ref: before.Spec.Name, before }));
+          .map((before) => ({ ref: before.Spec.Name, before, isStart: before.Stopped === true && verb !== 'stop' }));
         if (options.detach === true) return;
         const isDone = await waitForServices(ctx, targets, { ...options, named: changed.length > 1 });
         // No update waits for the ports of a service that was stopped.
-        const started = targets.flatMap(({ before }) => (before.Stopped && verb !== 'stop' ? before.Spec : []));
+        const started = targets.flatMap(({ before, isStart }) => (isStart ? before.Spec : []));
         if (isDone) await awaitOpenRoutes(ctx, started, options.limit.endsAt);
       });
   };

@@ -83,7 +83,10 @@ export interface ControlMethods {
     response: { warnings: string[]; forecast: Forecast };
   };
   /** Acts on a service, or on those of a stack at once. Answers with the names to wait for. */
-  'service.act': { request: { verb: Verb; of: 'service' | 'stack'; id: string }; response: { services: string[] } };
+  'service.act': {
+    request: { verb: Verb; of: 'service' | 'stack'; id: string };
+    response: { services: string[]; warnings?: string[] };
+  };
   /** Starts a run of a scheduled job now. */
   'service.startRun': { request: { id: string }; response: { iteration: number } };
   /** The last decision of autoscaling, which only the leader's memory has. Empty: there is none. */
@@ -236,6 +239,8 @@ export interface FileUpdated {
   readonly id?: string;
   /** The services that used another version. With `roll`, they now use this one. */
   readonly services?: readonly string[];
+  /** About the held code of those services and their dependants. */
+  readonly warnings?: readonly string[];
 }
 
 export interface GivenRoot {

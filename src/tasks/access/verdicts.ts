@@ -117,6 +117,7 @@ export const labelVerdicts: Readonly<Record<keyof typeof ownLabels, Verdict>> = 
   drainDelay: 'free',
   drainTimeout: 'free',
   dependsOn: 'judged',
+  optionalDependencies: 'free',
   routes: 'judged',
   sticky: 'free',
   rebalance: 'free',

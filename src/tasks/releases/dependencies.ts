@@ -1,12 +1,18 @@
 /** Which services a service waits for, by their labels. Pure. */
+
 import { hasSchedule } from '../../model/job.ts';
 import type { Service } from '../../model/objects.ts';
 import { ownLabels, type StartCondition } from '../../model/service-labels.ts';
+import type { Labels } from '../../model/spec.ts';
+import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { isJob } from '../slot.ts';
 
 export interface Dependency {
   readonly service: Service;
   readonly condition: StartCondition;
+  /** `required: false`: its failure holds nothing. */
+  readonly isOptional: boolean;
 }
 
 const conditionWords: Readonly<Record<StartCondition, string>> = {
@@ -19,6 +25,10 @@ export function describeDependency({ service, condition }: Dependency): string {
   return `service ${service.spec.Name} has to ${conditionWords[condition]} first`;
 }
 
+export function hasDependencies(labels: Labels): boolean {
+  return ownLabels.dependsOn.read(labels).length > 0;
+}
+
 export function mustComplete({ condition }: Pick<Dependency, 'condition'>): boolean {
   return condition === 'service_completed_successfully';
 }
@@ -28,11 +38,47 @@ export function mustComplete({ condition }: Pick<Dependency, 'condition'>): bool
  * wait for ever. Its other conditions give way before a migration does.
  */
 export function listDependencies(view: ClusterView, { spec }: Service): readonly Dependency[] {
+  const optional = ownLabels.optionalDependencies.read(spec.Labels);
   return ownLabels.dependsOn.read(spec.Labels).flatMap(({ name, condition }) => {
     const service = view.serviceByName(name);
     if (service === undefined || !wantsTasks(service)) return [];
-    return collectUpstream(view, name, mustComplete({ condition })).has(spec.Name) ? [] : { service, condition };
+    return collectUpstream(view, name, mustComplete({ condition })).has(spec.Name)
+      ? []
+      : { service, condition, isOptional: optional.includes(name) };
   });
+}
+
+/** Lists the migrations without whose success the service gets no new code. */
+export function listRequiredMigrations(view: ClusterView, service: Service): readonly Service[] {
+  return listDependencies(view, service).flatMap((one) => (mustComplete(one) && !one.isOptional ? one.service : []));
+}
+
+/**
+ * Lists the dependencies that keep running. Those of a migration count as its dependant's, so that
+ * the order also holds when the migration does not run.
+ */
+export function listAwaited(view: ClusterView, service: Service): readonly Dependency[] {
+  const awaited: Dependency[] = [];
+  const dependants = new Map([[service.id, { service, isOptional: false }]]);
+  // The loop also visits the migrations that it adds, once as optional and once as required.
+  for (const dependant of dependants.values()) {
+    for (const direct of listDependencies(view, dependant.service)) {
+      const one = { ...direct, isOptional: direct.isOptional || dependant.isOptional };
+      if (isRun(one)) dependants.set(`${one.service.id} ${one.isOptional}`, one);
+      else awaited.push(one);
+    }
+  }
+  return awaited;
+}
+
+/** Whether the dependency is work that ends, and no service that keeps running. */
+export function isRun(dependency: Dependency): boolean {
+  return mustComplete(dependency) || isJob(dependency.service);
+}
+
+/** Whether the service is stopped or scaled to 0. */
+export function isOff(service: Pick<Service, 'spec' | 'stopped'>): boolean {
+  return isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
 }
 
 /** Collects `first` and the names of all that it depends on, also by way of others. */

@@ -4,7 +4,10 @@ import type { Hold } from '../../model/service.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { endedByItself, isOnNode } from '../task.ts';
 
-/** A leader of an earlier release leaves the record of a replaced revision behind. */
+/**
+ * Returns the hold until the update or the first task of its code begins. A leader of an earlier
+ * release leaves the record of a replaced revision behind.
+ */
 export function getHold(view: ClusterView, service: Service): Hold | undefined {
   const { id, hold, revision = 1, updateStatus, jobStatus } = service;
   if (hold?.revision !== revision || updateStatus !== undefined) return undefined;
@@ -13,6 +16,7 @@ export function getHold(view: ClusterView, service: Service): Hold | undefined {
   return hold;
 }
 
+/** Whether the task, or one that it restarts, has got a node. */
 export function hasBegun(task: Task): boolean {
   return isOnNode(task) || task.runningSince !== undefined || endedByItself(task) || task.restarts.length > 0;
 }

@@ -12,7 +12,7 @@ import { findTakenBack, staysOffRelease } from '../../model/taken-back.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { completionOf } from '../outcome.ts';
-import { listDependencies, mustComplete } from './dependencies.ts';
+import { listRequiredMigrations } from './dependencies.ts';
 import { getHold } from './hold.ts';
 
 /** A client may send the migration's update this long after that of its dependant. */
@@ -57,12 +57,8 @@ export function findMigrationWait(
 ): StartWait | undefined {
   const names = migrationsOf(service.spec.Labels);
   if (names.length === 0 || isStopped(service) || hasRunBefore(view, service, spec)) return undefined;
-  const waits = listDependencies(view, service)
-    .filter(mustComplete)
-    .flatMap((job) => findWaitForJob(view, job.service, service, spec) ?? []);
+  const waits = listRequiredMigrations(view, service).flatMap((job) => findWaitForJob(view, job, service, spec) ?? []);
   if (waits.length > 0) return waits.find(({ hasFailed }) => hasFailed) ?? waits[0];
-  // Its migration may have failed, and a later one says nothing about it.
-  if (!sameCode(spec, service.spec.TaskTemplate)) return { text: 'a newer spec replaces this task', hasFailed: false };
   const until = revisedAt(service) + patienceMs(view, service);
   return until > now ? { text: `service ${names[0]} has to complete first`, hasFailed: false, until } : undefined;
 }
@@ -90,7 +86,13 @@ export function orderNotice(view: ClusterView, service: Service, now: number): s
   ];
 }
 
-function findWaitForJob(view: ClusterView, job: Service, dependant: Service, spec: TaskSpec): StartWait | undefined {
+/** Says why this one migration keeps the dependant from starting a task of `spec`. */
+export function findWaitForJob(
+  view: ClusterView,
+  job: Service,
+  dependant: Service,
+  spec: TaskSpec,
+): StartWait | undefined {
   const text = `service ${job.spec.Name} has to complete first`;
   const never = (why: string) => ({ text: `${text}, but ${why}`, hasFailed: true });
   // The success of the earlier migration does not prepare for the later code.
@@ -118,6 +120,7 @@ export function isSetAside(view: ClusterView, job: Service): boolean {
   });
 }
 
+/** Whether the migration was rolled back after the dependant's spec was asked for. */
 export function isRolledBackUnder(job: Service, dependant: Service): boolean {
   return isRolledBack(job) && !isRolledBack(dependant) && revisedAt(job) >= revisedAt(dependant);
 }

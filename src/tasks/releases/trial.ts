@@ -28,10 +28,10 @@ export function getTrial({ trial, specVersion }: Service): Trial | undefined {
   return trial?.specVersion === specVersion ? trial : undefined;
 }
 
-/** Returns the record for an update that begins. A `service start` tries no new release. */
+/** Returns the record for an update that begins. A `service start` opens its own, if any. */
 export function openTrial(service: Service): Trial | undefined {
   const { specVersion, startVersion } = service;
-  return specVersion === startVersion ? undefined : (getTrial(service) ?? { specVersion });
+  return getTrial(service) ?? (specVersion === startVersion ? undefined : { specVersion });
 }
 
 /** Adds what these tasks show about `spec`. Undefined: one has served, or there was no record. */

@@ -7,8 +7,8 @@ import { findSourceRevision, keepAccessRules } from '../../model/rollback.ts';
 import type { FileVersion, Skip } from '../../model/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { sameDeploy } from './change.ts';
 import { sameCode } from './migration.ts';
-import { sameDeploy } from './order.ts';
 import { listRotated, sameRelease } from './rotation.ts';
 import { findSkip } from './trial.ts';
 

@@ -7,7 +7,7 @@ import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isPaused } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { findOldCodeTemplate } from '../../../tasks/releases/order.ts';
+import { findOldCodeTemplate } from '../../../tasks/releases/old-code.ts';
 import { isServingOn } from '../../../tasks/serving.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';

@@ -1,0 +1,56 @@
+/** Records the holds of a leader of 0.5.0, which derives them from timestamps and stores none. */
+import type { Service } from '../../model/objects.ts';
+import { revisionsOf } from '../../model/revisions.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { isScaled } from '../../model/update.ts';
+import { listTasks } from '../../tasks/releases/change.ts';
+import { getHold } from '../../tasks/releases/hold.ts';
+import { hasRun, hasRunBefore, isRolledBack, revisedAt } from '../../tasks/releases/migration.ts';
+import { decideHold } from '../../tasks/releases/order.ts';
+import { getTrial } from '../../tasks/releases/trial.ts';
+import { endOf } from '../../tasks/restarts.ts';
+import { openHold } from '../store/hold.ts';
+import type { Store, Transaction } from '../store/port.ts';
+
+export async function convertHolds(store: Store): Promise<void> {
+  const unmarked = [...store.view.list('service')].filter(
+    (one) =>
+      one.hold?.revision !== (one.revision ?? 1) &&
+      one.updateStatus === undefined &&
+      getTrial(one) === undefined &&
+      !isRolledBack(one) &&
+      decideHold(store.view, one, one.meta.updatedAt) !== undefined,
+  );
+  if (unmarked.length > 0) await store.batch(unmarked, recordHold);
+  await addMissedRollbacks(store);
+}
+
+/** Opens the hold, and lets a rollback skip the earlier tries that were held too. */
+function recordHold(tx: Transaction, service: Service): void {
+  const { id, spec, previousSpec } = service;
+  const revisions = revisionsOf(tx, id);
+  const runs = revisions.findLast((one) => hasRunBefore(tx, service, one.spec.TaskTemplate));
+  if (runs === undefined) return openHold(tx, id);
+  // Scaling has made the held spec its own way back.
+  if (previousSpec !== undefined && isScaled(previousSpec, spec))
+    tx.update('service', { ...service, previousSpec: { ...runs.spec, Mode: spec.Mode } });
+  const ranMeanwhile =
+    !isStopped(service) || listTasks(tx, service).some((task) => hasRun(task) && endOf(task) > revisedAt(service));
+  openHold(tx, id, ranMeanwhile ? runs.number : undefined);
+  for (const one of revisions) {
+    if (one.number > runs.number && one.trial === undefined)
+      tx.update('revision', { ...one, trial: { specVersion: 0 } });
+  }
+}
+
+/** Adds the dependencies that such a leader has rolled back without telling the holds. */
+async function addMissedRollbacks(store: Store): Promise<void> {
+  const mended = [...store.view.list('service')].flatMap((service) => {
+    const hold = getHold(store.view, service);
+    if (hold === undefined) return [];
+    const found = decideHold(store.view, service, service.meta.updatedAt)?.undone ?? [];
+    const undone = [...new Set([...hold.undone, ...found])];
+    return undone.length > hold.undone.length ? { ...service, hold: { ...hold, undone } } : [];
+  });
+  if (mended.length > 0) await store.batch(mended, (tx, service) => tx.update('service', service));
+}
