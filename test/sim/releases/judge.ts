@@ -1,0 +1,109 @@
+/**
+ * The invariants of releases. The judge knows what the user has asked for and which containers
+ * start, and never reads a hold.
+ *
+ * 1. Code starts for the first time only if it is the latest that was asked for, and its release's
+ *    migrations and changed dependencies have succeeded.
+ * 2. Old code never starts after a later migration, except by a rollback or to continue tasks that
+ *    ran beside it.
+ * 3. A rollback ends on code that has run, and a good deploy ends every state at the first try.
+ */
+import { expect } from 'vitest';
+import { isWanted } from '../../../src/tasks/task.ts';
+import type { Observer, Result, Rig } from './rig.ts';
+
+interface Request {
+  readonly image: string;
+  /** The services whose latest request has to succeed first. */
+  readonly after: readonly string[];
+  /** A rollback has taken it back. */
+  isDropped?: boolean;
+}
+
+export class Judge implements Observer {
+  readonly #rig: Rig;
+  readonly #requests = new Map<string, Request>();
+  /** Both hold `KEY=IMAGE`. */
+  readonly #started = new Set<string>();
+  readonly #succeeded = new Set<string>();
+  /** The API's images that have run on the present schema. */
+  #onSchema = new Set<string>();
+
+  /** The stack's first release has to run. */
+  constructor(rig: Rig) {
+    this.#rig = rig;
+    for (const [key, { image }] of Object.entries(rig.services)) {
+      this.noteRequest(key, image, []);
+      this.noteStart(key, image);
+      this.#succeeded.add(`${key}=${image}`);
+    }
+  }
+
+  getSpecImage(key: string): string {
+    return this.#rig.getService(key).spec.TaskTemplate.ContainerSpec.Image;
+  }
+
+  noteRequest(key: string, image: string, after: readonly string[]): void {
+    this.#requests.set(key, { image, after });
+    // New code needs its migration, also one that was taken back.
+    if (after.includes('migrate')) this.#requests.get('migrate').isDropped = false;
+  }
+
+  noteStart(key: string, image: string): void {
+    if (!this.#started.has(`${key}=${image}`)) this.#checkFirstStart(key, image);
+    if (key === 'api') this.#checkSchema(image);
+    this.#started.add(`${key}=${image}`);
+    if (key !== 'migrate' && !image.startsWith('bad')) this.#succeeded.add(`${key}=${image}`);
+  }
+
+  noteCompletion(key: string, image: string): void {
+    // A task that is between two containers, after a crash or the loss of its host, goes on too.
+    if (!this.#succeeded.has(`${key}=${image}`)) this.#onSchema = new Set(this.#listWantedImages('api'));
+    this.#succeeded.add(`${key}=${image}`);
+  }
+
+  /** Runs a command that may roll back, and checks each service that it has rolled back. */
+  async checkRollback(command: () => Promise<Result>): Promise<void> {
+    const keys = Object.keys(this.#rig.services);
+    const before = keys.map((key) => this.#rig.getService(key).rollbackRevision);
+    await command();
+    for (const key of keys.filter((one, at) => this.#rig.getService(one).rollbackRevision !== before[at])) {
+      const [image, request] = [this.getSpecImage(key), this.#requests.get(key)];
+      expect([...this.#started], 'a rollback ends on code that has run').toContain(`${key}=${image}`);
+      if (request.image === image) continue;
+      if (key === 'api' && !request.isDropped && !this.#started.has(`api=${request.image}`))
+        this.#requests.get('migrate').isDropped = true;
+      request.isDropped = true;
+    }
+  }
+
+  checkGoodDeploy({ code }: Result): void {
+    expect(code, 'a good deploy works at the first try').toBe(0);
+    const { migrate, ...servers } = this.#rig.services;
+    expect([...this.#succeeded]).toContain(`migrate=${migrate.image}`);
+    for (const [key, { image, deploy }] of Object.entries(servers))
+      expect(this.#rig.listRunning(key)).toEqual(Array(deploy.replicas ?? 1).fill(image));
+  }
+
+  #checkFirstStart(key: string, image: string): void {
+    const { world } = this.#rig;
+    const request = this.#requests.get(key);
+    if (request.image !== image || request.isDropped) world.fail(`unasked code: ${key} starts ${image}`);
+    for (const other of request.after) {
+      const needed = `${other}=${this.#requests.get(other).image}`;
+      if (!this.#succeeded.has(needed)) world.fail(`unasked code: ${key} starts ${image} without ${needed}`);
+    }
+  }
+
+  #checkSchema(image: string): void {
+    // Only a request or a rollback puts an image into the spec.
+    const isChosen = image === this.#requests.get('api').image || image === this.getSpecImage('api');
+    if (!isChosen && !this.#onSchema.has(image)) this.#rig.world.fail(`old code on a later schema: ${image}`);
+    this.#onSchema.add(image);
+  }
+
+  #listWantedImages(key: string): readonly string[] {
+    const tasks = [...this.#rig.store.view.tasksOfService(this.#rig.getService(key).id)];
+    return tasks.filter(isWanted).map(({ spec }) => spec.ContainerSpec.Image);
+  }
+}

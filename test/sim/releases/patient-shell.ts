@@ -1,0 +1,93 @@
+/**
+ * The real command line and API before a simulated cluster, at a fraction of the cost of `Shell`.
+ * One API serves all commands, reads take no time, and a command that waits looks once a second.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import type { ServerResponse } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { onTestFinished } from 'vitest';
+import { createApi } from '../../../src/api/index.ts';
+import { FakeNode } from '../../../src/api/testing/fake-node.ts';
+import { type CommandResult, runCommand } from '../../../src/cli/testing/fake-daemon.ts';
+import { createClient } from '../../../src/client/index.ts';
+import type { Clock } from '../../../src/lib/clock.ts';
+import { silentLog } from '../../../src/lib/log.ts';
+import type { World } from '../world.ts';
+
+const pauseMinMs = 1_000;
+/** Longer timers are the limits of answers, and no wait of the command. */
+const pauseMaxMs = 10_000;
+
+export class PatientShell {
+  /** The working directory, for stack files. */
+  readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
+  readonly #path = join(this.dir, 'api.sock');
+  readonly #world: World;
+  readonly #responses = new Set<ServerResponse>();
+  readonly #pauses = new Set<object>();
+  #api: { readonly app: ReturnType<typeof createApi>; readonly process: unknown } | undefined;
+
+  constructor(world: World) {
+    this.#world = world;
+    onTestFinished(async () => {
+      await this.#api?.app.close();
+      rmSync(this.dir, { recursive: true, force: true });
+    });
+  }
+
+  async run(line: string, stdin?: string): Promise<CommandResult> {
+    await this.#serveOnLeader();
+    let result: CommandResult | undefined;
+    void runCommand(line.split(/ +/), {
+      env: { TSCLUSTER_HOST: `unix://${this.#path}` },
+      cwd: this.dir,
+      clock: this.#createClock(),
+      stdin,
+      // Events only bring a look forward, at a moment that would depend on this machine.
+      createClient: async (endpoint) => Object.assign(createClient(endpoint), { events: () => [] }),
+    }).then((ended) => (result = ended));
+    while (result === undefined) await this.#step();
+    return result;
+  }
+
+  /** The cluster's time passes only while the command waits for it, so a run repeats. */
+  async #step(): Promise<void> {
+    if (this.#pauses.size > 0) return this.#world.pass(20);
+    const asked = [...this.#responses].filter(({ req }) => req.complete);
+    await this.#world.clock.runUntilIdle();
+    if (asked.some(({ writableEnded }) => !writableEnded)) await this.#world.pass(20);
+  }
+
+  async #serveOnLeader(): Promise<void> {
+    const { name, process } = this.#world.leader();
+    if (this.#api?.process === process) return;
+    await this.#api?.app.close();
+    const info = { ...new FakeNode().info(), nodeId: name, hostname: name };
+    const node = { manager: () => process.manager.backend, info: () => info };
+    const app = createApi({ node, clock: process.clock, log: silentLog, version: '0.0.0' });
+    app.server.on('request', (_, response) => {
+      this.#responses.add(response);
+      response.on('close', () => this.#responses.delete(response));
+    });
+    await app.listen({ path: this.#path });
+    this.#api = { app, process };
+  }
+
+  #createClock(): Clock {
+    const { clock } = this.#world;
+    const skewMs = this.#world.skewOf(this.#world.leader().name);
+    return {
+      now: () => clock.now() + skewMs,
+      monotonic: () => clock.monotonic(),
+      defer: (act) => void setImmediate().then(act),
+      timer: (delayMs, act) => {
+        const pause = {};
+        if (delayMs < pauseMaxMs) this.#pauses.add(pause);
+        const cancel = clock.timer(Math.max(delayMs, pauseMinMs), () => (this.#pauses.delete(pause), act()));
+        return () => (this.#pauses.delete(pause), cancel());
+      },
+    };
+  }
+}
