@@ -48,8 +48,9 @@ async function openShop(migration: object = { restart: 'no' }) {
     expect(result.code, `${line}: ${result.stdout}${result.stderr}`).toBe(code);
     return result.stdout + result.stderr;
   };
+  const top = {};
   const deploy = (code = 0, flags = '--wait') => {
-    writeFileSync(join(shell.dir, 'shop.yml'), JSON.stringify({ services }));
+    writeFileSync(join(shell.dir, 'shop.yml'), JSON.stringify({ services, ...top }));
     return run(`stack deploy --resolve-image never -c shop.yml ${flags} shop`, code);
   };
   const findStart = (name: string) => starts.find((one) => one.name === name);
@@ -57,6 +58,7 @@ async function openShop(migration: object = { restart: 'no' }) {
   return {
     scene,
     services,
+    top,
     environment,
     run,
     deploy,
@@ -149,6 +151,27 @@ test.each([...modes, ['service that is tried again', {}]])(
     expect(listStarted()).toEqual(['migrate']);
   },
 );
+
+test.each([
+  ['a config', { configs: ['sql'] }],
+  ['an upload', { volumes: ['./up.sql:/up.sql:ro'] }],
+])('new SQL in %s runs a migration that was taken back, and a new password does not', async (_, sql) => {
+  const { scene, services, top, deploy, run, listStarted, failMigration } = await openShop();
+  const write = (name: string, text: string) => writeFileSync(join(scene.shell.dir, name), text);
+  Object.assign(top, { configs: { sql: { file: 'up.sql' } }, secrets: { pw: { file: 'pw' } } });
+  Object.assign(services.migrate, sql, { secrets: ['pw'] });
+  for (const name of ['up.sql', 'pw']) write(name, 'one');
+  await failMigration();
+  await run('stack rollback shop');
+  services.api.image = 'app:1';
+  scene.exits.set('bad', 0);
+  write('pw', 'two');
+  await deploy();
+  expect(listStarted()).toEqual([]);
+  write('up.sql', 'two');
+  await deploy();
+  expect(listStarted()).toEqual(['migrate']);
+});
 
 test('a release without a new image is known by its variables, also after its revisions are gone', async () => {
   const { services, deploy, run, listStarted } = await openShop();
