@@ -12,6 +12,7 @@ import type { NodeDescription } from '../model/objects.ts';
 import type { PortConfig } from '../model/spec.ts';
 import { hostPortsOf } from '../model/values/ports.ts';
 import { expandTemplate } from '../model/values/template.ts';
+import { TemplateBudget } from '../model/values/template-budget.ts';
 import { templateContext } from '../tasks/name.ts';
 import { MemoryExecutor, type MemoryProcess } from '../worker/executor/memory.ts';
 import { MemoryVolumes } from '../worker/executor/memory-volumes.ts';
@@ -164,6 +165,7 @@ export class EmbeddedRuntime implements Executor {
   /** What the page shows. Errors: `invalid` for a template that cannot be expanded. */
   #factsOf(task: AssignedTask): PageOwner['facts'] {
     const { Image, Env = [], Secrets = [], Configs = [], Hostname = '' } = task.spec.ContainerSpec;
+    const budget = new TemplateBudget();
     const context = templateContext(task, this.#options.description);
     return {
       service: [task.serviceName],
@@ -171,7 +173,7 @@ export class EmbeddedRuntime implements Executor {
       hostname: [Hostname === '' ? task.id.slice(0, 12) : expandTemplate(Hostname, context, 'hostname')],
       image: [Image],
       command: commandOf(task).join(' ').split('\n', 1).filter(Boolean), // scripts are long
-      env: Env.map((entry) => expandTemplate(entry, context, 'env')),
+      env: Env.map((entry) => expandTemplate(entry, context, 'env', budget)),
       secret: Secrets.map(({ SecretName }) => SecretName),
       config: Configs.map(({ ConfigName }) => ConfigName),
     };

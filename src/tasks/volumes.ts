@@ -4,10 +4,11 @@
  */
 
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
-import type { Node, Task } from '../model/objects.ts';
+import type { Node, Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/values/template.ts';
+import { TemplateBudget } from '../model/values/template-budget.ts';
 import { findVolumePlugin } from '../model/values/volume-options.ts';
 import type { ClusterView } from '../model/view.ts';
 import { asksOneNode, isNamedVolume, oneNodeLabel } from '../model/volume.ts';
@@ -30,9 +31,10 @@ export interface TaskVolume {
  */
 export function listTaskVolumes(task: Named, node: DescribedNode | undefined): readonly TaskVolume[] {
   const found: TaskVolume[] = [];
+  const budget = new TemplateBudget();
   for (const mount of task.spec.ContainerSpec.Mounts ?? []) {
     if (!isNamedVolume(mount)) continue;
-    const name = expandName(mount.Source, task, node);
+    const name = expandName(mount.Source, task, node, budget);
     if (name !== undefined) found.push({ name, mount });
   }
   return found;
@@ -49,14 +51,33 @@ export function mayHaveLocalVolume({ ContainerSpec }: TaskSpec): boolean {
 
 const nowhere = { hostname: '', platform: { architecture: '', os: '' } };
 
-function expandName(source: string, task: Named, node: DescribedNode | undefined): string | undefined {
+function expandName(
+  source: string,
+  task: Named,
+  node: DescribedNode | undefined,
+  budget: TemplateBudget,
+): string | undefined {
   if (!source.includes('{{')) return source;
   if (node?.description === undefined && source.includes('.Node')) return undefined;
   try {
-    return expandTemplate(source, templateContext(task, node?.description ?? nowhere), 'mounts');
+    return expandTemplate(source, templateContext(task, node?.description ?? nowhere), 'mounts', budget);
   } catch {
     return undefined;
   }
+}
+
+/**
+ * Fills in the actions of a volume's name that are the same for all tasks of the service. Those that
+ * depend on the task or its node stay.
+ */
+export function expandForService(source: string, service: Pick<Service, 'id' | 'spec'>): string {
+  const [task, budget] = [imaginedTask(service), new TemplateBudget()];
+  const expand = (text: string) => (/Task|Node/.test(text) ? undefined : expandName(text, task, undefined, budget));
+  // An action within a condition may not apply.
+  if (/\{\{-?\s*if\b/.test(source)) return expand(source) ?? source;
+  return source.replaceAll(/\{\{.*?\}\}/g, (action) =>
+    /^\{\{ *\.Task\.Name *\}\}$/.test(action) ? `${service.spec.Name}.${action}` : (expand(action) ?? action),
+  );
 }
 
 /** Lists the names of the task's local volumes, which are folders of one node. */

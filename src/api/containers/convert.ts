@@ -9,6 +9,7 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { humanDuration } from '../../model/values/duration.ts';
 import { macOf, withoutPrefix } from '../../model/values/ip.ts';
 import { expandTemplate } from '../../model/values/template.ts';
+import { TemplateBudget } from '../../model/values/template-budget.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listAllMounts } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
@@ -154,8 +155,9 @@ function digestOf(image: string): string {
 function convertConfig(view: ClusterView, task: Task) {
   const { Image, Hostname, Env, Command, Args, User, Dir, TTY, StopSignal } = task.spec.ContainerSpec;
   const description = view.get('node', task.nodeId)?.description;
+  const budget = new TemplateBudget();
   const expand = (text: string, what: string) =>
-    description === undefined ? text : expandTemplate(text, templateContext(task, description), what);
+    description === undefined ? text : expandTemplate(text, templateContext(task, description), what, budget);
   return {
     Hostname: Hostname ? expand(Hostname, 'hostname') : getDefaultHostname(task.id),
     User: User ?? '',

@@ -28,6 +28,7 @@ import { checkMark, oneNodeLabel, type VolumeFacts, type VolumeOnNode } from '..
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import {
+  expandForService,
   findDefinition,
   isDefined,
   isDriverKnown,
@@ -245,9 +246,9 @@ function forgetCopy(tx: Transaction, nodeId: string, name: string): void {
 
 /** Refuses a volume that a spec names, since a service scaled to zero still uses its volumes. */
 function refuseUsed(view: ClusterView, name: string): void {
-  const using = [...view.list('service')].filter(({ spec }) =>
+  const using = [...view.list('service')].filter(({ id, spec }) =>
     (spec.TaskTemplate.ContainerSpec.Mounts ?? []).some(
-      ({ Type, Source = '' }) => Type === 'volume' && matchesName(Source, name),
+      ({ Type, Source = '' }) => Type === 'volume' && matchesName(expandForService(Source, { id, spec }), name),
     ),
   );
   if (using.length === 0) return;

@@ -37,6 +37,7 @@ import { parseAddress } from '../values/ip.ts';
 import { logLimits } from '../values/log-options.ts';
 import { checkName } from '../values/names.ts';
 import { hostIpOf, publishMode } from '../values/ports.ts';
+import { checkTemplateSizes } from '../values/template.ts';
 import { containerRules, notNegative } from './container.ts';
 import { choice, float, integer, labels, list, object, option, string, type Type, unsigned } from './types.ts';
 
@@ -123,7 +124,7 @@ export const attachments = list(
   ),
 );
 
-export const taskRules = object<TaskSpec>(
+const taskOptions = object<TaskSpec>(
   {
     ContainerSpec: containerRules,
     Resources: resources,
@@ -148,6 +149,14 @@ export const taskRules = object<TaskSpec>(
     },
   },
 );
+
+export const taskRules: Type<TaskSpec> = {
+  ...taskOptions,
+  check(TaskTemplate) {
+    checkTemplateSizes([{ TaskTemplate }]);
+    taskOptions.check(TaskTemplate);
+  },
+};
 
 const updateConfig = object<UpdateConfig>(
   {
@@ -272,11 +281,11 @@ function checkRoutable(spec: ServiceSpec): void {
   if (network !== undefined) throw invalid(`${name} cannot lead to network "${network.Target}": use another network`);
 }
 
-export const serviceRules = object<ServiceSpec>(
+const serviceOptions = object<ServiceSpec>(
   {
     Name: option(string, { check: checkName }),
     Labels: option(labels, { check: checkServiceLabels }),
-    TaskTemplate: taskRules,
+    TaskTemplate: taskOptions,
     Mode: mode,
     UpdateConfig: updateConfig,
     RollbackConfig: updateConfig,
@@ -303,3 +312,11 @@ export const serviceRules = object<ServiceSpec>(
     },
   },
 );
+
+export const serviceRules: Type<ServiceSpec> = {
+  ...serviceOptions,
+  check(spec) {
+    checkTemplateSizes([spec]);
+    serviceOptions.check(spec);
+  },
+};

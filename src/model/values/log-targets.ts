@@ -7,6 +7,7 @@ import { dockerFunctions } from '../../lib/go-functions.ts';
 import { quote } from '../../lib/text.ts';
 import type { Labels, TaskSpec } from '../spec.ts';
 import { expandTemplate, type TemplateContext } from './template.ts';
+import { TemplateBudget } from './template-budget.ts';
 
 export interface LogAddress {
   readonly transport: 'udp' | 'tcp' | 'tls' | 'unix' | 'unixgram';
@@ -87,8 +88,8 @@ const library: typeof dockerFunctions = {
     Array.isArray(value) ? (value[Number(keys[0])] ?? '') : dockerFunctions['index']?.(value, ...keys),
 };
 
-export function expandTag(tag: string, facts: LogFacts): string {
-  return expandTemplate(tag, { library, ...facts }, 'tag');
+export function expandTag(tag: string, facts: LogFacts, budget?: TemplateBudget): string {
+  return expandTemplate(tag, { library, ...facts }, 'tag', budget);
 }
 
 const common = ['tag', 'labels', 'env'];
@@ -201,9 +202,10 @@ const readers: { readonly [D in LogTarget['driver']]: (options: Labels) => Own<D
     if (!/^https?:\/\/[^/\s]+/.test(url) || !URL.canParse(url))
       throw invalid('loki: option loki-url is required: http(s)://HOST:3100/loki/api/v1/push');
     const pairs = (options['loki-external-labels'] ?? '').split(',').filter((pair) => pair !== '');
+    const budget = new TemplateBudget();
     const labels = pairs.map((pair): [string, string] => {
       const [name = '', ...value] = pair.split('=');
-      expandTag(value.join('='), anything);
+      expandTag(value.join('='), anything, budget);
       if (/^[A-Za-z_]\w*$/.test(name) && value.length > 0) return [name, value.join('=')];
       throw invalid(`loki: invalid external label ${quote(pair)}: use NAME=VALUE`);
     });

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { checkTemplate, expandTemplate, type TemplateContext } from './template.ts';
+import { serviceRules, taskRules } from '../rules/service.ts';
+import { checkTemplate, checkTemplateSizes, expandTemplate, type TemplateContext } from './template.ts';
+import { TemplateBudget, templateCharsMax } from './template-budget.ts';
 
 const context: TemplateContext = {
   Service: { ID: 'sid', Name: 'web', Labels: { 'a.b': 'dotted', plain: 'x' } },
@@ -53,5 +55,49 @@ describe('templates', () => {
     checkTemplate('{{if eq .Task.Slot "1"}}a{{else}}{{.Node.Hostname}}{{end}}', 'env');
     for (const text of ['{{if .Task.Slot}}{{.Nope}}{{end}}', '{{if .Task.Slot}}{{else}}{{.Nope}}{{end}}'])
       expect(() => checkTemplate(text, 'env')).toThrow("can't evaluate field Nope");
+  });
+});
+
+describe('the bound of templates', () => {
+  const doubled = (steps: number, seed = '"a"') => `{{${seed}${'|printf "%q"'.repeat(steps)}}}`;
+  const tooLarge = 'templates expand to more than';
+  const makeSpec = (container: object, Labels = {}) => ({
+    Name: 'web',
+    Labels,
+    Mode: {},
+    TaskTemplate: { ContainerSpec: { Image: 'app', ...container } },
+  });
+
+  test.each([
+    ['a pipeline that doubles', doubled(60)],
+    ['one whose result is dropped', doubled(60).replace('}}', '|len}}')],
+    ['a long separator', `{{join "${'a'.repeat(200_000)}"${' 1'.repeat(5_000)}}}`],
+    ['many widths', `{{printf "${'%999s'.repeat(100_000)}"}}`],
+    ['many small actions', doubled(14).repeat(1_000)],
+  ])('refuses %s', (_, text) => {
+    expect(() => expand(text)).toThrow(tooLarge);
+    expect(() => checkTemplate(text, 'config', true)).toThrow(tooLarge);
+  });
+
+  test('holds for a spec as a whole, with its labels, and for all specs of a stack', () => {
+    const variable = `A=${doubled(15)}`;
+    serviceRules.check(makeSpec({ Env: [variable] }));
+    const many = makeSpec({ Env: Array(100).fill(variable) });
+    expect(() => serviceRules.check(many)).toThrow(tooLarge);
+    expect(() => taskRules.check(many.TaskTemplate)).toThrow(tooLarge);
+    expect(() => checkTemplateSizes(Array(100).fill(makeSpec({ Env: [variable] })))).toThrow(tooLarge);
+    const labels = { a: 'a'.repeat(100_000) };
+    for (const container of [{ Env: [`A={{print${' .'.repeat(10_000)}}}`] }, { Hostname: '{{.Service.Labels.a}}' }])
+      expect(() => serviceRules.check(makeSpec(container, labels))).toThrow(tooLarge);
+  });
+
+  test('lets large ordinary specs and files through', () => {
+    const Env = Array(2_000).fill('A={{printf "%s-%s" (index .Service.Labels "b") .Task.Slot}}');
+    const Hostname = '{{index .Service.Labels "b"}}';
+    serviceRules.check(makeSpec({ Env, Hostname }, { a: 'a'.repeat(100_000), b: 'b' }));
+    const secret = () => 's'.repeat(500_000);
+    const text = `${'x'.repeat(1_000_000)}${'{{secret "a" | printf "%s"}}'.repeat(20)}`;
+    const budget = new TemplateBudget(templateCharsMax.files);
+    expect(expandTemplate(text, { ...context, functions: { secret } }, 'config', budget).length).toBe(11_000_000);
   });
 });

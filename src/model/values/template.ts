@@ -3,10 +3,11 @@
  * Pure.
  */
 import { type ClusterError, invalid } from '../../lib/errors.ts';
-import { builtins, truthy } from '../../lib/go-functions.ts';
+import { builtins, goText, truthy } from '../../lib/go-functions.ts';
 import { type Expr, type Node, parseTemplate } from '../../lib/go-template.ts';
-import type { Labels, Mount } from '../spec.ts';
+import type { Labels, Mount, TaskSpec } from '../spec.ts';
 import { within } from './parse.ts';
+import { TemplateBudget, templateCharsMax } from './template-budget.ts';
 
 export interface TemplateContext {
   readonly Service: { readonly ID: string; readonly Name: string; readonly Labels: Readonly<Record<string, string>> };
@@ -31,10 +32,19 @@ export interface TemplateContext {
 
 export type TemplateFunction = 'env' | 'secret' | 'config';
 
-/** Expands `text`; `what` names the field in the error, Docker's `expanding env failed`. */
-export function expandTemplate(text: string, context: TemplateContext, what: string): string {
+/**
+ * Expands `text`; `what` names the field in the error, Docker's `expanding env failed`. A caller
+ * with many texts gives all the same budget.
+ */
+export function expandTemplate(
+  text: string,
+  context: TemplateContext,
+  what: string,
+  shared = new TemplateBudget(),
+): string {
   if (!text.includes('{{')) return text;
-  return within(`expanding ${what} failed`, () => renderAll(parseTemplate(text), context));
+  const budget = what === 'hostname' || what === 'mounts' ? new TemplateBudget(templateCharsMax.name, shared) : shared;
+  return within(`expanding ${what} failed`, () => renderAll(parseTemplate(text), context, budget));
 }
 
 /** Returns the template that expands to exactly this text. */
@@ -68,45 +78,83 @@ const anything: TemplateContext = {
   takesEveryBranch: true,
 };
 
+const anyContent: TemplateContext = { ...anything, functions: { env: () => '', secret: () => '', config: () => '' } };
+
 /** Throws where `expandTemplate` would throw on any node. */
 export function checkTemplate(text: string, what: string, isContent = false): void {
-  const nothing = () => '';
-  const functions = { env: nothing, secret: nothing, config: nothing };
-  expandTemplate(text, isContent ? { ...anything, functions } : anything, what);
+  expandTemplate(text, isContent ? anyContent : anything, what);
 }
 
-function renderAll(nodes: readonly Node[], context: TemplateContext): string {
-  return nodes.map((node) => render(node, context)).join('');
+/**
+ * Refuses specs and `contents` of secrets and configs whose templates exceed one budget together.
+ * It comes before the checks of single texts, which find all other faults.
+ */
+export function checkTemplateSizes(
+  specs: readonly { readonly Name?: string; readonly Labels?: Labels; readonly TaskTemplate: TaskSpec }[],
+  contents: readonly string[] = [],
+): void {
+  const budget = new TemplateBudget();
+  const expand = (text: string, context: TemplateContext, what: string) => {
+    try {
+      return expandTemplate(text, context, what, budget);
+    } catch (error) {
+      if (budget.isExceeded) throw error;
+      return text;
+    }
+  };
+  for (const { Name = '', Labels = {}, TaskTemplate } of specs) {
+    const { Env = [], Hostname = '', Mounts = [] } = TaskTemplate.ContainerSpec;
+    const context = { ...anything, Service: { ID: '', Name, Labels } };
+    expand(Hostname, context, 'hostname');
+    for (const variable of Env) expand(variable, context, 'env');
+    for (const mount of Mounts) expandMount(mount, (text) => expand(text, context, 'mounts'));
+  }
+  for (const content of contents) expand(content, anyContent, 'a secret or config');
 }
 
-function render(node: Node, context: TemplateContext): string {
+function renderAll(nodes: readonly Node[], context: TemplateContext, budget: TemplateBudget): string {
+  return nodes.map((node) => render(node, context, budget)).join('');
+}
+
+/** A long error is cut at its end, where the reason is. */
+const shownCharsMax = 100;
+
+function render(node: Node, context: TemplateContext, budget: TemplateBudget): string {
   if (node.kind === 'text') return node.text;
   if (node.kind === 'if') {
-    const isTrue = truthy(evaluate(node.expr, context));
-    if (context.takesEveryBranch) return renderAll([...node.then, ...node.otherwise], context);
-    return renderAll(isTrue ? node.then : node.otherwise, context);
+    const isTrue = truthy(read(node.expr, context, budget));
+    if (context.takesEveryBranch) return renderAll([...node.then, ...node.otherwise], context, budget);
+    return renderAll(isTrue ? node.then : node.otherwise, context, budget);
   }
   if (node.kind !== 'print') throw refused(`unsupported template action "${node.kind}"`);
-  return within(`{{${node.source}}}`, () => {
-    const value = evaluate(node.expr, context);
+  const shown = node.source.length > shownCharsMax ? `${node.source.slice(0, shownCharsMax)}…` : node.source;
+  return within(`{{${shown}}}`, () => {
+    const value = read(node.expr, context, budget);
     if (['string', 'number', 'boolean'].includes(typeof value)) return String(value);
     throw refused('it is not a text');
   });
 }
 
-function evaluate(expr: Expr, context: TemplateContext): unknown {
+/** Evaluates an expression, and pays for its value. */
+function read(expr: Expr, context: TemplateContext, budget: TemplateBudget): unknown {
+  const value = evaluate(expr, context, budget);
+  if (expr.kind !== 'literal') budget.spend(goText(value).length);
+  return value;
+}
+
+function evaluate(expr: Expr, context: TemplateContext, budget: TemplateBudget): unknown {
   switch (expr.kind) {
     case 'literal':
       return expr.value;
     case 'dot':
       return context;
     case 'field':
-      return fieldOf(evaluate(expr.base, context), expr.name, context);
+      return fieldOf(evaluate(expr.base, context, budget), expr.name, context);
     case 'call':
-      return call(expr, [], context);
+      return call(expr, [], context, budget);
     case 'pipe':
       if (expr.right.kind !== 'call') throw refused('non executable command in pipeline');
-      return call(expr.right, [evaluate(expr.left, context)], context);
+      return call(expr.right, [expr.left], context, budget);
     default:
       throw refused(`unsupported template syntax (${expr.kind})`);
   }
@@ -129,13 +177,20 @@ const functions: typeof builtins = {
   join: (separator, ...parts) => parts.map(String).join(String(separator)),
 };
 
+/** A verb of `printf` without an argument prints `<no value>`. */
+const verbCharsMin = 10;
+
 /** `piped` comes last, as in Go. */
 function call(
   { name, args: own }: Extract<Expr, { kind: 'call' }>,
-  piped: readonly unknown[],
+  piped: readonly Expr[],
   context: TemplateContext,
+  budget: TemplateBudget,
 ): unknown {
-  const args = [...own.map((arg) => evaluate(arg, context)), ...piped];
+  // To look one label up is not to read them all.
+  const args = [...own, ...piped].map((arg, at) =>
+    name === 'index' && at === 0 && arg.kind === 'field' ? evaluate(arg, context, budget) : read(arg, context, budget),
+  );
   const [first, key] = args;
   if (name === 'index' && args.length === 2 && isLabels(first, context) && typeof key === 'string') {
     return fieldOf(first, key, context);
@@ -145,6 +200,11 @@ function call(
   if (isOfContent && args.length === 1 && typeof first === 'string') return ofContent[name as TemplateFunction](first);
   const run = Object.hasOwn(library, name) ? library[name] : undefined;
   if (run === undefined) throw refused(`unsupported template function "${name}"`);
+  // These two multiply their input, so they pay before they allocate.
+  if (run === functions['join']) budget.spend(String(first).length * args.length);
+  if (name === 'printf')
+    for (const [, width] of goText(first).matchAll(/%-?(\d{0,3})/g))
+      budget.spend(Math.max(Number(width), verbCharsMin));
   return run(...args);
 }
 

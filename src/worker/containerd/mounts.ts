@@ -11,6 +11,7 @@ import { mountError } from '../../model/rules/mount.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/values/template.ts';
+import { TemplateBudget, templateCharsMax } from '../../model/values/template-budget.ts';
 import { findVolumeFileSystem, findVolumePlugin } from '../../model/values/volume-options.ts';
 import { type AnonymousVolume, standsForFolder } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
@@ -46,8 +47,9 @@ export async function taskMounts(context: MountContext): Promise<readonly OciMou
   const { task, image, sandbox } = context;
   const container = task.spec.ContainerSpec;
   const mounts: OciMount[] = [];
+  const budget = new TemplateBudget();
   const wanted = (container.Mounts ?? [])
-    .map((mount) => expandMount(mount, (text) => expandTemplate(text, context.templates, 'mounts')))
+    .map((mount) => expandMount(mount, (text) => expandTemplate(text, context.templates, 'mounts', budget)))
     .map((mount) => ({ ...mount, Target: cleanTarget(mount.Target) }));
   for (const [at, mount] of wanted.entries()) mounts.push(await mountOf(context, mount, at));
   const given = filesOf(context);
@@ -188,9 +190,10 @@ function filesOf({ task, dependencies, templates }: MountContext): readonly Task
     if (file === undefined) throw invalid(`a template names ${kind} "${name}", which the service does not have`);
     return Buffer.from(file.data, 'base64').toString('utf8');
   };
+  const budget = new TemplateBudget(templateCharsMax.files);
   const env = (name: string) => {
     const own = variables.findLast((variable) => variable.startsWith(`${name}=`));
-    return own === undefined ? '' : expandTemplate(own, templates, 'env').slice(name.length + 1);
+    return own === undefined ? '' : expandTemplate(own, templates, 'env', budget).slice(name.length + 1);
   };
   const context = { ...templates, functions: { env, secret: content('secret'), config: content('config') } };
   return found.map(({ isTemplate, ...file }) => {
@@ -199,6 +202,7 @@ function filesOf({ task, dependencies, templates }: MountContext): readonly Task
       Buffer.from(file.data, 'base64').toString('utf8'),
       context,
       `${file.kind} ${file.name}`,
+      budget,
     );
     return { ...file, data: Buffer.from(text).toString('base64') };
   });

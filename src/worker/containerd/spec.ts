@@ -11,6 +11,7 @@ import { noEntrypointLabel } from '../../model/service-labels.ts';
 import type { ContainerSpec, GenericResource, Ulimit } from '../../model/spec.ts';
 import { withoutNull } from '../../model/values/parse.ts';
 import { expandTemplate, type TemplateContext } from '../../model/values/template.ts';
+import { TemplateBudget } from '../../model/values/template-budget.ts';
 import type { ImageConfig } from '../registry/manifest.ts';
 import { resolveCapabilities } from './capabilities.ts';
 import { type HostParts, noParts, type OciDeviceRule } from './host-parts.ts';
@@ -167,6 +168,7 @@ export function environmentOf(
   input: Pick<SpecInput, 'task' | 'image' | 'hostname' | 'templates' | 'parts'>,
 ): readonly string[] {
   const container = input.task.spec.ContainerSpec;
+  const budget = new TemplateBudget();
   return mergedEnvironment([
     defaultPath,
     `HOSTNAME=${input.hostname}`,
@@ -174,7 +176,7 @@ export function environmentOf(
     ...input.image.env,
     ...genericEnvironment(input.task.genericResources ?? []),
     ...(input.parts?.env ?? []),
-    ...(container.Env ?? []).map((entry) => expandTemplate(entry, input.templates, 'env')),
+    ...(container.Env ?? []).map((entry) => expandTemplate(entry, input.templates, 'env', budget)),
   ]);
 }
 

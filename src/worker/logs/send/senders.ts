@@ -7,6 +7,7 @@ import { ClusterError } from '../../../lib/errors.ts';
 import type { Random } from '../../../lib/random.ts';
 import type { Labels } from '../../../model/spec.ts';
 import { expandTag, type LogTarget } from '../../../model/values/log-targets.ts';
+import { TemplateBudget } from '../../../model/values/template-budget.ts';
 import { followRedirects, type HttpResponse, redirectsWithBody } from '../../outbound/http.ts';
 import type { Outbound } from '../../outbound/outbound.ts';
 import type { StoredLine } from '../line.ts';
@@ -197,13 +198,16 @@ function fluentdSender(
 function lokiSender(target: TargetOf<'loki'>, { facts, outbound }: SenderOptions, extras: Labels): LogSender {
   const { 'com.docker.stack.namespace': stack } = facts.ContainerLabels;
   const named = Object.entries(extras).map(([name, value]) => [name.replace(/\W/g, '_'), value] as const);
+  const budget = new TemplateBudget();
   const labels = {
     host: facts.Node.Hostname,
     swarm_service: facts.Service.Name,
     ...defined({ swarm_stack: stack }),
     container_name: facts.Name.replace(/\.[^.]*$/, ''),
     ...Object.fromEntries(named),
-    ...Object.fromEntries(Object.entries(target.labels).map(([name, value]) => [name, expandTag(value, facts)])),
+    ...Object.fromEntries(
+      Object.entries(target.labels).map(([name, value]) => [name, expandTag(value, facts, budget)]),
+    ),
   };
   const headers = { 'Content-Type': 'application/json', ...defined({ 'X-Scope-OrgID': target.tenant || undefined }) };
   // The user and password are part of the URL, so a redirect to another host goes without them.
