@@ -23,6 +23,9 @@ export class ConnectionError extends ClusterError {
   }
 }
 
+/** The client's certificate has expired, or its root is not the daemon's. */
+export class CertificateError extends ConnectionError {}
+
 const kinds: Readonly<Record<number, ErrorKind>> = {
   400: 'invalid',
   401: 'unauthenticated',

@@ -17,6 +17,7 @@ import { defaultSocket, socketGroup } from '../model/api-socket.ts';
 import { errorTrailer, warningsHeader } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, type Endpoint, formatAddress, type SshAddress } from './address.ts';
+import { blameCertificate } from './certificate.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
 
 export const apiVersion = '1.50';
@@ -312,6 +313,8 @@ export function adviceWithoutDaemon(address: Address): string {
 }
 
 function brokenConnection(address: Address, cause: unknown): ConnectionError {
+  const refusal = blameCertificate(address, cause, realClock.now());
+  if (refusal !== undefined) return refusal;
   const advice = address.kind === 'ssh' ? '. Check that the daemon runs.' : '';
   return new ConnectionError(
     `The connection to the tscluster daemon at ${formatAddress(address)} broke: ${messageOf(cause)}${advice}`,

@@ -81,22 +81,21 @@ export function stateOf(access: Access, cluster: Cluster | undefined, now: numbe
   return roots.includes(access.caPem) ? 'valid' : 'rotated';
 }
 
-/**
- * Returns the command that creates an access with the same rights. It gets a name that is not
- * `taken`, so that the old one works until the new one is handed out.
- */
-export function formatRenewal(
-  { name, readOnly, limit }: Pick<Access, 'name' | 'readOnly' | 'limit'>,
-  taken: readonly string[],
-): string {
+/** Chooses the name of a successor, so that the old access works until the new one is handed out. */
+export function chooseNextName(name: string, taken: readonly string[]): string {
   // The dot keeps a name such as "pr-7" whole. A name has at most 64 characters.
   const stem = name.replace(/\.\d+$/, '').slice(0, 59);
   const names = new Set(taken.map((one) => one.toLowerCase()));
   let number = 2;
   while (names.has(`${stem.toLowerCase()}.${number}`)) number++;
+  return `${stem}.${number}`;
+}
+
+/** Returns the command that creates an access with these rights. */
+export function formatCreation({ name, readOnly, limit }: Pick<Access, 'name' | 'readOnly' | 'limit'>): string {
   const { stacks, grants } = limit ?? noStacks;
   return [
-    `tscluster access create ${stem}.${number}`,
+    `tscluster access create ${name}`,
     ...(readOnly && limit === undefined ? ['--read-only'] : []),
     ...stacks.map((stack) => `--stack ${shellArgument(stack)}`),
     ...grants.map((grant) => `--allow ${shellArgument(grant)}`),

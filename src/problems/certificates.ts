@@ -1,6 +1,6 @@
 /** The certificates of the cluster, its nodes and its users that are near their end. Pure. */
 
-import { stateOf } from '../model/access.ts';
+import { chooseNextName, formatCreation, stateOf } from '../model/access.ts';
 import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
@@ -49,11 +49,25 @@ function* findExpiringAccess({ view, manager }: ClusterFacts, now: number): Iter
   });
   if (expiring.length === 0) return;
   const summary = expiring.map(({ name, expiresAt }) => `access ${name} expires on ${day(expiresAt)}`).join(', ');
-  const advice = 'create and hand out a new one, and then run';
-  const command = `tscluster access rm ${expiring.map(({ name }) => name).join(' ')}`;
-  const remedy = on(manager, command);
-  const outline = { summary, ways: [{ text: advice, steps: remedy }] };
-  yield { code: 'access-expiring', check: 'certificates', text: `${summary}: ${advice} "${command}"`, remedy, outline };
+  const taken = Array.from(view.list('access'), ({ name }) => name);
+  const creations = expiring.map((access) => {
+    const name = chooseNextName(access.name, taken);
+    taken.push(name);
+    return formatCreation({ ...access, name });
+  });
+  const removal = `tscluster access rm ${expiring.map(({ name }) => name).join(' ')}`;
+  const ways = [
+    { text: 'create a new one with the same rights', steps: creations.flatMap((command) => on(manager, command)) },
+    { text: 'when you have handed it out, revoke the old one', steps: on(manager, removal) },
+  ];
+  const advice = ways.map(({ text, steps }) => `${text}: ${steps.map(({ run }) => `"${run}"`).join(', ')}`);
+  yield {
+    code: 'access-expiring',
+    check: 'certificates',
+    text: [summary, ...advice].join('; '),
+    remedy: ways.flatMap(({ steps }) => steps),
+    outline: { summary, ways },
+  };
 }
 
 function* ofNode({ node, name }: Examined, view: ClusterView, now: number): Iterable<Found> {

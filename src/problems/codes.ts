@@ -23,6 +23,7 @@ export const problemMeanings = {
   'root-expiring': "The cluster's root certificate expires soon.",
   'certificate-expiring': 'A node has not renewed its certificate in time.',
   'access-expiring': 'A certificate for remote access expires within 30 days.',
+  'access-closed': 'A limited access certificate can change nothing, because of a service or a setting.',
   'data-path-dead': 'The encrypted tunnel between nodes carries no traffic.',
   'data-path-waits': 'Turning encryption on or off waits for a node that is down.',
   'data-path-plain': 'Traffic between containers reaches a public address in clear text.',

@@ -13,6 +13,7 @@ import { wholeCluster, withMeasured, worstFirst } from '../model/problem.ts';
 import { pauseProblems } from './backup-pauses.ts';
 import { backupProblems } from './backups.ts';
 import { certificateProblems } from './certificates.ts';
+import { findClosedAccess } from './closed-access.ts';
 import { dataPathProblems } from './data-path.ts';
 import { deadPath } from './dead-path.ts';
 import { about, type ClusterFacts, hasLeader } from './facts.ts';
@@ -25,7 +26,7 @@ import { serviceProblems } from './services.ts';
 /** The worst come first. `services`: those to judge, by default all. */
 export function problemsOf(
   facts: ClusterFacts,
-  services: Iterable<Service> = facts.view.list('service'),
+  services: readonly Service[] = [...facts.view.list('service')],
 ): readonly Problem[] {
   const { view, now, own } = facts;
   const known = [...certificateProblems(facts), ...(own === undefined ? [] : ownProblems(own))];
@@ -44,7 +45,8 @@ export function problemsOf(
     ...about(wholeCluster, proxyProblems(view)),
     ...about(wholeCluster, backupProblems(facts)),
     ...about(wholeCluster, pauseProblems(facts.view)),
-    ...[...services].flatMap(serviceProblems(view, now)),
+    ...about(wholeCluster, findClosedAccess(facts, services)),
+    ...services.flatMap(serviceProblems(view, now)),
   ];
   // Test packets that a dead tunnel loses would blame its port.
   const measured = measuredProblems(facts).filter(({ check }) => dead === undefined || check !== 'overlay');

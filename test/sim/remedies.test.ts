@@ -7,7 +7,6 @@ import { isTrial } from '../../src/model/data-path.ts';
 import { outlineProblem } from '../../src/model/outline.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
 import { stepText } from '../../src/model/problem.ts';
-import { createRequest, generateKey } from '../../src/pki/certificate.ts';
 import { problemMeanings } from '../../src/problems/codes.ts';
 import { bootClone, cloneHost } from './clone.ts';
 import { Scene } from './scene.ts';
@@ -117,13 +116,23 @@ const ofManagers: Record<string, Row> = {
   ),
   'access-expiring': {
     async provoke(scene) {
-      const request = { name: 'ci', readOnly: false, csrPem: createRequest(generateKey()) };
-      scene.world.run(scene.world.leader().process.manager.backend.call('access.create', request));
-      await scene.world.pass(1_000);
+      await scene.sh('access create ci --stack pr-* --allow port=81');
       expect(scene.found('access-expiring')).toBeUndefined();
       scene.amend = (facts) => ({ ...facts, now: facts.now + 340 * 24 * hourMs });
     },
-    prints: 'm1# tscluster access rm ci',
+    prints: `m1# tscluster access create ci.2 --stack 'pr-*' --allow port=81`,
+    async next(scene, { remedy }) {
+      await scene.follow(remedy[1]);
+      expect(await scene.sh('access ls --format {{.Name}}/{{.Stacks}}/{{.Allowed}}')).toBe('ci.2/pr-*/port=81\n');
+      scene.amend = (facts) => facts; // the new one was made on the same simulated day
+    },
+  },
+  'access-closed': {
+    async provoke(scene) {
+      await scene.sh('access create ci --stack shop');
+      await scene.create('shop_web', '--label com.docker.stack.namespace=shop -p 81:80 good');
+    },
+    prints: 'tscluster access update ci --allow-add port=81',
   },
   'root-expiring': {
     provoke: (scene) => void (scene.amend = (facts) => ({ ...facts, now: facts.now + 7_200 * 24 * hourMs })),

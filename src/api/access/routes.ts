@@ -1,7 +1,7 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { nonEmpty } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { type Access, type Limit, limitKind, stateOf } from '../../model/access.ts';
+import { type Access, isLimited, type Limit, limitKind, stateOf } from '../../model/access.ts';
 import { assertWritable } from '../../model/kinds.ts';
 import type {
   AccessChange,
@@ -13,6 +13,7 @@ import type {
 } from '../../model/messages/api-types.ts';
 import type { ControlResponse } from '../../model/messages/control.ts';
 import { boolean, list, object, string } from '../../model/rules/types.ts';
+import { explainClosure } from '../../tasks/access/closure.ts';
 import { decodeBody } from '../body.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -41,7 +42,11 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.get('/tscluster/access', (_request, reply) => {
     const view = freshView(context);
-    const convert = (access: Access) => convertAccess(access, stateOf(access, view.cluster(), clock.now()));
+    const convert = (access: Access) => {
+      const state = stateOf(access, view.cluster(), clock.now());
+      const [Closed] = state === 'valid' && isLimited(access) ? explainClosure(view, access, clock.now()) : [];
+      return { ...convertAccess(access, state), ...defined({ Closed }) };
+    };
     return respond.json(reply, [...view.list('access')].map(convert));
   });
 

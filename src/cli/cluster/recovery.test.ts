@@ -110,6 +110,10 @@ test('restore sends the backup and the secret that opens it, and prints the ways
   daemon
     .on('GET', '/_ping', () => ({}))
     .on('GET', '/info', () => ({ Swarm: { TsCluster: { AddressNotes: ['it is behind NAT'] } } }))
+    .on('GET', '/tscluster/access', () => [
+      { Name: 'ci', State: 'valid' },
+      { Name: 'old', State: 'expired' },
+    ])
     .on('POST', '/tscluster/restore', () => '"n1"' as unknown)
     .on('GET', '/swarm', () => ({ Spec: {}, JoinTokens: { Worker: 'SWMTKN-1-w', Manager: 'SWMTKN-1-m' } }))
     .on('GET', /^\/nodes/, () => ({ ManagerStatus: { Addr: '10.0.0.9:2377' } }));
@@ -121,7 +125,9 @@ test('restore sends the backup and the secret that opens it, and prints the ways
   expect(daemon.posts()).toMatchObject([
     { path: '/tscluster/restore', query: { advertiseAddr: '10.0.0.9', dataPathAddr: 'eth1' } },
   ]);
-  expect(stderr).toMatch(/^This restore replaces the cluster.* --rehearse .*\nWARNING: it is behind NAT\n$/);
+  expect(stderr).toMatch(
+    /^This restore replaces the cluster.* --rehearse .*\nWARNING: .* revoked .*: ci\. .*\nWARNING: it is behind NAT\n$/,
+  );
 });
 
 test('a daemon that knows no rehearsal gets no request that it could take for a restore', async () => {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { isKind } from '../../lib/errors.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import { parseResticEnv } from '../../model/restic-env.ts';
 import { openBackup } from '../../pki/backup.ts';
@@ -70,6 +71,7 @@ Nodes that do not find it by themselves need the join command again. Their conta
 
 ${await joinCommands(client, nodeId)}`);
   if ((await backupSecretName(ctx)) !== '') ctx.stdout.write(heldText);
+  await warnOfAccess(ctx);
   await printFirstWarnings(ctx, await client.info());
 }
 
@@ -130,6 +132,7 @@ ${await joinCommands(client, NodeID)}Services with volumes wait for their data. 
 
 Then remove the nodes that are lost, with "tscluster node demote" and "tscluster node rm".
 ${heldText}`);
+    await warnOfAccess(ctx);
   });
   await printFirstWarnings(ctx, await client.info());
 }
@@ -140,6 +143,19 @@ async function restoreImages(ctx: Context, env: Buffer, at: string): Promise<voi
   const { ID, Version, Spec } = await secrets.inspect(await backupSecretName(ctx));
   await secrets.roll(ID, Version.Index, { Name: Spec.Name, Labels: Spec.Labels ?? {}, Data: env.toString('base64') });
   await followJob(ctx, await backups.restore({ images: true, at }));
+}
+
+/** Names the valid certificates, since a restore undoes each later `access rm` and `access update`. */
+async function warnOfAccess(ctx: Context): Promise<void> {
+  const accesses = await (await ctx.client()).access.list().catch((error: unknown) => {
+    // The daemon may be of a release without them.
+    if (isKind(error, 'not_found')) return [];
+    throw error;
+  });
+  const names = accesses.filter(({ State }) => State === 'valid').map(({ Name }) => Name);
+  if (names.length === 0) return;
+  const warning = `these access certificates are valid with the rights that they had in the backup, even if you revoked or narrowed them later: ${names.join(', ')}. Check them with "tscluster access ls", and revoke one with "tscluster access rm NAME"`;
+  printWarnings(ctx, { Warnings: [warning] });
 }
 
 const replacesText =

@@ -4,7 +4,8 @@ import { invalid } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { Signal } from '../../lib/signal.ts';
 import { type Address, formatAddress, type LoginStage } from '../address.ts';
-import { ConnectionError } from '../errors.ts';
+import { renewalAdvice } from '../certificate.ts';
+import { CertificateError, ConnectionError } from '../errors.ts';
 import { type AddressStatus, chooseStep, isAwaited, type Situation } from './choice.ts';
 import { describeStatus } from './examine.ts';
 
@@ -98,7 +99,9 @@ export class Search {
   }
 
   #makeSilenceError(): Error {
-    const advice = 'Check that these hosts and their daemons run, or add the address of another manager.';
+    const advice = this.#statuses.some(({ error }) => error instanceof CertificateError)
+      ? renewalAdvice
+      : 'Check that these hosts and their daemons run, or add the address of another manager.';
     return new ConnectionError(`Cannot connect to any manager:\n${this.#list(describeStatus)}${advice}`, {
       sent: false,
     });

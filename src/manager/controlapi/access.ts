@@ -3,7 +3,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { quote } from '../../lib/text.ts';
-import { type Access, checkLimit, formatRenewal, type Limit, type Maker } from '../../model/access.ts';
+import { type Access, checkLimit, chooseNextName, formatCreation, type Limit, type Maker } from '../../model/access.ts';
 import type { ControlRequest, ControlResponse } from '../../model/messages/control.ts';
 import { checkFileName } from '../../model/values/names.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -68,10 +68,8 @@ function checkNameFree(view: ClusterView, name: string): void {
   const other = all.find((one) => one.name.toLowerCase() === name.toLowerCase());
   if (other === undefined) return;
   const { kind, message } = nameTaken('access', name);
-  const command = formatRenewal(
-    other,
-    all.map((one) => one.name),
-  );
+  const taken = all.map((one) => one.name);
+  const command = formatCreation({ ...other, name: chooseNextName(other.name, taken) });
   throw new ClusterError(kind, `${message}. For a new one with the same rights, run: ${command}`);
 }
 

@@ -468,6 +468,8 @@ export interface ApiAccess {
   readonly CreatedAt: string;
   readonly ExpiresAt: string;
   readonly Limit?: ApiLimit;
+  /** Why a valid limited access can change nothing at present, and what to do. */
+  readonly Closed?: string;
   /** As the actor of an event. Absent: unknown. */
   readonly MadeBy?: string;
   /** Ids of the accesses that it descends from. */
