@@ -5,6 +5,11 @@ import type { Cluster, Config, Network, Node, Secret, Service, TableName, Tables
  * await, read again. Objects are frozen.
  */
 export interface ClusterView {
+  /**
+   * Set if this view hides other stacks. It is for sums and for yes or no, such as a node's free
+   * memory, which would be wrong without them. No name from it may reach an answer.
+   */
+  readonly whole?: ClusterView;
   /** Raft index of the last change applied. */
   readonly version: number;
   /** When the newest object was written, ms since the epoch. */

@@ -85,6 +85,7 @@ function limitImages({ images, view }: ManagerBackend, accessId: string): Cluste
         ...row,
         names: row.names.filter(mayPush),
         neededBy: row.neededBy.filter((name) => ownsName(limit, name)),
+        ...(row.neededBy.some((name) => !ownsName(limit, name)) && { hasHiddenUsers: true as const }),
         ...(standsFor && { standsFor: standsFor.filter(({ name }) => mayPush(name)) }),
       }));
       return rows.filter(

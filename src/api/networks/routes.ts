@@ -98,7 +98,7 @@ function ingressNetworks(view: ClusterView | undefined): readonly NetworkDocumen
 }
 
 function isUsed(view: ClusterView | undefined, id: string): boolean {
-  for (const _ of view?.servicesUsingNetwork(id) ?? []) return true;
+  for (const _ of (view?.whole ?? view)?.servicesUsingNetwork(id) ?? []) return true;
   return false;
 }
 

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { assertWritable, kindsReadBy } from '../../model/kinds.ts';
 import { kindsOfLabels } from '../../model/label-kinds.ts';
@@ -42,7 +43,13 @@ export function planRoutes(app: FastifyInstance, context: ApiContext): void {
     const { Paths } = decodeBody(request.body, pathsBody);
     if (Paths.length > pathsMax || !Paths.every((path) => /^\/[^\0]*$/.test(path)))
       throw invalid(`give at most ${pathsMax} paths, each of them absolute`);
-    return context.respond.json(reply, await findPaths(context, filterBindable(context, Paths)));
+    const asked = new Set(filterBindable(context, Paths));
+    const unasked = nonEmpty({ Unasked: Paths.filter((path) => !asked.has(path)) });
+    const nodes = await findPaths(context, [...asked]);
+    return context.respond.json(
+      reply,
+      nodes.map((node) => ({ ...node, ...unasked })),
+    );
   });
 }
 

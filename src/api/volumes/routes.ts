@@ -123,7 +123,8 @@ function buildMatcher(context: ApiContext, filters: Filters): (volume: VolumeDoc
 
 /** Whether no task or spec uses the volume. A service scaled to zero still counts. */
 function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: count } }: VolumeDocument): boolean {
-  for (const _ of freshView(context).servicesUsingVolume(name)) return false;
+  const view = freshView(context);
+  for (const _ of (view.whole ?? view).servicesUsingVolume(name)) return false;
   return count === 0;
 }
 

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { isKind } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
 import { humanSize } from '../../lib/text.ts';
 import { formatLongestPause, formatOutcome } from '../../live/backups.ts';
@@ -30,7 +31,12 @@ export function define(command: Command, ctx: Context): void {
     .option('-q, --quiet', 'Only display IDs')
     .action(async (volume: string | undefined, { format, quiet }: Options) => {
       const client = await ctx.client();
-      const problems = (await client.problems()).filter(({ check }) => check === 'backups');
+      const all = await client.problems().catch((error: unknown) => {
+        // A limited access sees its backups, but not the problems of the cluster.
+        if (isKind(error, 'permission_denied')) return [];
+        throw error;
+      });
+      const problems = all.filter(({ check }) => check === 'backups');
       if (format === undefined) warnOfProblems(ctx, problems);
       else printWarnings(ctx, { Warnings: problems.map(problemLine) });
       const runs = (await client.backups.list()).toReversed();

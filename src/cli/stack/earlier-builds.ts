@@ -55,16 +55,18 @@ function chooseBuild(service: ServicePlan, pushed: ClusterImageRow, all: readonl
   const users = all.filter(({ Spec }) => pushed.neededBy.includes(Spec.Name));
   const stacks = [...new Set(users.flatMap(({ Spec }) => Spec.Labels[stackLabel] ?? []))];
   const others = stacks.filter((stack) => stack !== own);
+  const isShared = others.length > 0 || pushed.hasHiddenUsers === true;
   const existing = all.find(({ Spec }) => Spec.Name === spec.Name);
   const undone = existing?.TsCluster?.RolledBackFrom?.find(({ Digest }) => Digest === pushed.digest);
   const kept = keepingPin(withImage(spec, name), existing?.Spec);
   // To push it again is to ask for it, unless that push may have been for another stack.
-  if (kept !== undefined && undone !== undefined && (pushed.storedAt <= undone.At || others.length > 0)) {
+  if (kept !== undefined && undone !== undefined && (pushed.storedAt <= undone.At || isShared)) {
     const text = `${spec.Name} keeps its image, because it was rolled back from the last build of ${describeBuild(name, pushed)}. To take that build, run: tscluster service update --image ${shellWord(imageIn(spec))} ${spec.Name}`;
     return { ...service, spec: kept, notice: { kind: 'rolled-back', text: printable(text), services: [key] } };
   }
-  if (others.length === 0 || others.length < stacks.length) return service;
-  const text = `${spec.Name} takes the build of ${describeBuild(name, pushed)} that was deployed to the stack ${listed(others)}. To keep stacks apart, remove "image" or give each its own, and deploy with --build`;
+  if (!isShared || others.length < stacks.length) return service;
+  const where = others.length > 0 ? `the stack ${listed(others)}` : 'another stack';
+  const text = `${spec.Name} takes the build of ${describeBuild(name, pushed)} that was deployed to ${where}. To keep stacks apart, remove "image" or give each its own, and deploy with --build`;
   return { ...service, notice: { kind: 'foreign-build', text: printable(text), services: [key] } };
 }
 

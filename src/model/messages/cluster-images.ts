@@ -101,6 +101,8 @@ export interface ClusterImageRow {
   readonly managers: number;
   /** Names of the services that keep it. */
   readonly neededBy: readonly string[];
+  /** Services that a limited access does not see keep it, too. */
+  readonly hasHiddenUsers?: true;
   /** The git commit that it was built from, as long as a service remembers that. */
   readonly commit?: string;
   readonly standsFor?: readonly RegistryTag[];

@@ -9,6 +9,8 @@ export interface NodePaths {
   /** `outdated`: its release does not know the question. */
   readonly State: 'answered' | 'silent' | 'outdated';
   readonly Paths: readonly string[];
+  /** The paths that a limited access may not bind, and so may not ask about. */
+  readonly Unasked?: readonly string[];
 }
 
 export const pathsMax = 10_000;

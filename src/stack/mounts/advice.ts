@@ -24,6 +24,8 @@ export function bindAdvice(source: MountSource, choice: Choice, cluster: Cluster
     const text = `stays bound to ${boundAt} on the nodes, and nothing of this folder is uploaded. Write one of:\n    - ${bind}  # as it is${choices}`;
     return [{ kind: 'stays-bound', text }];
   }
+  // Nothing is known of such a path, and the refusal of its bind says all.
+  if (cluster.nodes.some(({ Unasked }) => Unasked?.includes(path))) return [];
   // Docker's socket has a warning of its own, and the daemon stands in for ours.
   if (/\/(docker|tscluster)\.sock$/.test(path)) return [];
   const holders = holdersOf(path, cluster);

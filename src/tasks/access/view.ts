@@ -42,6 +42,7 @@ export function limitView(view: ClusterView, accessId: string): ClusterView {
   const all = <T extends TableName>(table: T, objects: Iterable<Tables[T]>) =>
     [...objects].filter((object) => one(table, object));
   return {
+    whole: view,
     get version() {
       return view.version;
     },
