@@ -1,6 +1,6 @@
 /** The containerd driver against a real containerd, runc and registry. Needs root. */
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts
 import type { Dependencies, ExecOptions } from '../../src/worker/executor/port.ts';
 import { executorContract } from '../../src/worker/executor/testing/contract.ts';
 import { TaskFiles } from '../../src/worker/storage/task-files.ts';
-import { execute } from '../e2e/hosts.ts';
+import { execute, until } from '../e2e/hosts.ts';
 import { buildImage, busyboxFiles, busyboxImage, pushImage } from '../fixtures/images.ts';
 import { type ContainerdHost, makeTask, startContainerdHost } from './containerd-host.ts';
 
@@ -34,6 +34,24 @@ beforeAll(async () => {
 afterAll(() => host.close());
 
 const ending = new Map<string, string>();
+
+const stopFile = ({ id }: AssignedTask) => join(host.directory, 'state/tasks', id, 'stop.json');
+
+function makeStubborn(graceMs: number) {
+  const gate = mkdtempSync(join(host.directory, 'stubborn-'));
+  const times = { Interval: 1e8, StartInterval: 1e8, StartPeriod: 300e9, Timeout: 300e9 };
+  const task = makeTask({
+    Command: ['sh', '-c', 'trap "echo term" TERM; touch /gate/well; while true; do sleep 1000 & wait; done'],
+    Mounts: [{ Type: 'bind', Source: gate, Target: '/gate' }],
+    Healthcheck: { Test: ['CMD-SHELL', 'test -e /gate/well'], Retries: 1, ...times },
+    StopGracePeriod: graceMs * 1e6,
+  });
+  return {
+    task,
+    failCheck: () => rmSync(join(gate, 'well')),
+    signalled: () => until('the signal', async () => JSON.parse(await readFile(stopFile(task), 'utf8'))),
+  };
+}
 
 executorContract('containerd', async () => {
   const own = host.executor();
@@ -66,6 +84,11 @@ executorContract('containerd', async () => {
     endingTask: (exitCode) => gated(`exit ${exitCode}`),
     finish: (taskId) => writeFileSync(join(ending.get(taskId) ?? '', 'open'), ''),
     printingTask: () => gated('echo line-1; echo line-2; echo line-3'),
+    stubbornTask: (graceMs) => {
+      const stubborn = makeStubborn(graceMs);
+      known(stubborn.task);
+      return stubborn;
+    },
     badTask: () => known(makeTask({ Image: `${host.registry}/nosuch:1` })),
     settle: (work) => work,
     close: async () => {
@@ -558,6 +581,38 @@ describe('health', () => {
 });
 
 describe('restarts', () => {
+  test('the grace period counts from the signal of the earlier agent', async () => {
+    const dayMs = 86_400_000;
+    const { task, signalled } = makeStubborn(dayMs);
+    const earlier = host.executor();
+    const controller = earlier.controller(task, nothing);
+    await controller.prepare(never());
+    await controller.start(never());
+    controller.shutdown().catch(() => {});
+    const { signalledAtUptimeMs } = await signalled();
+    await earlier.close();
+    writeFileSync(stopFile(task), JSON.stringify({ signalledAtUptimeMs: signalledAtUptimeMs - dayMs }));
+    const next = host.executor().controller(task, nothing);
+    await next.shutdown();
+    expect(await next.status()).toMatchObject({ exitCode: 137 });
+    await next.remove();
+  });
+
+  test('the container that follows a halted one gets its own signal', async () => {
+    const task = makeTask({ Command: ['sleep', '1000'], Init: true, StopGracePeriod: 86_400e9 });
+    for (const step of ['halt', 'shutdown']) {
+      const agent = host.executor();
+      const controller = agent.controller(task, nothing);
+      await controller.prepare(never());
+      await controller.start(never());
+      await until('init has its child', async () => (await agent.processes(task.id))[1]);
+      await controller[step]();
+      expect(await controller.status()).toMatchObject({ exitCode: 143 });
+      await agent.close();
+    }
+    await host.executor().discard(task.id);
+  });
+
   test('a wait goes on over a killed containerd, and learns of an exit that happened without it', async () => {
     const gate = join(host.directory, 'restart-gate');
     mkdirSync(gate);

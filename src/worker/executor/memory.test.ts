@@ -43,6 +43,7 @@ executorContract('in memory', async () => {
     startMs: [1, 20],
     stopMs: [1, 30],
     networksMs: [1, 30],
+    program: ({ id }, process) => id === 'stubborn' && process.trap(() => process.write('term\n')),
   });
   executor.failImage('missing:1', new ClusterError('not_found', 'No such image: missing:1'));
   const codes = new Map<string, number>();
@@ -75,6 +76,11 @@ executorContract('in memory', async () => {
       if (network === undefined) throw new Error('no networks');
       return { tasks: [attached(5), attached(6)], state: networkState, network };
     },
+    stubbornTask: (graceMs) => ({
+      task: assignedTask('stubborn', { spec: { ContainerSpec: { Image: 'a', StopGracePeriod: graceMs * 1e6 } } }),
+      failCheck: () => executor.failCheck('stubborn'),
+      signalled: () => clock.until(() => executor.signals('stubborn') > 0),
+    }),
     badTask: () => assignedTask('bad', { spec: { ContainerSpec: { Image: 'missing:1' } } }),
     settle: (work) => clock.settle(work),
     close: async () => {},

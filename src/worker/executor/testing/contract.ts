@@ -16,6 +16,15 @@ interface AttachedTasks {
   readonly network: NetworkStateDriver;
 }
 
+/** A healthy task that logs `term` for each stop signal, and runs on. */
+interface StubbornTask {
+  readonly task: AssignedTask;
+  /** Makes its check fail from now on. */
+  failCheck(): void;
+  /** Resolves when no crash of the agent would leave its signal in doubt. */
+  signalled(): Promise<unknown>;
+}
+
 export interface ExecutorHarness {
   readonly executor: Executor;
   /** A new executor on the same host, as after an agent restart. The old one is no longer used. */
@@ -38,6 +47,8 @@ export interface ExecutorHarness {
    * networks.
    */
   attachedTasks?(): AttachedTasks;
+  /** Absent: its programs handle no signals. */
+  stubbornTask?(graceMs: number): StubbornTask;
   /** Awaits; a harness with a simulated clock drives it meanwhile. */
   settle<T>(work: Promise<T>): Promise<T>;
   close(): Promise<void>;
@@ -75,6 +86,7 @@ export function executorContract(name: string, make: () => Promise<ExecutorHarne
     afterEach(() => subject.harness.close());
     stepTests(subject);
     endTests(subject);
+    slowStopTests(subject);
     unstartedTests(subject);
     logTests(subject);
     execTests(subject);
@@ -206,6 +218,52 @@ function endTests(subject: Subject): void {
       name: 'ClusterError',
       message: expect.stringMatching(/./),
     });
+  });
+}
+
+function slowStopTests(subject: Subject): void {
+  const readLog = async (executor: Executor, { id }: AssignedTask) =>
+    (await subject.harness.settle(collect(executor.logs(id, everything, never())))).map(({ text }) => text);
+
+  test('a stop sends one signal, whoever asks again, and a check that fails meanwhile is no verdict', async () => {
+    const { harness } = subject;
+    const stubborn = harness.stubbornTask?.(2_000);
+    if (stubborn === undefined) return;
+    const controller = await subject.run(stubborn.task);
+    const stops = [controller.shutdown(), controller.shutdown()];
+    await stubborn.signalled();
+    stubborn.failCheck();
+    await harness.settle(Promise.all([...stops, controller.shutdown()]));
+    const { exitCode, reason } = await harness.settle(controller.wait(never()));
+    expect([exitCode, reason, controller.verdict?.()]).toEqual([137, undefined, undefined]);
+    expect(await readLog(harness.executor, stubborn.task)).toEqual(['term\n']);
+  });
+
+  test('the next agent knows the verdict, and ends the stop unasked and without a second signal', async () => {
+    const { harness } = subject;
+    const stubborn = harness.stubbornTask?.(2_000);
+    if (stubborn === undefined) return;
+    const first = await subject.run(stubborn.task);
+    const heard: unknown[] = [];
+    first.watchProbes?.(() => heard.push(first.verdict?.()));
+    stubborn.failCheck();
+    await stubborn.signalled();
+    const executor = await harness.restarted();
+    const next = executor.controller(stubborn.task, nothing);
+    expect(await harness.settle(next.wait(never()))).toMatchObject({ exitCode: 137, reason: 'unhealthy container' });
+    expect(heard.at(-1)).toEqual({ at: next.verdict?.()?.at, probe: '(exit code 1)' });
+    expect(await readLog(executor, stubborn.task)).toEqual(['term\n']);
+  });
+
+  test('discard does not wait for a grace period that has begun', async () => {
+    const { harness } = subject;
+    const stubborn = harness.stubbornTask?.(86_400_000);
+    if (stubborn === undefined) return;
+    await subject.run(stubborn.task);
+    stubborn.failCheck();
+    await stubborn.signalled();
+    await harness.settle(harness.executor.discard(stubborn.task.id));
+    expect(await harness.settle(harness.executor.existing())).not.toContain(stubborn.task.id);
   });
 }
 
