@@ -5,7 +5,7 @@ import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
 import { isBetweenRuns } from '../model/job.ts';
 import { networksOf } from '../model/network.ts';
-import type { Service } from '../model/objects.ts';
+import type { Service, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
 import type { Advised } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
@@ -27,6 +27,7 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { findMigrationWait, isMigration, migrationsOf } from '../tasks/releases/migration.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
+import { isHealthyOn } from '../tasks/serving.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
 import { currentTask, isGlobal, isJob, slotsOf } from '../tasks/slot.ts';
 import { isWanted } from '../tasks/task.ts';
@@ -59,7 +60,8 @@ export function serviceProblems(view: ClusterView, now: number): (service: Servi
   const factsOf: FactsOf = (service) => {
     const slots = currentSlots(view, service);
     const reports = [service.id, ...networksOf(service.spec.TaskTemplate)].flatMap((key) => byObject.get(key) ?? []);
-    return { view, now, planning, service, slots, reports, isDown: !slots.some(({ running }) => running) };
+    const works = (task: Task) => isHealthyOn(task, view.get('node', task.nodeId));
+    return { view, now, planning, service, slots, reports, isDown: !slots.some(({ tasks }) => tasks.some(works)) };
   };
   return (service) =>
     worstFirst(about({ kind: 'service', id: service.id, name: service.spec.Name }, withOutage(service, factsOf)));
