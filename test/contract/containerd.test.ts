@@ -598,6 +598,18 @@ describe('restarts', () => {
     await next.remove();
   });
 
+  test('an earlier agent of the same process no longer acts on the check', async () => {
+    const { task, signalled, failCheck } = makeStubborn(2_000);
+    const agent = host.executor();
+    const earlier = agent.controller(task, nothing);
+    await earlier.prepare(never());
+    await earlier.start(never());
+    const later = agent.controller(task, nothing);
+    await Promise.all([later.shutdown(), signalled().then(failCheck)]);
+    expect(await collect(agent.logs(task.id, everything, never()))).toMatchObject([{ text: 'term\n' }]);
+    await later.remove();
+  });
+
   test('the container that follows a halted one gets its own signal', async () => {
     const task = makeTask({ Command: ['sleep', '1000'], Init: true, StopGracePeriod: 86_400e9 });
     for (const step of ['halt', 'shutdown']) {

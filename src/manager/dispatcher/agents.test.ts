@@ -74,6 +74,20 @@ describe('dispatcher and agent: the life of a task', () => {
     expect(measureWorkMs(stored(), cluster.clock.now())).toBeCloseTo(3_000, -2);
   });
 
+  test('the container that a task gets after a boot has no verdict', async () => {
+    const { cluster, host } = await oneHost();
+    await runTask(cluster, 'sick', 'n1');
+    host.executor.trap('sick', () => {});
+    host.executor.failCheck('sick');
+    const stored = () => cluster.store.view.get('task', 'sick');
+    await cluster.clock.until(() => !isServing(stored()));
+    await cluster.clock.settle(host.agent.stop());
+    host.executor.reboot();
+    await host.restart();
+    await cluster.clock.until(() => isServing(stored()));
+    expect([host.executor.starts('sick'), stored().status.ranMs]).toEqual([2, undefined]);
+  });
+
   test('a task has worked until its exit, however late the leader hears of that', async () => {
     const { cluster, host } = await oneHost();
     await runTask(cluster, 't1', 'n1');

@@ -176,6 +176,12 @@ export class ContainerController implements Controller {
     this.#isNew = false;
   }
 
+  /** Stops watching the container, which another controller takes over. */
+  detach(): void {
+    this.#context.stopped.removeEventListener('abort', this.#onAgentStop);
+    this.#stop.abort(new ClusterError('cancelled', 'the next agent has taken the task over'));
+  }
+
   async status(): Promise<ContainerStatus | undefined> {
     const { id } = this.#task;
     const exit = await this.#exited();
