@@ -17,6 +17,7 @@ export const expected: Readonly<Record<string, Difference>> = {
     reason: 'A task has worked until its unhealthy verdict. Swarm counts its slow stop, too.',
     ours: { update: 'rollback_completed' },
   },
+  'health-unhealthy-loses-name': { reason: 'An unhealthy task no longer counts as a replica.', ours: { ls: '1/2' } },
   'job-gives-up': {
     reason: 'A job goes on with its other slots after one is given up.',
     ours: { states: '2×complete failed(1)', ls: '0/1 (2/3 completed)' },
