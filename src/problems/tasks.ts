@@ -5,12 +5,12 @@ import { isBetweenRuns } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
 import { type Advice, addAdvice } from '../model/outline.ts';
-import { partsMax } from '../model/problem.ts';
+import { type Problem, partsMax } from '../model/problem.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { stateName, TaskState } from '../model/task-state.ts';
 import { constraintsMatch, listUnmetConstraints, nameConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
-import { isReady } from '../scheduler/index.ts';
+import { adviseOnShortage, isReady } from '../scheduler/index.ts';
 import { describeTaskError, displayName, getHostname } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { offerRemoval } from '../tasks/node-removal.ts';
@@ -51,7 +51,9 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
   });
   for (const [first, ...others] of groupBy(found, ({ code }) => code).values()) {
     if (first === undefined) continue;
-    const { code, task, text, verb, level, advice } = first;
+    const { code, task, text, verb, level } = first;
+    const remedy = serviceCommands(service, verb);
+    const advice = first.advice ?? (code === 'no-node' ? adviseOnPending(task, facts, remedy) : undefined);
     const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
     const summary = `${displayName(task, view.get('node', task.nodeId))}${more} ${text}`;
     yield {
@@ -59,10 +61,18 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
       level: level ?? (isDown ? 'critical' : 'warning'),
       check: 'services',
       ...(advice === undefined ? { text: summary } : addAdvice(summary, [advice])),
-      remedy: serviceCommands(service, verb),
+      remedy,
       parts: [first, ...others].slice(0, partsMax).map((one) => String(slotOf(one.task))),
     };
   }
+}
+
+/** Only the first task of a problem is advised, because that plays the scheduler through. */
+function adviseOnPending(task: Task, { planning }: ServiceFacts, remedy: Problem['remedy']): Advice | undefined {
+  const advice = waitOf(task)?.code === 'node' ? adviseOnShortage(planning, task) : [];
+  if (advice.length === 0) return undefined;
+  const text = advice.map((one) => (typeof one === 'string' ? one : one.text)).join('; ');
+  return { text, ways: [...addAdvice('', advice).outline.ways, { text: 'to see all nodes', steps: remedy }] };
 }
 
 function ofGivenUp(task: Task, { view, service }: ServiceFacts): SlotProblem | undefined {

@@ -66,6 +66,16 @@ export function firstRefusal(filters: readonly Filter[], info: NodeInfo): Filter
   return undefined;
 }
 
+/** Whether the filter refuses a node for being full. */
+export function isAboutRoom(name: FilterName): boolean {
+  return name === 'resources' || name === 'hostPort' || name === 'maxReplicas';
+}
+
+/** Finds the filter that would refuse the node even if it were available and had room. */
+export function findLastingRefusal(filters: readonly Filter[], info: NodeInfo): FilterName | undefined {
+  return filters.find(({ name, passes }) => name !== 'ready' && !isAboutRoom(name) && !passes(info))?.name;
+}
+
 const readyFilter: Filter = { name: 'ready', passes: (info) => info.isReady };
 
 function returnFilter({ returnsTo }: Task): Filter {

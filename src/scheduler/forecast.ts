@@ -34,7 +34,7 @@ import { filtersFor, firstRefusal } from './filters.ts';
 import { nodeFits } from './node-fit.ts';
 import { isReady, NodeInfo } from './node-info.ts';
 import { explanation } from './refusal-text.ts';
-import { confirmGroup, scheduleGroup } from './schedule.ts';
+import { confirmGroup, placeAt, refusalAt, scheduleGroup } from './schedule.ts';
 import { excludeMarkedNodes, placeByVolumes } from './volumes/affinity.ts';
 import type { PlacementContext, PlannedHomes } from './volumes/placement.ts';
 
@@ -46,6 +46,8 @@ export interface Proposal extends Pick<Task, 'encrypted' | 'hasPushedImage'> {
   /** The service as it is; absent: it would be created. */
   readonly service?: Service;
   readonly now: number;
+  /** What the caller may see, if that is not everything. Other tasks are not named. */
+  readonly seen?: ClusterView;
 }
 
 /**
@@ -64,6 +66,7 @@ export function forecast(
     index,
     now: proposal.now,
     spec: proposal.spec,
+    seen: proposal.seen ?? view,
     isExplained: false,
   };
   const template = proposal.spec.TaskTemplate;
@@ -83,7 +86,24 @@ export function forecast(
     Kept: plan.kept,
     Replaced: plan.replaced,
     Removed: plan.removed,
+    ...(fitsStopFirst(found, index) && { FitsStopFirst: true }),
   };
+}
+
+/** Whether each task without a node would fit in the place of its predecessor, and only there. */
+function fitsStopFirst(found: readonly Found[], index: ClusterIndex): boolean {
+  const stuck = found
+    .filter(({ planned }) => planned.NodeID === '')
+    .map(({ task }) => ({ task, info: index.infoOfTask(task.replaces ?? '') }));
+  const fits = stuck.every(
+    ({ task, info }) =>
+      task.handover === 'start-first' &&
+      info !== undefined &&
+      refusalAt(info, task) !== undefined &&
+      placeAt(info, { ...task, handover: 'stop-first' }) === undefined,
+  );
+  for (const { task, info } of stuck) info?.drop(task.id);
+  return stuck.length > 0 && fits;
 }
 
 /**
@@ -257,6 +277,7 @@ function draft(
 
 interface World extends PlacementContext {
   readonly spec: ServiceSpec;
+  readonly seen: ClusterView;
   /** Whether a task already has the per-node explanation, which is given only once. */
   isExplained: boolean;
 }
@@ -353,7 +374,7 @@ function anywhere(free: readonly Task[], world: World, isLast: boolean): readonl
   const found = result.placed.map(({ task, nodeId }) => outcome(task, view.get('node', nodeId), ''));
   if (first === undefined || world.isExplained || !isLast) return [...found, ...unplaced];
   world.isExplained = true;
-  const Nodes = nodeFits(first.task, { view, index, now });
+  const Nodes = nodeFits(first.task, { view: world.seen, index, now });
   return [...found, { ...first, planned: { ...first.planned, Nodes } }, ...others];
 }
 

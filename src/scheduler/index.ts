@@ -16,6 +16,7 @@ export { failureWindowMs, groupKey, isReady, NodeInfo } from './node-info.ts';
 export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
 export { chooseRollbackOrder } from './rollback-order.ts';
+export { adviseOnShortage } from './room/advice.ts';
 export { Bookings } from './room/bookings.ts';
 export { inheritRoom, listOngoingTasks, needsRoom } from './room/kept.ts';
 export { findBond } from './room/only-node.ts';

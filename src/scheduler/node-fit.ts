@@ -17,6 +17,7 @@ import type { FilterName } from './filters.ts';
 import {
   devicesMissing,
   filtersFor,
+  findLastingRefusal,
   firstRefusal,
   grantsMissing,
   hasPlugin,
@@ -61,11 +62,13 @@ function fitOf(
   task: Task,
   context: FitContext & { readonly filters: ReturnType<typeof filtersFor> },
 ): NodeFit {
-  const filter = firstRefusal(context.filters, info);
+  const [first, lasting] = [firstRefusal(context.filters, info), findLastingRefusal(context.filters, info)];
+  // Making room would not help on a node that is ruled out.
+  const filter = first === 'ready' ? first : (lasting ?? first);
   const head = { NodeID: info.node.id, Hostname: hostnameOf(info.node), Filter: filter ?? '' };
   if (filter !== undefined) {
     const { reason, remedy } = refusalWords(filter, info, task, context.view);
-    return { ...head, Reason: reason, Remedy: remedy };
+    return { ...head, Reason: reason, Remedy: remedy, ...(lasting !== undefined && { IsRuledOut: true }) };
   }
   if (info.isUnfit)
     return { ...head, Reason: '', Remedy: '', Note: 'used only if no other node fits: it cannot start tasks' };
@@ -239,7 +242,7 @@ function portWords(info: NodeInfo, task: Task, view: ClusterView): Words {
   const owner = [...view.tasksOfNode(info.node.id)].find(
     (other) => other.id !== task.id && isOnNode(other) && hostPortNames(other).some((key) => taken.includes(key)),
   );
-  const by = owner === undefined ? 'a task that is being placed' : displayName(owner, info.node);
+  const by = owner === undefined ? 'another task' : displayName(owner, info.node);
   return { reason: `host port ${taken.join(', ')} is taken by ${by}`, remedy: 'publish another port, or add a node' };
 }
 

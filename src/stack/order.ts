@@ -5,7 +5,7 @@ import { formatRoute, type Route, routeAddress, tlsOf } from '../model/routes.ts
 import { proxyPortOf, routesOf } from '../model/routing.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { PortConfig, ServiceSpec } from '../model/spec.ts';
-import { portKey } from '../model/values/ports.ts';
+import { fixedHostPortsOf, portKey } from '../model/values/ports.ts';
 
 interface Write {
   readonly spec: ServiceSpec;
@@ -29,7 +29,9 @@ const proxyKeys = Object.values(proxyPorts).map((port) =>
  * that takes its route. Where that is impossible, as in a swap, an interim write does that first.
  */
 export function inOrder<W extends Write>(writes: readonly W[]): readonly W[] {
-  const left = new Map(writes.map((write) => [write.spec.Name, write]));
+  const left = new Map(
+    writes.toSorted((a, b) => rankByChoice(a) - rankByChoice(b)).map((write) => [write.spec.Name, write]),
+  );
   const prerequisites = prerequisitesOf(writes);
   const awaited = (write: W) =>
     (prerequisites.get(write) ?? []).filter(({ by }) => by !== write && left.has(by.spec.Name));
@@ -47,6 +49,17 @@ export function inOrder<W extends Write>(writes: readonly W[]): readonly W[] {
     ordered.push(next);
     left.delete(next.spec.Name);
   }
+}
+
+/**
+ * New services that need room on certain nodes go first. The leader does not know what a deploy
+ * writes next, and would give that room to tasks that could run anywhere.
+ */
+function rankByChoice({ spec: { Mode, TaskTemplate, EndpointSpec }, existing }: Write): number {
+  const reserves = Object.values(TaskTemplate.Resources?.Reservations ?? {}).some(Boolean);
+  if (existing !== undefined || (!reserves && fixedHostPortsOf(EndpointSpec).length === 0)) return 2;
+  if (Mode.Global !== undefined) return 0;
+  return TaskTemplate.Placement?.Constraints?.length ? 1 : 2;
 }
 
 function prerequisitesOf<W extends Write>(writes: readonly W[]): ReadonlyMap<W, readonly Prerequisite<W>[]> {

@@ -5,7 +5,7 @@ import { printable } from '../../lib/text.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
 import { effectiveUpdateConfig, replicasOf } from '../../model/defaults.ts';
 import { mustRunAlone, stopsAll } from '../../model/interruption.ts';
-import type { Forecast } from '../../model/messages/explain.ts';
+import type { Forecast, NodeFit } from '../../model/messages/explain.ts';
 import { listRoutedPorts } from '../../model/routing.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { StackPlan } from '../../stack/index.ts';
@@ -53,18 +53,31 @@ function warnOfInterruption(spec: ServiceSpec, forecast: Forecast): readonly Not
   return [{ kind: 'interruption', text }];
 }
 
-function unplacedNotices(spec: ServiceSpec, { Created, More }: Forecast): readonly Notice[] {
+/** Prefers a node that the task may use, and then one that its constraints allow. */
+function pickNodeToMend(nodes: readonly NodeFit[]): NodeFit | undefined {
+  const refusing = nodes.filter(({ Remedy }) => Remedy !== '');
+  const available = refusing.filter(({ Filter }) => Filter !== 'ready');
+  return (
+    refusing.find(({ IsRuledOut, Filter }) => IsRuledOut !== true && Filter !== 'constraint') ??
+    available.find(({ Filter }) => Filter !== 'constraint') ??
+    available[0]
+  );
+}
+
+function unplacedNotices(spec: ServiceSpec, { Created, More, FitsStopFirst }: Forecast): readonly Notice[] {
   const unplaced = Created.filter(({ NodeID }) => NodeID === '');
   const [first] = unplaced;
   if (first === undefined) return [];
   const fitting = spec.Mode.Replicated === undefined || More > 0 ? 0 : replicasOf(spec) - unplaced.length;
-  const node = first.Nodes?.find(({ Remedy }) => Remedy !== '');
+  const node = pickNodeToMend(first.Nodes ?? []);
+  const setting = FitsStopFirst ? 'update_config: { order: stop-first }' : fitting > 0 && `replicas: ${fitting}`;
+  const purpose = FitsStopFirst ? 'To stop each old task first' : 'To go on without waiting';
   const remedies = [
-    ...(fitting > 0 ? [['To go on without waiting, write', `deploy: { replicas: ${fitting} }`]] : []),
+    ...(setting === false ? [] : [[`${purpose}, write`, `deploy: { ${setting} }`]]),
     ...(node === undefined ? [] : [[`For ${node.Hostname}:`, node.Remedy]]),
   ];
   const waits = `${listed(unplaced.map(({ Name }) => Name))} will wait for a node: ${first.Err}`;
   const text = [waits, ...remedies.map((parts) => parts.join(' '))].join('. ');
-  const lines = [waits, ...remedies.flatMap(([purpose, step]) => [`  ${purpose}`, `      ${step}`])];
+  const lines = [waits, ...remedies.flatMap(([head, step]) => [`  ${head}`, `      ${step}`])];
   return [{ kind: 'no-node', text: printable(text), lines: lines.map(printable) }];
 }

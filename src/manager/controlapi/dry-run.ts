@@ -6,6 +6,7 @@ import { defined } from '../../lib/defined.ts';
 import { keepingReplicas } from '../../model/autoscale.ts';
 import { lookup } from '../../model/lookup.ts';
 import { forecast } from '../../scheduler/index.ts';
+import { limitView } from '../../tasks/access/view.ts';
 import type { Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 import { resolveReferences } from './references.ts';
@@ -22,7 +23,8 @@ export const dryRunService: Handler<'service.dryRun'> = ({ store }, request) =>
     else if (tx.serviceByName(given.Name) !== undefined) throw nameTaken('service', given.Name);
     checkSpec(given);
     const spec = resolveReferences(tx, keepingReplicas(given, service?.spec), service?.id);
-    const desired = { spec, now: tx.now, ...defined({ service }) };
+    const seen = request.limitedTo === undefined ? tx : limitView(tx, request.limitedTo);
+    const desired = { spec, seen, now: tx.now, ...defined({ service }) };
     const warnings = [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec, service?.spec)];
     return { warnings, forecast: forecast(tx, desired) };
   });

@@ -55,6 +55,7 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
   const services: CheckedService[] = [];
   const exposures = findExposures(options.store.view, tx);
+  const seen = plan.limitedTo === undefined ? tx : limitView(tx, plan.limitedTo);
   const homes: PlannedHomes = new Map();
   for (const { service, said, at } of order.sort((one, other) => one.follows - other.follows)) {
     const { spec } = service;
@@ -65,10 +66,9 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
       name: spec.Name,
       warnings,
       kinds,
-      forecast: forecast(tx, { spec, service, now: tx.now }, index, homes),
+      forecast: forecast(tx, { spec, service, now: tx.now, seen }, index, homes),
     };
   }
-  const seen = plan.limitedTo === undefined ? tx : limitView(tx, plan.limitedTo);
   const idleAliases = [...seen.list('service')].flatMap(listIdleAliases);
   return { outdated: before.filter((id) => !after.has(id)), services, ...nonEmpty({ idleAliases }) };
 };

@@ -14,6 +14,8 @@ export interface NodeFit {
   readonly Reason: string;
   /** What the user can change so that the node can run it. */
   readonly Remedy: string;
+  /** The node could not run the task even if it were available and had room. */
+  readonly IsRuledOut?: true;
   /** The node can run the task but is chosen last, because the service failed there recently. */
   readonly Note?: string;
 }
@@ -96,6 +98,8 @@ export interface Forecast {
   readonly Replaced: number;
   /** Tasks that stop without a replacement. */
   readonly Removed: number;
+  /** Some tasks lack room only because they are to start before their predecessors stop. */
+  readonly FitsStopFirst?: true;
 }
 
 /** What a change of a node would do, in sentences; nothing was written. */

@@ -12,15 +12,12 @@ import { collectUpstream } from '../../tasks/releases/dependencies.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf } from '../../tasks/slot.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
 import type { ClusterIndex } from '../cluster-index.ts';
-import { filtersFor, firstRefusal } from '../filters.ts';
-import { groupKey, type NodeInfo } from '../node-info.ts';
+import { filtersFor, firstRefusal, isAboutRoom } from '../filters.ts';
+import type { NodeInfo } from '../node-info.ts';
 import { refusalAt } from '../schedule.ts';
 import { needsRoom } from './kept.ts';
-import { type Bond, findBondOfSpec } from './only-node.ts';
-import { listRoomRequests, type RoomRequest } from './requests.ts';
-
-/** The lowest is served first. Among equals, the oldest task is. */
-const ranks: Readonly<Record<RoomRequest['reason'], number>> = { kept: 0, global: 1, volume: 2, spec: 3 };
+import type { SpecBonds } from './only-node.ts';
+import { listRoomRequests, type RoomRequest, requestRanks } from './requests.ts';
 
 export class Bookings {
   readonly #index: ClusterIndex;
@@ -35,8 +32,8 @@ export class Bookings {
   readonly #globals = new Set<string>();
   readonly #markedSlots = new Set<string>();
   readonly #markedNodes = new Set<string>();
-  /** By `groupKey`, until the end of a refresh. */
-  readonly #bonds = new Map<string, Bond | undefined>();
+  /** Until the end of a refresh. */
+  readonly #bonds: SpecBonds = new Map();
 
   constructor(index: ClusterIndex) {
     this.#index = index;
@@ -104,7 +101,7 @@ export class Bookings {
     const freed = earlier.filter((request) => this.#isBooked(request)).map(({ nodeId }) => nodeId);
     for (const request of earlier) this.#forget(request);
     for (const nodeId of freed) this.markNode(nodeId);
-    for (const request of service === undefined ? [] : listRoomRequests(view, service, slot, this.#findBond)) {
+    for (const request of service === undefined ? [] : listRoomRequests(view, service, slot, this.#bonds)) {
       this.#bySlot.add(key, request);
       this.#byNode.add(request.nodeId, request);
       this.#byService.add(serviceId, request);
@@ -113,16 +110,11 @@ export class Bookings {
     return freed;
   }
 
-  readonly #findBond: typeof findBondOfSpec = (view, task) => {
-    const key = groupKey(task);
-    if (!this.#bonds.has(key)) this.#bonds.set(key, findBondOfSpec(view, task));
-    return this.#bonds.get(key);
-  };
-
   #bookNode(nodeId: string): readonly string[] {
     const info = this.#index.get(nodeId);
     const requests = [...this.#byNode.get(nodeId)].sort(
-      (one, other) => ranks[one.reason] - ranks[other.reason] || one.task.meta.createdAt - other.task.meta.createdAt,
+      (one, other) =>
+        requestRanks[one.reason] - requestRanks[other.reason] || one.task.meta.createdAt - other.task.meta.createdAt,
     );
     const earlier = requests.filter((request) => this.#isBooked(request));
     for (const request of earlier) this.#cancel(request);
@@ -202,8 +194,9 @@ export class Bookings {
 /** Kept room stays booked while its node takes no tasks. A handover may exceed the replicas. */
 function fits(info: NodeInfo, { task, reason }: RoomRequest): boolean {
   if (reason !== 'kept') return refusalAt(info, task) === undefined;
-  const names = ['resources', 'hostPort', ...(task.handover === undefined ? ['maxReplicas'] : [])];
-  const filters = filtersFor(task).filter(({ name }) => names.includes(name));
+  const filters = filtersFor(task).filter(
+    ({ name }) => isAboutRoom(name) && (name !== 'maxReplicas' || task.handover === undefined),
+  );
   return firstRefusal(filters, info) === undefined;
 }
 

@@ -6,7 +6,7 @@ import { hasNamedVolume } from '../../tasks/volumes.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
 import { findHomes } from '../../volumes/home.ts';
 import { filtersFor, firstRefusal } from '../filters.ts';
-import { NodeInfo } from '../node-info.ts';
+import { groupKey, NodeInfo } from '../node-info.ts';
 
 /** What binds a task to a node. */
 export interface Bond {
@@ -14,12 +14,18 @@ export interface Bond {
   readonly reason: 'global' | 'volume' | 'spec';
 }
 
-/** Finds the task's only possible node. A caller with many equal tasks can cache `findBySpec`. */
-export function findBond(view: ClusterView, task: Task, findBySpec = findBondOfSpec): Bond | undefined {
+/** The bonds that follow from specs, by `groupKey`. They hold until a node changes. */
+export type SpecBonds = Map<string, Bond | undefined>;
+
+/** Finds the task's only possible node. `known` saves the search of the nodes for equal tasks. */
+export function findBond(view: ClusterView, task: Task, known: SpecBonds = new Map()): Bond | undefined {
   if (task.pinned === true) return { nodeId: task.nodeId, reason: 'global' };
   const consumer = hasNamedVolume(task.spec) ? getConsumer(view, task) : undefined;
   const home = consumer && findHomes(view, consumer)[0];
-  return home === undefined ? findBySpec(view, task) : { nodeId: home.node.id, reason: 'volume' };
+  if (home !== undefined) return { nodeId: home.node.id, reason: 'volume' };
+  const key = groupKey(task);
+  if (!known.has(key)) known.set(key, findBondOfSpec(view, task));
+  return known.get(key);
 }
 
 /**
@@ -27,7 +33,7 @@ export function findBond(view: ClusterView, task: Task, findBySpec = findBondOfS
  * first one to return would be the only node of every task. For the same reason, the size of a
  * cluster of one binds nothing.
  */
-export function findBondOfSpec(view: ClusterView, task: Task): Bond | undefined {
+function findBondOfSpec(view: ClusterView, task: Task): Bond | undefined {
   if (view.count('node') === 1 && !task.spec.Placement?.Constraints?.length) return undefined;
   const [only, second] = listSuitableNodes(view, task);
   return only === undefined || second !== undefined ? undefined : { nodeId: only.id, reason: 'spec' };

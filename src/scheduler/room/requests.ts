@@ -15,7 +15,7 @@ import { isSetAside } from '../../tasks/releases/migration.ts';
 import { type Slot, slotKey, tasksInSlot } from '../../tasks/slot.ts';
 import { isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
 import { getRoom, listOngoingTasks, needsRoom } from './kept.ts';
-import { type Bond, findBond, type findBondOfSpec } from './only-node.ts';
+import { type Bond, findBond, type SpecBonds } from './only-node.ts';
 
 export interface RoomRequest {
   readonly nodeId: string;
@@ -25,12 +25,15 @@ export interface RoomRequest {
   readonly task: Task;
 }
 
+/** The lowest is served first. Among equals, the oldest task is. */
+export const requestRanks: Readonly<Record<RoomRequest['reason'], number>> = { kept: 0, global: 1, volume: 2, spec: 3 };
+
 /** Lists the slot's requests. It has two only if both tasks of a handover have ended. */
 export function listRoomRequests(
   view: ClusterView,
   service: Service,
   slot: Slot,
-  findBySpec: typeof findBondOfSpec,
+  known: SpecBonds,
 ): readonly RoomRequest[] {
   if (isStopped(service) || isBetweenRuns(service) || isSetAside(view, service)) return [];
   const tasks = tasksInSlot(view, service.id, slot).filter(
@@ -44,12 +47,12 @@ export function listRoomRequests(
   if (kept.size > 0) return [...kept.values()];
   const next = tasks.some(isWanted) ? tasks.findLast(awaitsNode) : imagineGlobalTask(service, slot, tasks);
   if (next === undefined || !needsRoom(next)) return [];
-  const bond = findBond(view, next, findBySpec);
+  const bond = findBond(view, next, known);
   return bond === undefined ? [] : [{ ...bond, task: { ...next, id: `room of ${slotKey(service.id, slot)}` } }];
 }
 
 /** Whether the room's last task has left it, and its node is still a place for the slot. */
-function mayReturnTo(view: ClusterView, task: Task, { nodeId, taskId }: KeptRoom): boolean {
+export function mayReturnTo(view: ClusterView, task: Task, { nodeId, taskId }: KeptRoom): boolean {
   const [node, last] = [view.get('node', nodeId), view.get('task', taskId)];
   if (node === undefined || node.spec.Availability === 'drain' || (last !== undefined && isOnNode(last))) return false;
   return (waitOf(task)?.nodeId ?? nodeId) === nodeId && constraintsMatch(task.spec.Placement?.Constraints, node);

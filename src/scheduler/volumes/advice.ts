@@ -18,6 +18,7 @@ import type { DataNote, OtherCopy, SharedHost } from '../../volumes/data-notes.t
 import { findHomes, listOtherWriters } from '../../volumes/home.ts';
 import { compareCopies } from '../../volumes/order.ts';
 import { ClusterIndex } from '../cluster-index.ts';
+import { adviseOnShortage } from '../room/advice.ts';
 import { refusalAt } from '../schedule.ts';
 import { decidePlacement } from './affinity.ts';
 import { adviseOnLosses } from './loss-advice.ts';
@@ -102,6 +103,7 @@ function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: V
     ...adviseActivation(view, home.node),
     ...advise('to run it with its data, make the node fit, or use', update),
     ...advise('to move the volume with all its tasks', move.find(Boolean)),
+    ...(isFull ? adviseOnShortage(context, consumer.task) : []),
   ];
 }
 
