@@ -206,6 +206,8 @@ export interface TaskStatus {
   readonly halted?: true;
   /** Its node has found it unhealthy, and stops it. Its state stays until the container has ended. */
   readonly unhealthy?: true;
+  /** Its process has exited, and the clean-up is slow. It stays `running` until that is done. */
+  readonly exited?: true;
   /**
    * The time from `running` to its own exit or its unhealthy verdict, by its node's measure. Read
    * it with `tasks/worked.ts`.

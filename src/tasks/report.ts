@@ -25,6 +25,7 @@ export function isSameCondition(one: TaskStatus, other: TaskStatus): boolean {
     one.state === other.state &&
     one.halted === other.halted &&
     one.unhealthy === other.unhealthy &&
+    one.exited === other.exited &&
     one.failingCheck === other.failingCheck &&
     JSON.stringify(one.routed) === JSON.stringify(other.routed)
   );

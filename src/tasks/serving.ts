@@ -8,9 +8,14 @@ import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLiveOn } from './task.ts';
 
+/** Its work is over, by an unhealthy verdict or an exit, although its state may not say so yet. */
+export function isEnding({ status }: Pick<Task, 'status'>): boolean {
+  return status.unhealthy === true || status.exited === true;
+}
+
 /** By its node's last report. A node reports a task as running only once it is healthy. */
-export function isHealthy({ status: { state, halted, unhealthy } }: Pick<Task, 'status'>): boolean {
-  return state === TaskState.running && halted !== true && unhealthy !== true;
+export function isHealthy(task: Pick<Task, 'status'>): boolean {
+  return task.status.state === TaskState.running && task.status.halted !== true && !isEnding(task);
 }
 
 /** It is healthy and wanted, and its node is not lost. */
@@ -34,8 +39,8 @@ export function listRefusedPorts(task: Task, ports: readonly number[] = listSlot
 
 /** Lists the routed ports that the task has opened, and does not refuse now. */
 export function listOpenPorts({ acceptedPorts = [], status }: Task): readonly number[] {
-  const { routed, halted, unhealthy } = status;
-  return routed === undefined || halted || unhealthy
+  const { routed, halted } = status;
+  return routed === undefined || halted || isEnding({ status })
     ? []
     : acceptedPorts.filter((port) => !routed.closed.includes(port));
 }

@@ -120,6 +120,11 @@ export class ObservedStatus {
     if (end.unhealthy === true || hasPassed) this.#set({ ...rest, ...end });
   }
 
+  /** Notes an exit whose clean-up goes on. */
+  noteExit(at: number): void {
+    if (this.state === TaskState.running) this.#set({ ...this.#current, exited: true, ...this.#describeEnd(at) });
+  }
+
   /** Says why the task stays in its state. */
   explain(err: string): void {
     if (isTerminal(this.state) || this.#current.err === err) return;

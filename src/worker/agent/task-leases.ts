@@ -58,7 +58,8 @@ export class TaskLeases {
         if (!lease.wasGranted) await this.#acquire(lease, signal, explain);
         await lease.during(signal, (both) => controller.start(both));
       },
-      wait: (signal) => lease.during(signal, (both) => controller.wait(both)).then((exit) => (release(), exit)),
+      wait: (signal, onExit) =>
+        lease.during(signal, (both) => controller.wait(both, onExit)).then((exit) => (release(), exit)),
       shutdown: () => controller.shutdown().then(release),
       halt: () => controller.halt().then((exit) => (release(), exit)),
       remove: () => controller.remove().then(release),

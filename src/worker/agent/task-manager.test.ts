@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
+import { sleep } from '../../lib/clock.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { isServing } from '../../tasks/serving.ts';
 import { assignedTask } from '../testing/tasks.ts';
 import { TaskManager } from './task-manager.ts';
 
@@ -44,6 +46,34 @@ test('a task has not failed as long as what is left of it cannot be stopped', as
   await clock.advance(60_000);
   expect(states.at(-1)).toBe(TaskState.failed);
   await manager.stop();
+});
+
+test.each([
+  { cleanUpMs: 100, early: [] },
+  { cleanUpMs: 7_000, early: [[TaskState.running, false, 10]] },
+])('an exit is reported ahead of its clean-up only if that is slow: $cleanUpMs ms', async ({ cleanUpMs, early }) => {
+  const clock = new VirtualClock();
+  const task = assignedTask('t');
+  const done = async () => undefined;
+  const wait = async (_: AbortSignal, onExit: (at: number) => void) => {
+    await sleep(clock, 10);
+    const at = clock.now();
+    onExit(at);
+    await sleep(clock, cleanUpMs);
+    return { exitCode: 1, at };
+  };
+  const reports: unknown[] = [];
+  new TaskManager({
+    task,
+    status: { ...task.status, state: TaskState.starting },
+    clock,
+    random: seededRandom(1),
+    controller: { start: done, wait, status: done, ports: () => [] },
+    lastOutput: done,
+    observed: (_, status) => reports.push([status.state, isServing({ status }), status.ranMs]),
+  }).start();
+  await clock.advance(60_000);
+  expect(reports).toEqual([[TaskState.running, true, undefined], ...early, [TaskState.failed, false, 10]]);
 });
 
 test('a task that waits for its storage lets other tasks prepare', async () => {

@@ -56,6 +56,8 @@ export interface TaskManagerOptions {
 const retryMs = { firstMs: 1_000, maxMs: 30_000 };
 /** Maximum attempts per step before the container runs. */
 const attemptsMax = 10;
+/** An exit gets a report of its own, which is a write of Raft, only if its clean-up takes longer. */
+const slowCleanUpMs = 500;
 
 export class TaskManager {
   readonly #options: TaskManagerOptions;
@@ -270,12 +272,17 @@ export class TaskManager {
   }
 
   async #wait(signal: AbortSignal): Promise<void> {
-    const { controller, portChecks } = this.#options;
+    const { controller, portChecks, clock } = this.#options;
     // A node that lost its records has the managers' status, and may have been about to start it.
     if (this.status.halted === true && (await controller.status()) !== undefined) await this.#startContainer(signal);
     const over = new AbortController();
     void portChecks?.watch(this.task, this.#status, over.signal);
-    await this.#ended(await controller.wait(signal).finally(() => over.abort()));
+    const onExit = (at: number) =>
+      void sleep(clock, slowCleanUpMs, over.signal).then(
+        () => this.#status.noteExit(at),
+        () => {},
+      );
+    await this.#ended(await controller.wait(signal, onExit).finally(() => over.abort()));
   }
 
   async #haltContainer(): Promise<void> {

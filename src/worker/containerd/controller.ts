@@ -53,6 +53,7 @@ export class ContainerController implements Controller {
   #isExitLoaded = false;
   /** Made by this object and not started yet: containerd need not be asked. */
   #isNew = false;
+  #onExit: ((at: number) => void) | undefined;
   #exiting: Promise<Exit> | undefined;
   /** The wait that was sent with the start, until `#untilExit` takes it. */
   #waiting: ReturnType<typeof waitProcess> | undefined;
@@ -67,7 +68,8 @@ export class ContainerController implements Controller {
       id: task.id,
       ended: () => this.#watchExit(),
       onUnhealthy: (verdict) => {
-        if (this.#containerStop.acceptVerdict(verdict)) void this.#finishStop();
+        // Probes also fail during the clean-up after an exit.
+        if (this.#exit === undefined && this.#containerStop.acceptVerdict(verdict)) void this.#finishStop();
       },
       stopped: this.#stop.signal,
     });
@@ -115,9 +117,11 @@ export class ContainerController implements Controller {
     if (early !== undefined) checkEarlyExit(early);
   }
 
-  async wait(signal: AbortSignal): Promise<Exit> {
+  async wait(signal: AbortSignal, onExit?: (at: number) => void): Promise<Exit> {
+    this.#onExit = onExit;
     const exited = await this.#exited();
     if (exited !== undefined) {
+      onExit?.(exited.at);
       // A previous agent may have died between recording the exit and releasing resources.
       await release(this.#context, this.#task.id);
       return exited;
@@ -319,6 +323,7 @@ export class ContainerController implements Controller {
     const { states, runtime } = this.#context;
     if (this.#record?.halted !== true) await states.saveExit(this.#task.id, exit);
     this.#exit = exit;
+    this.#onExit?.(at);
     await this.oneOff?.exited(exitCode);
     // Frees the shim's memory, and ends the container's output.
     await runtime.deleteTask(this.#task.id).catch((error: unknown) => {

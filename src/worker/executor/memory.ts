@@ -100,7 +100,7 @@ export class MemoryExecutor implements Executor {
     return {
       prepare: (signal) => this.#prepare(task, dependencies, signal),
       start: (signal) => this.#start(task, signal),
-      wait: (signal) => this.#wait(task.id, signal),
+      wait: (signal, onExit) => this.#wait(task.id, signal, onExit),
       shutdown: () => this.#shutdown(task.id),
       halt: () => this.#halt(task),
       remove: () => this.discard(task.id),
@@ -328,7 +328,7 @@ export class MemoryExecutor implements Executor {
     return execution;
   }
 
-  async #wait(taskId: string, signal: AbortSignal): Promise<Exit> {
+  async #wait(taskId: string, signal: AbortSignal, onExit?: (at: number) => void): Promise<Exit> {
     const verdict = this.#containers.get(taskId)?.verdict;
     if (verdict !== undefined) this.probe(taskId, verdict.probe);
     for (;;) {
@@ -336,7 +336,10 @@ export class MemoryExecutor implements Executor {
       const container = this.#containers.get(taskId);
       if (container === undefined || container.state === 'lost')
         throw new ClusterError('not_found', `no container of task ${taskId}`);
-      if (container.exit !== undefined) return container.exit;
+      if (container.exit !== undefined) {
+        onExit?.(container.exit.at);
+        return container.exit;
+      }
       await container.changed.next(signal);
     }
   }

@@ -83,8 +83,9 @@ export interface Controller {
   start(signal: AbortSignal, explain?: (why: string) => void): Promise<void>;
   /**
    * Resolves when the container's process has ended, also when that was before this agent started.
+   * It first frees what a successor may need, which can be slow. `onExit` hears of the exit before.
    */
-  wait(signal: AbortSignal): Promise<Exit>;
+  wait(signal: AbortSignal, onExit?: (at: number) => void): Promise<Exit>;
   /**
    * Stop signal, grace, then kill. Nothing to stop = fine. A later call, also by the next agent,
    * sends no second signal, and waits only for the rest of the grace period.

@@ -23,7 +23,7 @@ import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
 
 import { identifyRelease } from '../../../tasks/release.ts';
-import { isHealthy, isHealthyOn, listRefusedPorts } from '../../../tasks/serving.ts';
+import { isEnding, isHealthy, isHealthyOn, listRefusedPorts } from '../../../tasks/serving.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
@@ -151,7 +151,7 @@ export function taskRecord(task: Task, node: Node | undefined, active: boolean):
 
 /** Not by its state: a task that starts again after a shutdown of its host is still `running`. */
 function isExpected(task: Task, node: Node | undefined): boolean {
-  return isLiveOn(task, node) && node?.description?.halting !== true && task.status.unhealthy !== true;
+  return isLiveOn(task, node) && node?.description?.halting !== true && !isEnding(task);
 }
 
 /**

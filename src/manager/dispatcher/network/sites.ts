@@ -13,6 +13,7 @@ import {
 } from '../../../model/routing.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
+import { isEnding } from '../../../tasks/serving.ts';
 import { isWanted } from '../../../tasks/task.ts';
 import { type Part, siteParts } from './parts.ts';
 import { taskRecord } from './records.ts';
@@ -108,7 +109,7 @@ export function sitesFor(view: ClusterView, nodeId: string): ProxyRecords | unde
   const routing = routingOf(view);
   const tasks = [...view.tasksOfNode(nodeId)]
     .filter((task) => routing.routes.has(task.serviceId) && isWanted(task) && task.status.state === TaskState.running)
-    .filter(({ status }) => status.unhealthy !== true)
+    .filter((task) => !isEnding(task))
     .map((task) => taskRecord(task, node, true));
   return routing.routes.size === 0 ? undefined : { sites: sitesOf(routing), trust: trustOf(routing), tasks };
 }

@@ -103,9 +103,10 @@ function stepTests(subject: Subject): void {
     await harness.settle(controller.prepare(never()));
     expect(await harness.settle(harness.executor.existing())).toContain(task.id);
     await harness.settle(controller.start(never()));
-    const exit = controller.wait(never());
+    const heard: number[] = [];
+    const exit = controller.wait(never(), (at) => heard.push(at));
     harness.finish(task.id);
-    expect(await harness.settle(exit)).toMatchObject({ exitCode: 3 });
+    expect(await harness.settle(exit)).toMatchObject({ exitCode: 3, at: heard[0] });
     expect(await harness.settle(controller.status())).toMatchObject({ exitCode: 3 });
   });
 
