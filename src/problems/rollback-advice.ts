@@ -1,11 +1,13 @@
 /** Chooses the rollback to advise for a change that has failed. Pure. */
+
 import { hasSchedule } from '../model/job.ts';
 import type { Service } from '../model/objects.ts';
 import type { Problem } from '../model/problem.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { ClusterView } from '../model/view.ts';
 import { getHold } from '../tasks/releases/hold.ts';
-import { isMigration } from '../tasks/releases/migration.ts';
+import { isMigration, migrationsOf } from '../tasks/releases/migration.ts';
+import { listHeldRotations } from '../tasks/releases/rotation.ts';
 import { findSkip } from '../tasks/releases/trial.ts';
 import { isJob } from '../tasks/slot.ts';
 import { type ServiceFacts, serviceCommands } from './facts.ts';
@@ -29,7 +31,10 @@ function goesBackWithStack(view: ClusterView, service: Service, now: number): bo
     hasDeployedChange(view, one, now) && (one.deployed?.Number === last || getHold(view, one) !== undefined);
   // The command refuses a deploy of nothing but jobs that have begun.
   const isWritten = (one: Service): boolean => !keepsItsSpec(view, one) || getHold(view, one) !== undefined;
-  return isUndone(service) && all.some((one) => isUndone(one) && isWritten(one));
+  // A rotation goes on once the migration that holds it is taken back.
+  const migrations = listHeldRotations(view, service).length > 0 ? migrationsOf(service.spec.Labels) : [];
+  const causes = [service, ...all.filter(({ spec }) => migrations.includes(spec.Name))];
+  return causes.some(isUndone) && all.some((one) => isUndone(one) && isWritten(one));
 }
 
 /** Whether it has the spec of its last deploy, or nothing has served since before that one. */

@@ -2,11 +2,15 @@
  * A rotation is a `secret update` or `config update`. It is no part of a release: the old password
  * may be revoked, so it must not come back with the old code. Pure.
  */
+
 import { listVersions, withVersions } from '../../model/file-versions.ts';
 import type { Revision, Service } from '../../model/objects.ts';
+import { revisionId } from '../../model/revisions.ts';
 import type { FileVersion, Rotation } from '../../model/service.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { runsOnce } from './change.ts';
+import { getHold } from './hold.ts';
 import { hasRun, sameCode } from './migration.ts';
 
 /** More than the kept revisions, because the one that runs under a hold outlasts later ones. */
@@ -36,6 +40,19 @@ export function hasReleaseRun(view: ClusterView, service: Service, spec: TaskSpe
   const ran = [...view.tasksOfService(service.id)].filter(hasRun);
   const specs = new Map(ran.map((task) => [task.specVersion, task.spec]));
   return [...specs.values()].some((other) => sameRelease(service, other, spec));
+}
+
+/** Lists the versions that wait under the service's hold, unless other code or a run waits too. */
+export function listHeldRotations(view: ClusterView, service: Service): readonly FileVersion[] {
+  const runs = view.get('revision', revisionId(service.id, getHold(view, service)?.runs ?? 0));
+  if (runs === undefined || !sameRelease(service, runs.spec.TaskTemplate, service.spec.TaskTemplate)) return [];
+  return runsOnce(view, service) ? [] : listRotated(service, runs);
+}
+
+/** Whether the service waits only with rotations, and a dependency's rollback undoes none of them. */
+export function outlastsRollback(view: ClusterView, service: Service, from: ServiceSpec, to: ServiceSpec): boolean {
+  const held = listHeldRotations(view, service);
+  return held.length > 0 && held.every(({ ID }) => !uses(from, ID) || uses(to, ID));
 }
 
 function rotate(spec: ServiceSpec, rotations: readonly Rotation[]): ServiceSpec {
