@@ -12,11 +12,11 @@ import { ownLabels } from '../model/service-labels.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import { isUpdating } from '../model/update.ts';
 import type { ClusterView } from '../model/view.ts';
-import { ClusterIndex } from '../scheduler/cluster-index.ts';
+import type { ClusterIndex } from '../scheduler/cluster-index.ts';
 import type { FitContext } from '../scheduler/node-fit.ts';
 import { nodeFitOf, nodeFits } from '../scheduler/node-fit.ts';
 import { groupKey } from '../scheduler/node-info.ts';
-import { adviseOnError } from '../scheduler/volumes/advice.ts';
+import { adviseOnError, prepareAdvice } from '../scheduler/volumes/advice.ts';
 import { decidePlacement } from '../scheduler/volumes/affinity.ts';
 import { whyThere } from '../scheduler/why-there.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
@@ -46,7 +46,7 @@ const fitsMax = 10;
 const nodesMax = 200;
 
 export function explainService(view: ClusterView, service: Service, now: number): ServiceExplanation {
-  const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
+  const { index } = prepareAdvice(view, now);
   const current = currentSlots(view, service).flatMap(({ tasks }) => listExplained(tasks));
   const troubled = current.filter((task) => !isFine(view, task));
   const fine = current.filter((task) => isFine(view, task));
@@ -120,7 +120,7 @@ function lastFailure(view: ClusterView, service: Service): Task | undefined {
 }
 
 export function explainTask(view: ClusterView, task: Task, now: number): TaskExplanation {
-  const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
+  const { index } = prepareAdvice(view, now);
   return explain(task, { view, index, now, withNodes: true, withOutput: true });
 }
 

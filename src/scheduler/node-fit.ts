@@ -222,7 +222,7 @@ function neighbourWords(info: NodeInfo, { spec, serviceLabels }: Task, view: Clu
   const broken = neighboursOf(spec, serviceLabels).filter(({ names, isBeside }) => info.runs(names) !== isBeside);
   const reasons = broken.map(({ value, names, isBeside }) => {
     if (!isBeside) return `node.services != ${value}, but it runs here`;
-    const exists = names.some((name) => view.serviceByName(name) !== undefined);
+    const exists = names.some((name) => (view.whole ?? view).serviceByName(name) !== undefined);
     return `node.services == ${value}, but ${exists ? 'it does not run here' : 'there is no such service'}`;
   });
   return { reason: reasons.join('; '), remedy: 'change the constraint, or where that service runs' };

@@ -1,7 +1,8 @@
 /** All that comes before the first write of a deploy: its plan, and what to say beside it. */
 
 import { printable, printableLines } from '../../lib/text.ts';
-import { foreignNames } from '../../stack/foreign-names.ts';
+import { listForeignNames } from '../../model/foreign-names.ts';
+import { stackLabel } from '../../model/service-labels.ts';
 import { isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
 import { networkNames } from '../../stack/operations.ts';
 import { warnOfPrunedRoutes } from '../../stack/pruned-routes.ts';
@@ -81,15 +82,16 @@ async function foreignNotices(ctx: Context, { stack, plan }: StackSource, deploy
     else specs.set(one.name, one.spec);
   }
   const names = networkNames(networks);
-  const found = foreignNames(stack, [...specs.values()], deploy.checked.idleAliases);
+  const all = [...specs.values()];
+  const { idleAliases, foreignNames = listForeignNames(all, all, idleAliases) } = deploy.checked;
+  const isOfStack = (service: string) => specs.get(service)?.Labels[stackLabel] === stack;
+  const found = foreignNames.filter(({ asker, reached }) => isOfStack(asker) || isOfStack(reached));
   return found.map(({ asker, name, meant, reached, network }) => ({
     kind: 'foreign-name',
     text: printable(
-      `in ${asker.Name}, the name "${name}" leads to ${reached.Name} of another stack, on the network ${names.get(network) ?? network}: write ${meant.Name} in its place`,
+      `in ${asker}, the name "${name}" leads to ${reached} of another stack, on the network ${names.get(network) ?? network}: write ${meant} in its place`,
     ),
-    services: plan.services
-      .filter(({ spec }) => [asker, meant, reached].some(({ Name }) => Name === spec.Name))
-      .map(({ key }) => key),
-    subject: printable(`"${name}" in ${asker.Name}`),
+    services: plan.services.filter(({ spec }) => [asker, meant, reached].includes(spec.Name)).map(({ key }) => key),
+    subject: printable(`"${name}" in ${asker}`),
   }));
 }

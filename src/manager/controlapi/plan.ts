@@ -6,13 +6,17 @@
 import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { listIdleAliases } from '../../model/aliases.ts';
+import { sameSpec } from '../../model/equal.ts';
+import { sameContent } from '../../model/file-versions.ts';
+import { listForeignNames } from '../../model/foreign-names.ts';
 import { lookup } from '../../model/lookup.ts';
-import type { CheckedService, PlannedService, PlanRequest } from '../../model/messages/control.ts';
+import type { CheckedService, PlannedService, PlanRequest, PlanResult } from '../../model/messages/control.ts';
 import { dynamicPorts } from '../../model/network.ts';
 import type { Service } from '../../model/objects.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
-import type { PlannedHomes } from '../../scheduler/index.ts';
-import { ClusterIndex, forecast } from '../../scheduler/index.ts';
+import type { SecretSpec, ServiceSpec } from '../../model/spec.ts';
+import { checkTemplateSizes } from '../../model/values/template.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { ClusterIndex, forecast, type PlannedHomes } from '../../scheduler/index.ts';
 import { limitView } from '../../tasks/access/view.ts';
 import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -26,6 +30,7 @@ import { shortages } from './shortages.ts';
 import { groupVolumeWarnings } from './volume-warnings.ts';
 
 export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
+  checkTemplates(plan);
   const tx = await openTransaction(options.store);
   const dryRun = { ...options, store: storeOf(options.store, tx) };
   // One index for all forecasts, so that services which fit only one by one are found out.
@@ -69,9 +74,35 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
       forecast: forecast(tx, { spec, service, now: tx.now, seen }, index, homes),
     };
   }
-  const idleAliases = [...seen.list('service')].flatMap(listIdleAliases);
-  return { outdated: before.filter((id) => !after.has(id)), services, ...nonEmpty({ idleAliases }) };
+  return { outdated: before.filter((id) => !after.has(id)), services, ...listNames(seen) };
 };
+
+/** Lists what a client needs to warn of names that lead to another stack. */
+function listNames(seen: ClusterView): Pick<PlanResult, 'idleAliases' | 'foreignNames'> {
+  const listIdle = (view: ClusterView) => [...view.list('service')].flatMap(listIdleAliases);
+  const listSpecs = (view: ClusterView) => Array.from(view.list('service'), ({ spec }) => spec);
+  const { whole } = seen;
+  return {
+    ...nonEmpty({ idleAliases: listIdle(seen) }),
+    ...(whole && { foreignNames: listForeignNames(listSpecs(seen), listSpecs(whole), listIdle(whole)) }),
+  };
+}
+
+/** One request must not get the budget of templates once for each of its objects. */
+function checkTemplates({ services = [], secrets = [], configs = [] }: PlanRequest): void {
+  const templated = [...secrets, ...configs].filter(({ Templating }) => Templating?.Name);
+  checkTemplateSizes(
+    services.map(({ spec }) => spec),
+    templated.map(({ Data }) => Buffer.from(Data, 'base64').toString()),
+  );
+}
+
+/** A deploy does not write such a file, and a limited access may have no right to. */
+function isUnchanged(stored: SecretSpec | undefined, given: SecretSpec): boolean {
+  return (
+    stored !== undefined && sameContent(stored, given) && sameSpec({ ...stored, Data: '' }, { ...given, Data: '' })
+  );
+}
 
 function kindsOf(tx: Transaction, warnings: readonly string[], spec: ServiceSpec, before?: ServiceSpec): string[] {
   if (warnings.length === 0) return [];
@@ -99,6 +130,7 @@ async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: Pla
     await restoreSecret(options, { id: Before, replaces: After });
   for (const spec of plan.secrets ?? []) {
     const known = tx.secretByName(spec.Name);
+    if (isUnchanged(known?.spec, spec)) continue;
     const update = known && { id: known.id, version: known.meta.version, spec };
     await during<unknown>([known ? 'update' : 'create', 'secret', spec.Name], () =>
       update === undefined ? createSecret(options, { spec }) : updateSecret(options, update),
@@ -106,6 +138,7 @@ async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: Pla
   }
   for (const spec of plan.configs ?? []) {
     const known = tx.configByName(spec.Name);
+    if (isUnchanged(known?.spec, spec)) continue;
     const update = known && { id: known.id, version: known.meta.version, spec };
     await during<unknown>([known ? 'update' : 'create', 'config', spec.Name], () =>
       update === undefined ? createConfig(options, { spec }) : updateConfig(options, update),

@@ -10,6 +10,7 @@ import type { IdleAlias } from '../aliases.ts';
 import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { DataPathMode } from '../data-path.ts';
+import type { ForeignName } from '../foreign-names.ts';
 import type { ImageSummary, RegistryTag } from '../image.ts';
 import type { WithPast } from '../log-read.ts';
 import type { MoveDocument } from '../move.ts';
@@ -285,6 +286,8 @@ export interface PlanResult {
   readonly services?: readonly CheckedService[];
   /** Of all services that the caller sees, as they would be after the plan. */
   readonly idleAliases?: readonly IdleAlias[];
+  /** Only for a limited access, which cannot find those of its services itself. */
+  readonly foreignNames?: readonly ForeignName[];
 }
 
 export interface CheckedService {

@@ -13,7 +13,7 @@ import { waitOf } from '../../tasks/task.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findReplacement, getCopy, isOutOfReach, listOwners, rankCopies } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
-import { getConsumer, isWritingOwner, mayLiveOn } from '../../volumes/consumers.ts';
+import { getConsumer, isWritingOwner, listSharers, mayLiveOn } from '../../volumes/consumers.ts';
 import type { DataNote, OtherCopy, SharedHost } from '../../volumes/data-notes.ts';
 import { findHomes, listOtherWriters } from '../../volumes/home.ts';
 import { compareCopies } from '../../volumes/order.ts';
@@ -22,7 +22,7 @@ import { adviseOnShortage } from '../room/advice.ts';
 import { refusalAt } from '../schedule.ts';
 import { decidePlacement } from './affinity.ts';
 import { adviseOnLosses } from './loss-advice.ts';
-import { type MoveContext, needsOtherNode } from './move-plan.ts';
+import { isTiedToOtherStack, type MoveContext, needsOtherNode } from './move-plan.ts';
 import {
   advise,
   adviseActivation,
@@ -43,7 +43,7 @@ export function prepareAdvice(view: ClusterView, now: number): MoveContext {
     view,
     now,
     get index() {
-      index ??= ClusterIndex.of(view.list('node'), view.list('task'), now);
+      index ??= ClusterIndex.of(view.list('node'), (view.whole ?? view).list('task'), now);
       return index;
     },
   };
@@ -60,11 +60,21 @@ export function explainError(context: MoveContext, task: Task): string {
 /** Returns the same as {@link explainError}, and its outline. */
 export function adviseOnError(context: MoveContext, task: Task): Advised {
   const { view } = context;
-  if (waitOf(task)?.code !== 'volume') return addAdvice(task.status.err, []);
+  if (waitOf(task)?.code !== 'volume' || hasHiddenSharer(view, task)) return addAdvice(task.status.err, []);
   const { wait } = decidePlacement(task, { ...context, spec: view.get('service', task.serviceId)?.spec });
   return wait?.waitsFor.code === 'volume'
     ? addAdvice(wait.err, adviseOnWait(context, task, wait))
     : addAdvice(task.status.err, []);
+}
+
+/** Whether a service that the view hides shares a volume. Only the leader's reason is true then. */
+function hasHiddenSharer(view: ClusterView, task: Task): boolean {
+  const { whole } = view;
+  const consumer = whole && getConsumer(whole, task);
+  if (whole === undefined || consumer === undefined) return false;
+  return consumer.own
+    .flatMap((volume) => listSharers(whole, consumer, volume))
+    .some(({ spec }) => view.serviceByName(spec.Name) === undefined);
 }
 
 /** Returns the text of the slot's wait, with advice. */
@@ -97,7 +107,9 @@ function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: V
   const isFull = homeInfo?.isReady === true && !needsOtherNode(view, consumer.task, homeInfo);
   // Any other task would have asked for the move itself.
   const targets =
-    isJobSpec(consumer.spec) || isFull ? index.infos().filter((info) => !refusalAt(info, consumer.task)) : [];
+    isJobSpec(consumer.spec) || isFull || isTiedToOtherStack(view, consumer.task, home)
+      ? index.infos().filter((info) => !refusalAt(info, consumer.task))
+      : [];
   const move = targets.slice(0, targetsMax).map(({ node }) => offerVolumeMove(context, home.volume, node));
   return [
     ...adviseActivation(view, home.node),

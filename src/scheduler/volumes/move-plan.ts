@@ -8,7 +8,8 @@ import { sameSpec } from '../../model/equal.ts';
 import { assertWritable } from '../../model/kinds.ts';
 import type { Move, MoveSpec } from '../../model/move.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
+import { isOneOff, originOf } from '../../model/one-off.ts';
+import { stackLabel } from '../../model/service-labels.ts';
 import { isUpdating } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { successorOf } from '../../tasks/imagined.ts';
@@ -130,7 +131,10 @@ export function planLeaving(
 function findRequesterRefusal(view: ClusterView, task: Task, group: VolumeGroup): string | undefined {
   if (isOneOff(task.serviceLabels)) return 'it does not follow a one-off task';
   if (task.nodeId === '' && awaitsNewPlacement(view, task)) return 'the update has yet to reach this task';
-  // A writer may always take its files along.
+  // After a drain all have to leave, and the writer may have no task that could ask.
+  const borrowed = group.source.spec.Availability === 'drain' ? undefined : findBorrowedVolume(task, group);
+  if (borrowed !== undefined) return `another stack writes "${borrowed}", and this one only reads it`;
+  // A writer may take its files along.
   if (group.volumes.some((name) => writesTo(task, name))) return undefined;
   const others = [...group.tasks, ...group.idle].filter(({ serviceId }) => serviceId !== task.serviceId);
   if (isExcludedReader(view, task, group))
@@ -139,6 +143,26 @@ function findRequesterRefusal(view: ClusterView, task: Task, group: VolumeGroup)
   // A reader may, too, unless it is a job for which another service would have to stop.
   if (task.jobIteration === undefined || other === undefined) return undefined;
   return `${getSlotName(other)} uses it too, and does not stop for a job that only reads`;
+}
+
+/**
+ * Finds a volume that another stack writes, and the task's stack only reads. To move it would stop
+ * that writer, and let the reader choose the node of its data.
+ */
+function findBorrowedVolume(task: Task, { source, volumes, tasks, idle }: VolumeGroup): string | undefined {
+  const stack = task.serviceLabels[stackLabel];
+  const isSibling = ({ serviceLabels }: Task) =>
+    (originOf(serviceLabels)?.serviceLabels ?? serviceLabels)[stackLabel] === stack;
+  return volumes.find((name) => {
+    const users = [task, ...tasks, ...idle].filter((one) => usesAny(one, [name], source));
+    const writers = users.filter((one) => writesTo(one, name));
+    return users.some(isSibling) && writers.length > 0 && !writers.some(isSibling);
+  });
+}
+
+/** Whether the task's volumes could leave only with one that its stack reads from another. */
+export function isTiedToOtherStack(view: ClusterView, task: Task, { node, volume }: VolumeCopy): boolean {
+  return findBorrowedVolume(task, collectGroup(view, node, [volume], task)) !== undefined;
 }
 
 /**

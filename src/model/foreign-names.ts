@@ -1,24 +1,25 @@
 /** Finds the names of a stack that a shared network leads to another stack. Pure. */
 
-import type { IdleAlias } from '../model/aliases.ts';
-import { stackLabel } from '../model/service-labels.ts';
-import type { ServiceSpec } from '../model/spec.ts';
+import type { IdleAlias } from './aliases.ts';
+import { stackLabel } from './service-labels.ts';
+import type { ServiceSpec } from './spec.ts';
 
+/** The three services go by their full names. */
 export interface ForeignName {
-  readonly asker: ServiceSpec;
+  readonly asker: string;
   readonly name: string;
   /** The service of the asker's stack that has the name. */
-  readonly meant: ServiceSpec;
-  readonly reached: ServiceSpec;
+  readonly meant: string;
+  readonly reached: string;
   readonly network: string;
 }
 
 /**
- * Those in which `stack` has a part. `specs`: all services, with the same word for a network in
- * each. As in DNS, the first of the asker's networks that has a name decides.
+ * Lists those that the `askers` would meet. `specs`: all services, with the same word for a network
+ * in each. As in DNS, the first of the asker's networks that has a name decides.
  */
-export function foreignNames(
-  stack: string,
+export function listForeignNames(
+  askers: readonly ServiceSpec[],
   specs: readonly ServiceSpec[],
   idleAliases: readonly IdleAlias[] = [],
 ): readonly ForeignName[] {
@@ -29,7 +30,7 @@ export function foreignNames(
       for (const alias of Aliases.filter((one) => !idle.has(`${spec.Name} ${Target} ${one}`)))
         owners.set(`${Target} ${alias}`, [...(owners.get(`${Target} ${alias}`) ?? []), spec]);
   const ownersOn = (network: string, name: string) => owners.get(`${network} ${name}`) ?? [];
-  return specs.flatMap((asker) => {
+  return askers.flatMap((asker) => {
     const networks = networksOf(asker).map(({ Target }) => Target);
     const siblings = specs.filter((other) => other !== asker && stackOf(other) === stackOf(asker));
     return (stackOf(asker) === undefined ? [] : siblings).flatMap((meant) => {
@@ -37,8 +38,8 @@ export function foreignNames(
       return [...new Set(shared.flatMap(({ Aliases = [] }) => Aliases))].flatMap((name) => {
         const network = networks.find((one) => ownersOn(one, name).length > 0) ?? '';
         const reached = ownersOn(network, name).find((other) => stackOf(other) !== stackOf(asker));
-        if (reached === undefined || ![asker, reached].some((spec) => stackOf(spec) === stack)) return [];
-        return usesFullName(asker, meant) ? [] : { asker, name, meant, reached, network };
+        if (reached === undefined || usesFullName(asker, meant)) return [];
+        return { asker: asker.Name, name, meant: meant.Name, reached: reached.Name, network };
       });
     });
   });
