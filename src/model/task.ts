@@ -84,8 +84,10 @@ export interface Task extends StoreObject {
    * that service was scaled to 0, so the attempt counts.
    */
   readonly failedWithout?: 'dependency' | 'unwanted-dependency';
-  /** The last of its `failures` was such a one, so its back-off ends with the dependency's return. */
-  readonly followsOutage?: true;
+  /** With `failedWithout`: the ids of those services. */
+  readonly absentServiceIds?: readonly string[];
+  /** The same of its slot's last failure. Its back-off ends when one of them serves again. */
+  readonly awaitedServiceIds?: readonly string[];
   /** What its slot keeps for it. It means nothing once the task has a node. */
   readonly keptRoom?: KeptRoom;
   /** When it was first seen running, by the leader's clock, ms since the epoch. */

@@ -23,7 +23,13 @@ export function noteAbsentDependency(view: ClusterView, task: Task): Task {
   if (service === undefined) return task;
   const absent = listAbsentDependencies(view, service);
   if (absent.length === 0 || !isLongRunning(view, service)) return task;
-  return { ...task, failedWithout: absent.every(isScaledAway) ? 'unwanted-dependency' : 'dependency' };
+  const failedWithout = absent.every(isScaledAway) ? 'unwanted-dependency' : 'dependency';
+  return { ...task, failedWithout, absentServiceIds: absent.map(({ id }) => id) };
+}
+
+/** Whether a dependency that the task awaits is back. One is enough: others may stay away for good. */
+export function isDependencyBack({ awaitedServiceIds = [] }: Task, absentIds: readonly string[] = []): boolean {
+  return awaitedServiceIds.some((id) => !absentIds.includes(id));
 }
 
 /**

@@ -75,6 +75,15 @@ describe('a dependant', () => {
     },
   );
 
+  test('comes back with one dependency while another stays away', async () => {
+    const world = await deploy({ ...on('n2'), ...after('db=service_healthy,mail=service_started') });
+    await world.service('mail', 0);
+    await setStopped(world, true);
+    await failFor(world, 180_000);
+    await setStopped(world, false);
+    expect(world.running('web')).toHaveLength(1);
+  });
+
   test('keeps the delay of its own policy', async () => {
     const world = await deploy(on('n2', { RestartPolicy: { Delay: 60e9 } }));
     await setStopped(world, true);

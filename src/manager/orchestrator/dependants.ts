@@ -5,7 +5,7 @@
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import { listAbsentDependencies } from '../../tasks/absent-dependency.ts';
+import { isDependencyBack, listAbsentDependencies } from '../../tasks/absent-dependency.ts';
 import { restartPolicyOf } from '../../tasks/restarts.ts';
 import { isServing } from '../../tasks/serving.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
@@ -27,7 +27,10 @@ export function createDependantsLoop(options: OrchestratorOptions): LeaderLoop {
   function* checkWaiting(): Generator<Step<string>, void> {
     for (const [serviceId, ids] of waiting) {
       const service = store.view.get('service', serviceId);
-      yield service && listAbsentDependencies(store.view, service).length === 0 ? [...ids] : undefined;
+      const absentIds = service && listAbsentDependencies(store.view, service).map(({ id }) => id);
+      const tasks = [...ids].flatMap((id) => store.view.get('task', id) ?? []);
+      loop.spend(tasks.length);
+      yield tasks.filter((task) => isDependencyBack(task, absentIds)).map(({ id }) => id);
     }
   }
 
@@ -38,14 +41,14 @@ export function createDependantsLoop(options: OrchestratorOptions): LeaderLoop {
     record: (events) => {
       for (const { table, before, after } of events) {
         if (table !== 'task') continue;
-        if (after?.followsOutage === true) track(after, backsOff(after));
-        else if (before?.followsOutage === true) track(before, false);
+        if (after?.awaitedServiceIds !== undefined) track(after, backsOff(after));
+        else if (before?.awaitedServiceIds !== undefined) track(before, false);
       }
       return waiting.size > 0 && events.some(mayEndWait);
     },
     *markAll() {
-      for (const { id, followsOutage } of [...store.view.list('task')]) {
-        const task = followsOutage && store.view.get('task', id);
+      for (const { id, awaitedServiceIds } of [...store.view.list('task')]) {
+        const task = awaitedServiceIds && store.view.get('task', id);
         if (task !== undefined) track(task, backsOff(task));
         yield;
       }
@@ -61,7 +64,11 @@ function mayEndWait({ table, after }: ChangeEvent): boolean {
 }
 
 function backsOff(task: Task): boolean {
-  return task.followsOutage === true && task.desired === TaskState.ready && (task.notBefore ?? 0) > getDelayEnd(task);
+  return (
+    task.awaitedServiceIds !== undefined &&
+    task.desired === TaskState.ready &&
+    (task.notBefore ?? 0) > getDelayEnd(task)
+  );
 }
 
 function getDelayEnd(task: Task): number {

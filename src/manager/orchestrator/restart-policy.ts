@@ -8,6 +8,7 @@
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { isDependencyBack } from '../../tasks/absent-dependency.ts';
 import { crashLoopRestarts, endOf, restartPolicyOf } from '../../tasks/restarts.ts';
 import { measureRunMs } from '../../tasks/worked.ts';
 
@@ -45,7 +46,7 @@ export function restartDelayMs(task: Task, failures: number): number {
  */
 export function failuresAfter(task: Task, specVersion: number): number {
   if (task.status.state === TaskState.complete || task.specVersion !== specVersion) return 0;
-  if (task.followsOutage === true && task.failedWithout === undefined) return 1;
+  if (isDependencyBack(task, task.absentServiceIds)) return 1;
   const before = task.failures ?? 0;
   const ranMs = measureRunMs(task, endOf(task));
   const healthy = ranMs >= Math.max(healthyRunMs, restartDelayMs(task, before));

@@ -22,10 +22,10 @@ export function findPredecessor(
 
 /** Gives `next` the slot's room, and the reason for its back-off. */
 export function inherit(view: ClusterView, last: Task, next: Omit<Task, 'meta'>): Omit<Task, 'meta'> {
-  const wasOutage = endedByItself(last) ? last.failedWithout !== undefined : last.followsOutage === true;
+  const awaitedServiceIds = endedByItself(last) ? last.absentServiceIds : last.awaitedServiceIds;
   return {
     ...next,
     ...defined({ keptRoom: inheritRoom(view, last, next) }),
-    ...(wasOutage && next.failures !== undefined && { followsOutage: true }),
+    ...(next.failures !== undefined && defined({ awaitedServiceIds })),
   };
 }
