@@ -17,6 +17,8 @@ export function sameSpec(a: unknown, b: unknown): boolean {
  * that one of them writes out.
  */
 export function sameTaskSpec(a: TaskSpec, b: TaskSpec): boolean {
+  // Most releases differ in their image, and filling in the defaults is slow.
+  if (a.ContainerSpec.Image !== b.ContainerSpec.Image) return false;
   return sameSpec(a, b) || same(taskRules.complete(a), taskRules.complete(b), isNothing);
 }
 

@@ -9,6 +9,10 @@ export const listenPort = 80;
 const listensAfterMs = { deaf: Number.POSITIVE_INFINITY, slow: 20_000, late: 5_000 };
 /** A `crashing` program listens, and exits after this time. */
 const crashMs = 1_500;
+/** This container label gives a program a habit, which its later releases keep. */
+export const habitLabel = 'habit';
+/** A `slow-stop` takes this long, and the other habits end a program after this time. */
+const habitMs = 8_000;
 
 export class Programs {
   readonly #clock: Clock;
@@ -19,6 +23,10 @@ export class Programs {
   readonly answered = new Set<string>();
   /** The host's firewall drops its own connections to containers. */
   isFiltered = false;
+  /** Until this monotonic time, a habit may still end a program. */
+  calmAt = 0;
+  /** The services and variables with which a program has had its one end here. */
+  readonly #ended = new Set<string>();
 
   constructor(clock: Clock, executor: MemoryExecutor) {
     this.#clock = clock;
@@ -32,6 +40,20 @@ export class Programs {
     if (kind === 'crashing') this.#clock.timer(crashMs, () => this.#executor.exit(task.id, 1));
     const at = this.#clock.monotonic();
     this.starts.set(task.id, { task, at, listensAt: at + afterMs });
+    this.#followHabit(task);
+  }
+
+  #followHabit({ id, serviceId, spec }: AssignedTask): void {
+    const habit = spec.ContainerSpec.Labels?.[habitLabel];
+    const exitLater = () => this.#clock.timer(habitMs, () => this.#executor.exit(id, 0));
+    if (habit === 'slow-stop') this.#executor.trap(id, exitLater);
+    if (habit === 'exits') exitLater();
+    const release = `${serviceId} ${spec.ContainerSpec.Env?.join()}`;
+    if (!habit?.endsWith('-once') || this.#ended.has(release)) return;
+    this.#ended.add(release);
+    this.calmAt = this.#clock.monotonic() + 2 * habitMs;
+    if (habit === 'exits-once') exitLater();
+    else this.#clock.timer(habitMs, () => this.#executor.failCheck(id));
   }
 
   /** Lists the tasks that run, and do not listen. */

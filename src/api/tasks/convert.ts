@@ -8,6 +8,7 @@ import { listHiddenVolumes } from '../../tasks/anonymous-volumes.ts';
 import { describeClosedPort } from '../../tasks/closed-port.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { listOwedPorts } from '../../tasks/proof.ts';
+import { getAwaitedStop } from '../../tasks/stopping.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
 import { head, time } from '../common.ts';
@@ -90,6 +91,7 @@ function convertStatus(task: Task, unknown: string) {
     ...(err === '' ? {} : { Err: err }),
     ...(isUnhealthy && { Unhealthy: true as const }),
     ...nonEmpty({ WaitsFor: waitOf(task)?.code, ClosedPorts: listOwedPorts(task) }),
+    ...defined({ WaitsForStop: getAwaitedStop(task), Renews: task.renews?.taskId }),
     ...nonEmpty({ ClosedCauses: listOwedPorts(task).map((port) => describeClosedPort(port, task)) }),
     ...(container === undefined
       ? {}

@@ -1,5 +1,5 @@
 /** `node update --availability drain --detach=false`: waits until the host may be switched off. */
-import type { ApiNode, Client } from '../../client/index.ts';
+import type { ApiNode, ApiTask, Client } from '../../client/index.ts';
 import { plural, printable } from '../../lib/text.ts';
 import { hasEnded, type MoveDocument } from '../../model/move.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -11,12 +11,14 @@ import { nodeName } from '../output/tasks.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readTask } from '../read-task.ts';
 import { ClosedPorts, noteMovingSlots } from '../service/closed-ports.ts';
+import { isStopping, SlowStops } from '../service/slow-stops.ts';
 import { hasEndedBy, timeLimit, timeoutText, waitUntil } from '../waiting.ts';
 
 /** What is still on the node. */
 interface Remains {
   readonly node: ApiNode;
   readonly tasks: readonly string[];
+  readonly stopping: readonly ApiTask[];
   /** Those that leave or enter it, and have not succeeded. */
   readonly moves: readonly MoveDocument[];
   /** Without old copies. `slots` cannot run without the volume. */
@@ -42,19 +44,21 @@ export async function awaitDrain(ctx: Context, id: string, { timeout, earlier }:
   let stays: readonly string[] = [];
   let changedAt = ctx.clock.monotonic();
   const closed = new ClosedPorts();
+  const slowStops = new SlowStops(ctx);
   const look = async () => {
     const remains = await readRemains(client, id, stale);
     const { node, tasks, volumes } = remains;
     if (node.Spec.Availability !== 'drain') throw new CliError(`Error: node ${id} is no longer drained`);
     const lines = describeRemains(remains);
-    if (lines.join() !== stays.join()) changedAt = ctx.clock.monotonic();
+    const stops = await slowStops.report(remains.stopping);
+    if (lines.join() !== stays.join() || stops.isGranted) changedAt = ctx.clock.monotonic();
     stays = lines;
     if (stays.length === 0) return { node, volumes, nodes: await client.nodes.list() };
     if (node.Status.State === 'down') throw makeStaysError(`node ${id} is down`, stays);
     const patienceMs = isUnderWay(remains) ? (timeout === undefined ? stallLimitMs : Infinity) : idleLimitMs;
     if (ctx.clock.monotonic() - changedAt >= patienceMs)
       throw makeStaysError(`the drain of ${id} gets no further`, stays);
-    for (const line of await noteMovingSlots(ctx, closed, tasks)) display.say(line);
+    for (const line of [...stops.lines, ...(await noteMovingSlots(ctx, closed, tasks))]) display.say(line);
     const moves = remains.moves.map(({ ID, Message }) => [ID, printable(Message)] as const);
     const needed = volumes.filter(({ slots }) => slots.length > 0).length;
     display.show([['left', `${plural(tasks.length, 'task')} and ${plural(needed, 'volume')} left`], ...moves], false);
@@ -108,6 +112,7 @@ async function readRemains(client: Client, id: string, stale: ReadonlySet<string
       )
       .map((task) => displayName(task, undefined))
       .sort(),
+    stopping: tasks.filter(isStopping),
     moves: moves.filter(concerns),
     volumes,
   };

@@ -39,8 +39,12 @@ export interface Progress {
 
 /** The current task of a slot. */
 interface Current extends TaskFacts {
+  /** The tasks of a worker that renews itself count as one. */
   readonly id: string;
+  /** It is about to follow a worker that has done its work, perhaps after a long restart delay. */
+  readonly isRenewing: boolean;
   readonly isClosed: boolean;
+  readonly isUnhealthy: boolean;
   readonly text: string;
 }
 
@@ -69,9 +73,15 @@ export function progressOf(
   );
   const completed = job || isOneShot(Spec) ? count(current, TaskState.complete) : 0;
   // A rollback may have returned to tasks that never listened.
-  const awaited = UpdateStatus?.State === 'rollback_completed' ? [] : current.filter(({ isClosed }) => isClosed);
-  const running = count(current, TaskState.running) - awaited.length;
-  const { done, total: size } = serviceProgress(Spec, { running, completed, desired: current.length - completed });
+  const needsPorts = UpdateStatus?.State !== 'rollback_completed';
+  const sound = current.filter(({ isClosed, isUnhealthy }) => !isUnhealthy && !(isClosed && needsPorts));
+  const running = count(sound, TaskState.running);
+  const renewing = current.filter(({ isRenewing }) => isRenewing).length;
+  const { done, total: size } = serviceProgress(Spec, {
+    running: running + renewing,
+    completed,
+    desired: current.length - completed,
+  });
   const total = slotCount ?? size;
   const isEmpty = isGlobal({ spec: Spec }) && total === 0;
   const action = UpdateStatus?.State === 'rollback_started' ? 'rolling back update: ' : '';
@@ -105,8 +115,10 @@ function currentTasks(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): rea
   const present = tasks
     .map((task) => ({
       ...readTask(task),
-      id: task.ID,
+      id: task.Status.Renews ?? task.ID,
+      isRenewing: task.Status.Renews !== undefined && task.Status.State !== 'running' && !task.Status.Err,
       text: slotText(task),
+      isUnhealthy: task.Status.Unhealthy === true,
       isClosed: task.Status.ClosedPorts !== undefined,
     }))
     .filter((task) => !isLost(task, nodeOf(task.nodeId)));

@@ -9,6 +9,7 @@ import { isJobSpec } from '../../model/job.ts';
 import { isServer } from '../../model/routing.ts';
 import { outputLines } from '../output/explain.ts';
 import { imageWithoutDigest, shortId } from '../output/text.ts';
+import { isStopping } from './slow-stops.ts';
 
 /** The verdict, what runs now, and the cause. */
 export async function failureReport(client: Client, service: ApiService, verdict: string): Promise<readonly string[]> {
@@ -24,6 +25,7 @@ export async function failureReport(client: Client, service: ApiService, verdict
     .sort((one, other) => Date.parse(one.CreatedAt) - Date.parse(other.CreatedAt));
   const cause =
     own.findLast(({ Status }) => ['failed', 'rejected'].includes(Status.State)) ??
+    own.findLast(({ Status }) => Status.Unhealthy) ??
     own.findLast(({ Status }) => Status.State === 'complete' && !isJobSpec(service.Spec)) ??
     own.findLast(({ Status }) => Status.State !== 'running' || Status.ClosedPorts !== undefined);
   if (service.TsCluster?.EndpointError) lines.push(service.TsCluster.EndpointError);
@@ -80,7 +82,7 @@ function causeText({ Spec, JobIteration, Status: { State, Err = '', Output } }: 
     const once = 'for a command that runs once, use the mode replicated-job';
     return condition === 'any'
       ? `: its command ended with 0, and the restart policy "any" starts it again; ${once}, or restart: on-failure`
-      : `: its command ended with 0, which fails an update whatever the restart policy; ${once}`;
+      : `: its command ended with 0, which fails an update within the monitor period; ${once}`;
   }
   return Err === '' ? '' : `: ${Err.replace(/^task: /, '')}`;
 }
@@ -94,7 +96,9 @@ function runningText(tasks: readonly ApiTask[], history: readonly ApiRevision[])
     const text = `${number === undefined ? 'an old revision' : `revision ${number}`} (${image})`;
     counts.set(text, (counts.get(text) ?? 0) + 1);
   }
+  const stopping = tasks.filter(isStopping).length;
+  const but = stopping === 0 ? '' : ` except ${stopping} that ${stopping === 1 ? 'is' : 'are'} still stopping`;
   if (counts.size === 0)
-    return `is at ${appendCommit(`revision ${history[0]?.Revision}`, history[0]?.Commit)}, and no task runs`;
+    return `is at ${appendCommit(`revision ${history[0]?.Revision}`, history[0]?.Commit)}, and no task runs${but}`;
   return `now runs ${[...counts].map(([text, count]) => `${text} in ${plural(count, 'task')}`).join(' and ')}`;
 }

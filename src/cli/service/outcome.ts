@@ -47,13 +47,15 @@ export interface Look {
   readonly service: ApiService;
   readonly tasks: readonly ApiTask[];
   readonly nodes: readonly ApiNode[];
+  /** The change waits for a task that is within its time for stopping. */
+  readonly awaitsStop?: boolean;
   /** Monotonic, and since the epoch. */
   readonly now: number;
   readonly date: number;
 }
 
-/** A task that stops may make room within this time. */
-const roomMs = 1_000;
+/** Within this time a task that stops makes room, or the leader says that it will. */
+const roomMs = 2_500;
 const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
 
 export class Outcome {
@@ -161,7 +163,7 @@ export class Outcome {
 
   /** An update waits for a replica that fits no node. A rollback goes on without it. */
   #noteUnplaced({ service, tasks, now }: Look, progress: Progress): string[] {
-    const waiting = tasks.filter(({ Status }) => Status.WaitsFor === 'node');
+    const waiting = tasks.filter(({ Status }) => Status.WaitsFor === 'node' && Status.WaitsForStop === undefined);
     const [first] = waiting;
     const { Spec, UpdateStatus: status } = service;
     const { before } = this.target;
@@ -275,8 +277,9 @@ export class Outcome {
   }
 
   /** The deadline counts from the last progress. A job may run for any time, and be waited for. */
-  #checkDeadline({ service, tasks, now }: Look, progress: Progress): void {
+  #checkDeadline({ service, tasks, now, awaitsStop }: Look, progress: Progress): void {
     if (progress.done > this.#mostDone) [this.#mostDone, this.#progressAt] = [progress.done, now];
+    if (awaitsStop) this.#progressAt = now;
     for (const other of this.#dependencies()) {
       this.#progressAt = Math.max(this.#progressAt, other.#progressAt, other.#workedAt);
     }
@@ -322,7 +325,8 @@ function hasFailedSinceDeploy(task: ApiTask, service: ApiService): boolean {
 }
 
 function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {
-  const { RunningTasks: running = 0, DesiredTasks: desired = 0 } = ServiceStatus ?? {};
+  const { RunningTasks = 0, StoppingTasks = 0, DesiredTasks: desired = 0 } = ServiceStatus ?? {};
+  const running = RunningTasks - StoppingTasks;
   const why = `"tscluster service explain ${Name}" says what each node lacks`;
   return Mode.Replicated !== undefined && running > 0 && running < desired
     ? `To go on without it, run "tscluster service scale ${Name}=${running}"; ${why}`

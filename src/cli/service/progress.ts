@@ -16,6 +16,7 @@ import { failureReport, taskReport } from './failure-report.ts';
 import { adviseOnHolds } from './held-release.ts';
 import { acceptsOldCode, Outcome, type Target } from './outcome.ts';
 import { SlowStarts } from './slow-start.ts';
+import { SlowStops } from './slow-stops.ts';
 
 export interface WaitOptions {
   readonly quiet?: boolean | undefined;
@@ -79,12 +80,12 @@ async function watch(
   { timeout, limit = timeLimit(ctx, timeout), quiet, named = false }: WaitOptions,
 ): Promise<void> {
   const display = new Display(ctx, quiet === true);
-  const slowStarts = new SlowStarts();
+  const slow = { starts: new SlowStarts(), stops: new SlowStops(ctx) };
   const open = () => all.filter(({ verdict }) => verdict === undefined);
   const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
   if (all.length === 0) return;
   await waitUntil(ctx, { see, limit, display, wakesOn: 'service' }, async () => {
-    const news = await lookAt(ctx, open(), named, slowStarts);
+    const news = await lookAt(ctx, open(), named, slow);
     display.show(
       all.flatMap((one) => linesOf(one, named)),
       !named,
@@ -104,7 +105,7 @@ async function lookAt(
   ctx: Context,
   open: readonly Outcome[],
   named: boolean,
-  slowStarts: SlowStarts,
+  slow: { readonly starts: SlowStarts; readonly stops: SlowStops },
 ): Promise<readonly string[]> {
   const client = await ctx.client();
   const nodes = await client.nodes.list();
@@ -118,13 +119,21 @@ async function lookAt(
       const latest =
         service.ServiceStatus && hasRestartLimit(service.Spec) ? await withStatus(client, service.ID) : service;
       if (latest.Version.Index !== service.Version.Index) continue;
-      const lines = one.see({ service: latest, tasks, nodes, now: ctx.clock.monotonic(), date: ctx.clock.now() });
+      const stops = await (service.Stopped ? slow.stops.report(tasks) : slow.stops.reportAwaited(tasks));
+      const lines = one.see({
+        service: latest,
+        tasks,
+        nodes,
+        awaitsStop: stops.isGranted,
+        now: ctx.clock.monotonic(),
+        date: ctx.clock.now(),
+      });
       const crashed = one.firstCrash(tasks);
       // The task may be gone by now, which says nothing about its service.
       const report = crashed === undefined ? [] : await client.tasks.inspect(crashed.ID).then(taskReport, () => []);
-      const checks = one.verdict === undefined ? await slowStarts.report(client, tasks, ctx.clock.monotonic()) : [];
+      const checks = one.verdict === undefined ? await slow.starts.report(client, tasks, ctx.clock.monotonic()) : [];
       news.push(
-        ...[...lines, ...report, ...checks].map((line) =>
+        ...[...lines, ...stops.lines, ...report, ...checks].map((line) =>
           named && !line.startsWith(' ') ? `${one.name}: ${line}` : line,
         ),
       );

@@ -25,6 +25,7 @@ import { channels } from '../../lib/byte-stream.ts';
 import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, refused, toClusterError } from '../../lib/errors.ts';
+import { stopGraceMs } from '../../model/defaults.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { VolumeHold } from '../../model/volume-hold.ts';
@@ -178,7 +179,9 @@ export class VolumeRestore {
       return listTasksInTheWay(store.view, hold).length === 0;
     };
     progress.begin(`waiting for the tasks of ${hold.volume} to stop`);
-    if (!(await waitUntil(this.#context, stopLimitMs, haveStopped))) throw refused('its tasks have not stopped');
+    const graceMs = Math.max(0, ...listTasksInTheWay(store.view, hold).map(({ spec }) => stopGraceMs(spec)));
+    if (!(await waitUntil(this.#context, stopLimitMs + graceMs, haveStopped)))
+      throw refused('its tasks have not stopped');
   }
 
   /**

@@ -122,6 +122,10 @@ export interface ApiTask extends ApiObject {
     readonly WaitsFor?: WaitReason['code'];
     /** A tscluster extension: it has failed its health check, and its node is stopping it. */
     readonly Unhealthy?: true;
+    /** A tscluster extension: the id of a stopping task whose end it waits for. */
+    readonly WaitsForStop?: string;
+    /** A tscluster extension: the id of the first task of its slot that worked and then ended with 0. */
+    readonly Renews?: string;
     /** A tscluster extension: it runs, but its update waits for these routed ports. */
     readonly ClosedPorts?: readonly number[];
     /** Beside `ClosedPorts`: for each, where the task listens instead, in words. */

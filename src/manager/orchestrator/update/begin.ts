@@ -9,7 +9,7 @@ import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listPortsToAwait } from '../../../tasks/proof.ts';
 import { isServing } from '../../../tasks/serving.ts';
-import { isWanted, mayRunOn } from '../../../tasks/task.ts';
+import { hasContainer, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';
 import type { Action, Creation } from '../reconcile/action.ts';
 import { stop } from '../reconcile/action.ts';
@@ -48,7 +48,8 @@ export function decideBegin(kept: readonly Task[], context: BeginContext): reado
   const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
   if (old !== undefined) return [...stops, beside(old, order, creation)];
   // No wanted task is running, so the new one waits only for tasks that are still stopping.
-  const last = kept.findLast(mayRun);
+  // It takes the room of one that has started, since a prepared one is gone at once.
+  const last = kept.filter(hasContainer).findLast(mayRun) ?? kept.findLast(mayRun);
   if (last === undefined) return [...stops, { ...creation, desired: TaskState.running }];
   return [...stops, { ...creation, desired: TaskState.ready, notBefore: now, replaces: last.id }];
 }
