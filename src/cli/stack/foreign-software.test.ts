@@ -60,14 +60,17 @@ describe('a published port', () => {
     expect(text.split(said.port).length - 1).toBe(count);
   });
 
-  test('that a flag adds is warned of once, and the printed flag removes it', async () => {
-    const { deploy, run } = await makeCluster();
-    await deploy({ 'x-routes': ['a:80,tls=off,auth=staff'] });
-    const update = (flags: string) => run(`service update -d ${flags} app_web`);
-    const [remedy] = /--publish-rm \d+/.exec(await update('--publish-add 8080:80'));
-    expect(await update('--env-add A=1')).not.toContain(said.port);
-    expect(await update(`${remedy} --route-add b:80,tls=off`)).not.toContain(said.port);
-  });
+  test.each(['8080:80', 'target=80,mode=host'])(
+    '%s from a flag is warned of once, and the printed flag removes it',
+    async (port) => {
+      const { deploy, run } = await makeCluster();
+      await deploy({ 'x-routes': ['a:80,tls=off,auth=staff'] });
+      const update = (flags: string) => run(`service update -d ${flags} app_web`);
+      const [remedy] = /--publish-rm [^)]+/.exec(await update(`--publish-add ${port}`));
+      expect(await update('--env-add A=1')).not.toContain(said.port);
+      expect(await update(`${remedy} --route-add b:80,tls=off`)).not.toContain(said.port);
+    },
+  );
 });
 
 describe('a tag that has moved', () => {

@@ -78,12 +78,13 @@ function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly Serv
 
 /** Warns once of each port of the containers that a route protects, and that is also published. */
 function warnOfOpenPorts({ id, spec }: Service): readonly Exposure[] {
-  const ports = new Map(listReachablePorts(spec).map(({ TargetPort, PublishedPort }) => [TargetPort, PublishedPort]));
-  return [...ports].flatMap(([target, published]): readonly Exposure[] => {
+  const ports = new Map(listReachablePorts(spec).map((port) => [port.TargetPort, port]));
+  return [...ports].flatMap(([target, { PublishedPort: published, PublishMode }]): readonly Exposure[] => {
     const route = routesOf(spec).find((one) => one.port === target && listProtections(one).length > 0);
     if (route === undefined) return [];
     const keys = `"${listProtections(route).join('" and "')}"`;
-    const text = `${spec.Name} publishes its port ${target}${published ? ` as ${published}` : ''}, which leads past the ${keys} of route ${routeAddress(route)}. The route does not need it: remove it from "ports" (--publish-rm ${target}), or publish it only on 127.0.0.1`;
+    const removal = PublishMode === 'host' ? `target=${target},mode=host` : target;
+    const text = `${spec.Name} publishes its port ${target}${published ? ` as ${published}` : ''}, which leads past the ${keys} of route ${routeAddress(route)}. The route does not need it: remove it from "ports" (--publish-rm ${removal}), or publish it only on 127.0.0.1`;
     return [{ kind: 'open-port', text, serviceIds: [id] }];
   });
 }
