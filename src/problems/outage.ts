@@ -8,7 +8,7 @@ import { isJobSpec } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
 import { routeAddress } from '../model/routes.ts';
-import { routesOf } from '../model/routing.ts';
+import { isServer, routesOf } from '../model/routing.ts';
 import { TaskState } from '../model/task-state.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
@@ -17,6 +17,7 @@ import { crashLoopRestarts } from '../tasks/restarts.ts';
 import { isHealthyOn } from '../tasks/serving.ts';
 import { currentTask } from '../tasks/slot.ts';
 import { endedByItself, isWanted } from '../tasks/task.ts';
+import { hasEndedBeforeOpening } from './clean-exits.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
 /** A pull, a start or a move may take this long. A message then still comes within five minutes. */
@@ -34,10 +35,10 @@ export function outageOf(facts: ServiceFacts): Found | undefined {
   return { code: 'site-down', level: 'critical', check: 'services', text, remedy: serviceCommands(service, why.verb) };
 }
 
-function isSite({ spec }: Service): boolean {
+export function isSite({ spec }: Service): boolean {
   if (isJobSpec(spec) || isOneOff(spec.Labels) || (spec.Mode.Global === undefined && replicasOf(spec) === 0))
     return false;
-  return (spec.EndpointSpec?.Ports ?? []).length > 0 || routesOf(spec).length > 0;
+  return isServer(spec);
 }
 
 interface Cause {
@@ -46,30 +47,39 @@ interface Cause {
   readonly verb: string;
 }
 
-function whyDown({ view, now, service, slots }: ServiceFacts): Cause | undefined {
-  const others = slots.filter(
+/** Whether each slot has ended with 0 for good, or keeps doing so at once. */
+export function endsEverywhere(facts: ServiceFacts): boolean {
+  return facts.slots.length > 0 && listLastingSlots(facts).length === 0;
+}
+
+function listLastingSlots({ now, service, slots }: ServiceFacts): ServiceFacts['slots'] {
+  return slots.filter(
     ({ tasks }) => slotOutcome(tasks, service.startVersion) !== 'succeeded' && !keepsEnding(tasks, now),
   );
-  if (slots.length > 0 && others.length === 0)
+}
+
+function whyDown(facts: ServiceFacts): Cause | undefined {
+  const { view, now, service } = facts;
+  if (endsEverywhere(facts))
     return { text: 'its command ends with 0, but a server has to keep running in the foreground', verb: 'logs' };
-  const tasks = others.flatMap((slot) => slot.tasks);
+  const tasks = listLastingSlots(facts).flatMap((slot) => slot.tasks);
   const running = tasks.filter((task) => isHealthyOn(task, view.get('node', task.nodeId)));
-  if (running.length > 0) return findClosedRoute(service, running, now);
+  if (running.length > 0) return findClosedRoute(facts, running);
   if (now - downSince(service, tasks) <= patienceMs) return undefined;
   return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain' };
 }
 
 /** A task whose node cannot check the port may be serving it. */
-function findClosedRoute({ spec }: Service, running: readonly Task[], now: number): Cause | undefined {
+function findClosedRoute({ service: { spec }, slots, now }: ServiceFacts, running: readonly Task[]): Cause | undefined {
   if (running.every(({ meta, lastStepAt = meta.updatedAt }) => now - lastStepAt <= listenMs)) return undefined;
   const route = routesOf(spec).find(({ port = 0 }) =>
     running.every(({ status }) => status.routed?.closed.includes(port)),
   );
   if (route?.port === undefined) return undefined;
-  return {
-    text: `no task accepts ${routeAddress(route)}, because ${describeClosedPort(route.port, running[0])}`,
-    verb: 'logs',
-  };
+  const { port } = route;
+  const hasEnded = slots.some(({ running: task, tasks }) => task && hasEndedBeforeOpening(task, tasks, port, now));
+  const cause = hasEnded ? 'its command ends with 0 before it listens' : describeClosedPort(port, running[0]);
+  return { text: `no task accepts ${routeAddress(route)}, because ${cause}`, verb: 'logs' };
 }
 
 /** It may be running at this moment. */

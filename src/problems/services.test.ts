@@ -117,7 +117,7 @@ test('a task that waits for a migration is not said to be restarted', async () =
 test('a site that keeps ending with 0 at once is down also while it runs, and one that renews itself is not', async () => {
   const world = await worldOf(1);
   await world.spec('web', routed);
-  for (let round = 0; round < 4; round++) await end(world, TaskState.complete, 50_000);
+  for (let round = 0; round < 4; round++) await end(world, TaskState.complete, 310_000);
   await end(world, TaskState.complete, 6_000);
   expect(codes(world)).toEqual([]);
   await end(world, TaskState.complete, 100);
@@ -126,6 +126,49 @@ test('a site that keeps ending with 0 at once is down also while it runs, and on
   expect([world.running('web').length, codes(world)]).toEqual([1, ['critical site-down']]);
   await world.advance(10_000);
   expect(codes(world)).toEqual([]);
+});
+
+test.each([
+  [35_000, ['warning keeps-ending']],
+  [240_000, ['warning keeps-ending']],
+  [600_000, []],
+])('a site that ends with 0 every %i ms has %j, between its tasks as while they run', async (everyMs, expected) => {
+  const world = await worldOf(1);
+  await world.spec('web', { EndpointSpec: { Ports } });
+  for (const thenMs of [everyMs, everyMs]) await end(world, TaskState.complete, thenMs);
+  expect(codes(world)).toEqual([]);
+  await end(world, TaskState.complete, 100);
+  expect(codes(world)).toEqual(expected);
+  await world.advance(everyMs);
+  expect(codes(world)).toEqual(expected);
+  await world.advance(everyMs + 1_000);
+  expect(codes(world)).toEqual([]);
+});
+
+test('a closed route is blamed on exits with 0 once there are some, whose warning stays beside it', async () => {
+  const world = await worldOf(1);
+  await world.spec('web', routed);
+  for (let round = 0; round < 3; round++) await end(world, TaskState.complete, round < 2 ? 45_000 : 6_000);
+  const [task] = world.running('web');
+  const status = { ...task.status, routed: { open: [], closed: [80] } };
+  await world.store.transact((tx) => tx.update('task', reported(task, status, tx.now)));
+  await world.advance(35_000);
+  expect(codes(world)).toEqual(['critical site-down', 'warning keeps-ending']);
+  expect(problems(world)[0].text).toMatch(/because its command ends with 0 before it listens$/);
+});
+
+test.each([
+  ['a site', routed, [true, true, true, true]],
+  ['a worker', {}, [true, true, true, false]],
+])('which exits with 0 of %s keep their output', async (_, spec, expected) => {
+  const world = await worldOf(1);
+  await world.spec('web', spec);
+  for (const isKept of expected) {
+    const [task] = world.running('web');
+    const status = { ...task.status, state: TaskState.complete, output: { log: 'why' } };
+    expect('output' in reported(task, status, 0)).toBe(isKept);
+    await end(world, TaskState.complete, 50_000);
+  }
 });
 
 test('a site that takes over three minutes to start is down, and an update of an old one is not', async () => {

@@ -40,7 +40,7 @@ import type { ServiceFacts } from './facts.ts';
 import { about, type Found, on, serviceCommands, start } from './facts.ts';
 import { findFailingChecks } from './health.ts';
 import { findHeldRelease, judgeAsMigration } from './held-release.ts';
-import { outageOf } from './outage.ts';
+import { endsEverywhere, outageOf } from './outage.ts';
 import { adviseRollback } from './rollback-advice.ts';
 import { routeProblems } from './routes.ts';
 import { notRestartedText, taskProblems } from './tasks.ts';
@@ -99,8 +99,9 @@ function withOutage(service: Service, factsOf: FactsOf): readonly Found[] {
   const found = findProblems(facts);
   if (isStopped(service) || found.some(isCritical)) return found;
   const outage = outageOf(facts) ?? ofStuckMigration(facts, factsOf);
-  // The advice to make a job of it would be wrong.
-  return outage === undefined ? found : [outage, ...found.filter(({ code }) => code !== 'keeps-ending')];
+  if (outage === undefined) return found;
+  // An outage with another cause may come and go with each task, too briefly for a notification.
+  return [outage, ...found.filter(({ code }) => code !== 'keeps-ending' || !endsEverywhere(facts))];
 }
 
 /** A migration may run for any time, so its dependant has a problem only while it has one. */

@@ -21,8 +21,10 @@ import { currentTask, slotOf } from '../tasks/slot.ts';
 import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task.ts';
 import { getConsumer } from '../volumes/consumers.ts';
 import { findDataWait } from '../volumes/data-notes.ts';
+import { endsTooOften } from './clean-exits.ts';
 import type { ServiceFacts } from './facts.ts';
 import { type Found, on, serviceCommands, start } from './facts.ts';
+import { isSite } from './outage.ts';
 
 /**
  * A node's excuse, such as a pull that is tried again, is a problem once it has lasted this long.
@@ -35,7 +37,7 @@ interface SlotProblem {
   readonly text: string;
   /** The subcommand of `service` that shows more. */
   readonly verb: string;
-  readonly level?: 'advice';
+  readonly level?: Found['level'];
   readonly advice?: Advice;
 }
 
@@ -109,11 +111,20 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   if (keepsCrashing(task, now)) return { code: 'crash-loop', text: `keeps failing${causeOf(ended, view)}`, verb };
   if (task.status.unhealthy === true && isOnNode(task))
     return { code: 'restarting', text: 'has failed its health check, and is being stopped', verb: 'logs' };
-  if (task.status.state === TaskState.running) return undefined;
+  if (task.status.state === TaskState.running) return findEndingSite(task, tasks, facts);
   // The next attempt has yet to show whether that was the last failure.
   if (task === ended || (task.failures ?? 0) > 0)
     return { code: 'restarting', text: `has failed and is restarted${causeOf(ended, view)}`, verb };
-  return ofUnstarted(task, facts) ?? ofRepeated(task, ended);
+  return (
+    ofUnstarted(task, facts) ?? (isSite(facts.service) ? findEndingSite(task, tasks, facts) : ofRepeated(task, ended))
+  );
+}
+
+/** Its level is the same between two tasks, or each restart would be news. */
+function findEndingSite(task: Task, tasks: readonly Task[], { service, now }: ServiceFacts): SlotProblem | undefined {
+  if (!isSite(service) || !endsTooOften(task, tasks, now)) return undefined;
+  const text = 'keeps ending with 0, but a server has to keep running; its last output may say why';
+  return { code: 'keeps-ending', level: 'warning', text, verb: 'explain' };
 }
 
 /** Names the constraints that leave the task no node. Its own error keeps Swarm's words. */
