@@ -18,6 +18,7 @@ import { givenUpTasks } from '../tasks/outcome.ts';
 import { findMigrationWait } from '../tasks/releases/migration.ts';
 import { crashLoopRestarts, keepsCrashing, mayMove, restartPolicyOf } from '../tasks/restarts.ts';
 import { currentTask, slotOf } from '../tasks/slot.ts';
+import { skipStopWait } from '../tasks/stopping.ts';
 import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task.ts';
 import { getConsumer } from '../volumes/consumers.ts';
 import { findDataWait } from '../volumes/data-notes.ts';
@@ -165,8 +166,11 @@ function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProb
   const { state, err } = task.status;
   const hasError = err !== '' && isOnNode(task);
   // Each step of a start is a write. An error is none, though its text may change with each try.
-  const waitedMs =
-    now - Math.max(hasError ? task.meta.createdAt : (task.lastStepAt ?? task.meta.updatedAt), task.notBefore ?? 0);
+  const since = Math.max(
+    hasError ? task.meta.createdAt : (task.lastStepAt ?? task.meta.updatedAt),
+    task.notBefore ?? 0,
+  );
+  const waitedMs = now - skipStopWait(since, task);
   const limitMs = hasError ? errorPatienceMs : ownLabels.progressDeadline.read(service.spec.Labels);
   // A migration may run for any time, and has a problem of its own if it fails.
   if (waitedMs <= limitMs || findMigrationWait(view, service) !== undefined) return undefined;

@@ -15,6 +15,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { completionOf, givenUpTasks } from '../outcome.ts';
 import { endOf } from '../restarts.ts';
 import { isServing } from '../serving.ts';
+import { skipStopWait } from '../stopping.ts';
 import { endedByItself } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import {
@@ -143,7 +144,7 @@ function listOptionalRunWaits(inquiry: Inquiry, service: Service): readonly Rele
     // The deadline is for getting to run. A first attempt may then take any time.
     if (tasks.some((task) => isServing(task)) && !tasks.some(({ status }) => status.state === TaskState.failed))
       return describeWait(dependency);
-    const until = findDeadline(now, getChangeTime(job), ownLabels.progressDeadline.read(job.spec.Labels));
+    const until = findDeadline(now, getChangeTime(job), getStartLimitMs(view, job));
     return until === undefined ? [] : describeWait(dependency, Math.min(until, held?.until ?? until));
   });
 }
@@ -277,7 +278,7 @@ function assessDependency(inquiry: Inquiry, { service, isOptional }: Dependency)
 
 function assessChange(inquiry: Inquiry, service: Service): Change | undefined {
   const { view } = inquiry;
-  const { updateStatus, spec } = service;
+  const { updateStatus } = service;
   // Nothing waits for a stopped service, unless the stop has interrupted a held release.
   if (isStopped(service))
     return getHold(view, service)?.runs === undefined ? undefined : { state: 'failed', at: 0, why: 'is stopped' };
@@ -289,10 +290,17 @@ function assessChange(inquiry: Inquiry, service: Service): Change | undefined {
   if (listOutdatedTasks(view, service).length > 0) return { state: 'underway' };
   if (hasWorked(view, service)) return undefined;
   // It is new or was started, or its update ignores failures. So no update judges it.
-  const [since, limitMs] = [getChangeTime(service), ownLabels.progressDeadline.read(spec.Labels)];
+  const [since, limitMs] = [getChangeTime(service), getStartLimitMs(view, service)];
   const until = findDeadline(inquiry.now, since, limitMs);
   if (until === undefined) return { state: 'failed', at: since + limitMs, why: 'does not start' };
   return { state: 'underway', ...(Number.isFinite(until) && { until }) };
+}
+
+/** Returns how long after its change the service has to run. A wait for a stop does not count. */
+function getStartLimitMs(view: ClusterView, service: Service): number {
+  const changedAt = getChangeTime(service);
+  const freeAt = [...view.tasksOfService(service.id)].reduce(skipStopWait, changedAt);
+  return freeAt - changedAt + ownLabels.progressDeadline.read(service.spec.Labels);
 }
 
 /** Finds the task that a stop has ended under a hold, and that the start of its slot copies. */

@@ -10,6 +10,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
+import { isEnding } from '../../../tasks/serving.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { skipStopWait } from '../../../tasks/stopping.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
@@ -80,7 +81,7 @@ export function confirmTurn(tx: Transaction, item: SlotItem): SlotItem {
 }
 
 function hasArrived(task: Task): boolean {
-  return task.status.state === TaskState.running && !task.status.unhealthy && listOwedPorts(task).length === 0;
+  return task.status.state === TaskState.running && !isEnding(task) && listOwedPorts(task).length === 0;
 }
 
 /** A start-first task that runs alone with a closed port has followed one that refused, too. */

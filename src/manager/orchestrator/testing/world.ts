@@ -167,7 +167,7 @@ export class World {
       const answer = this.agent(task);
       const report = typeof answer === 'number' ? { state: answer } : answer;
       if (report === undefined) continue;
-      if (report.state > task.status.state || (report.unhealthy && !task.status.unhealthy))
+      if (report.state > task.status.state || (report.ranMs !== undefined && task.status.ranMs === undefined))
         moved.push({ id: task.id, report });
     }
     for (const { id, report } of moved) await this.report(id, report.state, report);

@@ -8,7 +8,7 @@ import { describeTaskError } from '../../../tasks/name.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
 import { findRenewal, hasCrashed } from '../../../tasks/renewal.ts';
 import { endOf } from '../../../tasks/restarts.ts';
-import { isServing } from '../../../tasks/serving.ts';
+import { isEnding, isServing } from '../../../tasks/serving.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { getStopLimitMs, skipStopWait } from '../../../tasks/stopping.ts';
 import { awaitsMove, isKept, isLiveOn, isLost, waitOf } from '../../../tasks/task.ts';
@@ -124,8 +124,8 @@ function progressOf(current: Task, context: AssessContext): Progress {
   const { updateBegunAt } = current;
   const since = workedSince(current);
   const [port] = listOwedPorts(current);
-  const { state, unhealthy } = current.status;
-  if (state === TaskState.running && !unhealthy && port === undefined && current.desired === TaskState.running) {
+  const isWorking = current.status.state === TaskState.running && !isEnding(current);
+  if (isWorking && port === undefined && current.desired === TaskState.running) {
     if (updateBegunAt === undefined || since === undefined) return { stage: 'updated' };
     return { stage: 'updated', begunAt: updateBegunAt, since };
   }
