@@ -21,7 +21,9 @@ import { entryKinds, readableKinds } from '../../src/model/kinds.ts';
 import { tableNames } from '../../src/model/objects.ts';
 import { serviceRules } from '../../src/model/rules/service.ts';
 import { ownLabels, stackLabel } from '../../src/model/service-labels.ts';
-import { createRequest, generateKey } from '../../src/pki/certificate.ts';
+import { createRequest, generateKey, issueNodeCertificate } from '../../src/pki/certificate.ts';
+import { createAuthority } from '../../src/pki/root.ts';
+import { givesRoot } from '../../src/tasks/access/grants.ts';
 import { fileVerdicts, labelVerdicts, networkVerdicts, serviceVerdicts } from '../../src/tasks/access/verdicts.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { Product } from '../e2e/product.ts';
@@ -44,7 +46,7 @@ const write = (name: string, text: string) => writeFileSync(join(dir, name), tex
 
 function cli(who, line: string) {
   const endpoint = {
-    host: `tcp://127.0.0.1:${world.port}`,
+    host: who.host ?? `tcp://127.0.0.1:${world.port}`,
     tls: { ca: who.caPem, cert: who.certPem, key: who.keyPem },
   };
   const env = { TSCLUSTER_HOST: `unix://${dir}/unused`, PATH: dir, ADMIN_PASSWORD: 'a', DB_PASSWORD: 'b' };
@@ -186,7 +188,9 @@ describe('a way to a host or to another stack', () => {
     ['domain=a.b.pr.test', label('routes', 'a.b.pr.test:80,tls=off')],
     ['route-secret=bank_it', label('routes', 'shop.test:80,tls=internal,auth=bank_it')],
   ])('needs the grant %s, which the printed command gives', async (grants, changes) => {
-    await followAdvice(await refuseSpec(changes));
+    const said = await refuseSpec(changes);
+    expect(said).toMatch(/With that it could .+ To allow it/);
+    await followAdvice(said);
     await acceptSpec(changes);
     await ok(admin, `access update ci --allow-rm ${grants.replace(' ', ' --allow-rm ')}`);
     world.agents.delete(ci.certPem);
@@ -590,6 +594,266 @@ describe('a limited access', () => {
     );
     await expect(create('late', 'access:leaked')).rejects.toMatchObject({ kind: 'unauthenticated' });
     expect(await ok(admin, 'access rm ci')).toBe('ci\n');
+  });
+});
+
+describe('the advice to a limited access', () => {
+  beforeEach(setUp);
+  afterEach(tearDown);
+  const deploy = 'stack deploy --resolve-image never';
+  const compose = (web: object, more = {}) =>
+    write('compose.yaml', JSON.stringify({ services: { web: { image: 'app', ...web } }, ...more }));
+  const addToBank = (changes: object) => world.api.service(makeSpec({ Name: 'bank_new', labels: foreign, ...changes }));
+  const record = (digit: string, repository: string) => ({
+    image: { id: `sha256:${digit.repeat(64)}`, platforms: [], totalBytes: 1 },
+    repository,
+    names: [`${repository}:latest`],
+    nodeId: selfId,
+  });
+
+  test('says that a bind gives root, and not that its path is on no node', async () => {
+    const { node } = world.api;
+    node.openStream = async () => ({
+      send() {},
+      close() {},
+      async *messages() {
+        yield { kind: 'paths', found: [] };
+      },
+    });
+    compose({ volumes: ['/srv:/srv:ro', '/:/host:ro'] });
+    const said = await fails(ci, `${deploy} shop`);
+    expect(said).toContain('it could become root on every node through /, even with ":ro"');
+    expect(said.match(/\S+ is on no node/g)).toEqual(['/srv is on no node']);
+    for (const line of [
+      /tscluster access update .*/.exec(said)[0],
+      'access create next --stack a --allow bind=/etc',
+      'access ls',
+    ])
+      expect(await ok(admin, line)).toContain('can become root on every node');
+    await ok(ci, `${deploy} shop`);
+    expect(await ok(admin, 'access update ci --allow-add bind=/usr/share:ro')).toBe('ci\n');
+    for (const path of [
+      '/var/run/docker.sock:ro',
+      '/run/tscluster:ro',
+      '/srv/../etc:ro',
+      '/var/lib:ro',
+      '/home:ro',
+      '/usr/bin',
+    ])
+      expect(givesRoot(`bind=${path}`), path).toBe(true);
+    for (const path of ['/srv', '/etc/ssl/certs:ro', '/var/log:ro', '/home/me/media', '/running'])
+      expect(givesRoot(`bind=${path}`), path).toBe(false);
+  });
+
+  test('says what is of another stack, in the refusal and with the grant', async () => {
+    for (const changes of [bankSecret, bankConfig, attach('bank_it'), mount('volume', 'bank_it')]) {
+      const { message } = JSON.parse((await update(ci, changes)).text);
+      expect(message).toContain('bank_it of another stack');
+      expect(await ok(admin, /tscluster access update .*/.exec(message)[0])).toContain('bank_it of another stack');
+    }
+  });
+
+  test('offers no grant for what another access owns, or another stack occupies', async () => {
+    await addToBank({ Ports: [{ TargetPort: 1, PublishedPort: 81 }] });
+    await ok(admin, 'access create bank --stack bank');
+    const routes = (host: string) => ({ 'x-routes': [{ host, port: 80, tls: 'internal' }] });
+    compose(
+      { build: '.', image: 'bank/app', ports: ['81:80'], secrets: ['bank_it'], ...routes(`${mark}.test`) },
+      { secrets: { bank_it: { external: true } } },
+    );
+    const said = await fails(ci, `${deploy} --build pr-1`);
+    expect(said).not.toContain('access update');
+    for (const advice of ['leave "image" out', 'Choose another port', 'Choose another host', 'one of its own'])
+      expect(said).toContain(advice);
+    await expect(callAsCi('image.record', record('a', 'bank/app'))).rejects.toThrow('an image of its own');
+    await callAsCi('image.record', record('a', 'pr-1/web'));
+    write('data', 'x');
+    compose(
+      { image: 'pr-1/web', ports: ['82:80'], secrets: ['key'], ...routes('1.pr.test') },
+      { secrets: { key: { file: 'data' } } },
+    );
+    await followAdvice(await fails(ci, `${deploy} pr-1`));
+    await ok(ci, `${deploy} pr-1`);
+    expect(await ok(admin, 'access update ci --allow-add image=bank/app')).toContain('belongs to access "bank"');
+  });
+
+  test('offers a stack only if it could then deploy it', async () => {
+    compose({});
+    expect(await fails(ci, `${deploy} bank`)).toMatch(/Use one of its own stacks \(shop, pr-\*\), or another access$/m);
+    for (const stack of ['pr-JIRA-12', 'pr-dependabot-npm-and-yarn-lodash', 'pr-1_a'])
+      expect(await fails(ci, `${deploy} ${stack}`)).toMatch(/^.*services.web: .* up to 27 lower-case .*\n$/);
+    await ok(ci, `${deploy} pr-jira-12`);
+    const said = await fails(ci, `${deploy} other`);
+    expect(said).toContain('all of the stack other, with its secrets and data');
+    await followAdvice(said);
+    await ok(ci, `${deploy} other`);
+  });
+
+  test('is to end the use by another stack, until which it is listed as closed', async () => {
+    await addToBank(mount('volume', 'shop_it', { ReadOnly: true }));
+    const said = await fails(ci, 'service restart -d shop_it');
+    expect(said).toContain('uses the volume shop_it. To open it, end that use');
+    expect(said).not.toContain('access update');
+    expect(await ok(admin, 'access ls')).toMatch(/^ci +limited +closed .*uses the volume shop_it/ms);
+    expect(await ok(admin, 'access ls --format {{.State}}')).toBe('valid\nvalid\n');
+    await ok(admin, 'service update -d --mount-rm /m bank_new');
+    await ok(ci, 'service restart -d shop_it');
+    expect(await ok(admin, 'access ls')).not.toContain('closed');
+  });
+
+  test('leads on from a network or config with a name of its own, and from a subnet', async () => {
+    const name = (prefix: string, more = {}) =>
+      compose(
+        { configs: ['c'] },
+        {
+          networks: { default: { name: `${prefix}net`, ...more } },
+          configs: { c: { name: `${prefix}v2`, ...(more.external ? more : { file: 'data' }) } },
+        },
+      );
+    write('data', 'x');
+    name('own-');
+    expect(
+      (await fails(ci, `${deploy} pr-1`)).match(/Begin the name with pr-1_, or make the \w+ external/g),
+    ).toHaveLength(2);
+    await ok(admin, `${deploy} pr-1`);
+    await followAdvice(await fails(ci, `${deploy} pr-1`));
+    await ok(ci, `${deploy} pr-1`);
+    write('data', 'y');
+    expect(await fails(ci, `${deploy} pr-1`)).toContain('Begin the name with pr-1_');
+    name('own-', { external: true });
+    await ok(ci, `${deploy} pr-1`);
+    name('pr-1_');
+    await ok(ci, `${deploy} pr-1`);
+    name('pr-2_', { ipam: { config: [{ subnet: '192.0.2.0/24' }] } });
+    expect(await fails(ci, `${deploy} pr-2`)).toContain('Only full access may');
+    await ok(admin, `${deploy} pr-2`);
+    await ok(ci, `${deploy} pr-2`);
+  });
+
+  test('names the service of a hidden stack that a name leads to, and nothing else of it', async () => {
+    await ok(admin, 'access update ci --allow-add network=bank_it');
+    await addToBank({ ...attach('bank_it', ['db', mark]), Env: [`A=${mark}`] });
+    const save = (DB: string) =>
+      compose(
+        {},
+        {
+          services: {
+            web: { image: 'app', networks: ['default', 'bank_it'], environment: { DB } },
+            db: { image: 'app' },
+          },
+          networks: { bank_it: { external: true } },
+        },
+      );
+    save('db');
+    expect(await ok(ci, `${deploy} pr-1`)).toContain(
+      '"db" leads to bank_new of another stack, on the network bank_it: write pr-1_db',
+    );
+    expect((await world.ask(ci, 'POST /tscluster/plan/check', {})).text).not.toContain(mark);
+    save('pr-1_db');
+    expect(await ok(ci, `${deploy} pr-1`)).not.toContain('leads to');
+  });
+
+  test('lists its backups, and calls nothing unused that a hidden stack uses', async () => {
+    const Volumes = ['shop_it', 'bank_it'].map((Name) => ({ Name, Node: 'n', Size: 1 }));
+    world.api.node.backups = {
+      list: async () => [{ ID: 'b1', CreatedAt: new Date().toISOString(), Size: 2, Volumes }],
+    };
+    expect(await ok(ci, 'backups ls')).toContain('Volumes in the newest backup: shop_it\n');
+    await addToBank(mount('volume', 'bank_it'));
+    await ok(admin, 'access update ci --allow-add network=bank_it --allow-add volume=bank_it');
+    for (const noun of ['network', 'volume'])
+      expect(await ok(ci, `${noun} ls --filter dangling=true`)).not.toContain('bank_it');
+  });
+
+  test('says that it takes a build which a hidden stack runs', async () => {
+    await ok(admin, 'access update ci --allow-add image=tool');
+    const pushed = record('a', 'tool');
+    await callAsCi('image.record', pushed);
+    const row = { ...pushed, digest: pushed.image.id, origin: 'pushed', neededBy: ['bank_it'] };
+    world.api.node.images = { list: async () => [row] };
+    compose({ build: '.', image: 'tool' });
+    const said = await ok(ci, 'stack deploy pr-1');
+    expect(said).toContain('that was deployed to another stack');
+    expect(said).not.toContain('bank');
+  });
+
+  test('lets it remove the image names that it owns, unless they are needed', async () => {
+    for (const [digit, name] of [
+      ['a', 'pr-1/web'],
+      ['b', 'bank/web'],
+      ['b', 'pr-2/web'],
+      ['c', 'pr-3/web'],
+    ])
+      await world.api.node.manager().call('image.record', record(digit, name));
+    await addToBank({ Image: `app@${record('c', '').image.id}` });
+    compose({ image: 'pr-1/web' });
+    await ok(ci, `${deploy} pr-1`);
+    expect(await fails(ci, 'image rm pr-1/web')).toContain('in use by service pr-1_web');
+    for (const name of ['bank/web', 'bbbb', `pr-1/web@${record('b', '').image.id}`])
+      expect(await fails(ci, `image rm ${name}`)).toContain('only by a name that begins with one of its stacks');
+    await expect(guarded().transact((tx) => tx.remove('image', record('b', '').image.id))).rejects.toMatchObject(
+      denied,
+    );
+    await ok(ci, 'stack rm pr-1');
+    await ok(ci, 'image rm pr-1/web pr-2/web pr-3/web');
+    expect(Array.from(view().list('image'), ({ names }) => names)).toEqual([['bank/web:latest'], []]);
+  });
+
+  test("refuses a deploy whose rollback would change another stack's secret", async () => {
+    await ok(admin, 'access update ci --allow-add secret=bank_it');
+    write('data', 'me:new');
+    for (const name of ['bank_it', 'shop_it']) await ok(admin, `secret update -d ${name} data`);
+    const step = async (who, number: number, Before: string, name: string) => {
+      const text = JSON.stringify({ Number: number, RouteSecrets: [{ Before, After: view().secretByName(name).id }] });
+      const query = `version=${view().serviceByName('shop_it').meta.version}&step=${encodeURIComponent(text)}`;
+      return (await world.ask(who, `POST /services/shop_it/update?${query}`, makeSpec({ Name: 'shop_it' }))).status;
+    };
+    for (const before of ['secretid', 'secreti']) expect(await step(ci, 1, before, 'bank_it')).toBe(403);
+    expect(await step(ci, 1, 'ownsecret', 'shop_it')).toBe(200);
+    expect(await step(admin, 2, 'secretid', 'bank_it')).toBe(200);
+    await ok(ci, 'service scale -d shop_it=2');
+    expect(await step(ci, 3, 'secretid', 'bank_it')).toBe(403);
+  });
+
+  test("refuses a new access that would own another stack's folder, but not one whose folder is borrowed", async () => {
+    const volume = 'my-tools.data.3a6eb079';
+    await addToBank(mount('volume', volume));
+    await ok(admin, 'access create earlier --stack my-tools');
+    await addToBank({ Name: 'my_tools_web', labels: { [stackLabel]: 'my_tools' }, ...mount('volume', volume) });
+    for (const line of ['create next --stack my-*', 'update ci --stack-add my-tools'])
+      expect(await fails(admin, `access ${line}`)).toContain(`the volume ${volume} of service my_tools_web`);
+    await ok(admin, 'access update earlier --allow-add port=1');
+    await ok(admin, 'service rm my_tools_web');
+    await world.api.node.addNode('other', { claims: [{ volume, state: 'bound', slots: ['my_tools_web.1'] }] });
+    expect(await fails(admin, 'access create next --stack my-*')).toContain('which the stack my_tools has left');
+  });
+
+  test("its template of a volume's name blocks the removal of no other service's volume", async () => {
+    for (const source of ['{{.Service.Name}}', '{{.Service.Name}}_data', '{{.Service.Name}}{{.Task.Slot}}_data']) {
+      expect((await update(ci, mount('volume', source))).status).toBe(200);
+      const used = source.replace('{{.Service.Name}}', 'shop_it').replace('{{.Task.Slot}}', '7');
+      expect(await fails(admin, `volume rm --force ${used}`)).toContain('volume is in use - [shop_it]');
+      await ok(admin, 'volume create bank_old_data');
+      await ok(admin, 'volume rm --force bank_old_data');
+    }
+  });
+
+  test('says that it has expired or is of another root, and how to get one with the same limits', async () => {
+    const { limit } = findAccess('ci');
+    await ok(admin, /tscluster access create .*/.exec(await fails(admin, 'access create ci'))[0]);
+    expect(findAccess('ci.2').limit).toEqual(limit);
+    expect(await ok(admin, 'access create all')).toContain('full access to this cluster, and so is root on every node');
+    const request = { csrPem: createRequest(ci.keyPem), clusterId: 'cluster', nodeId: selfId, role: 'worker' };
+    const certPem = issueNodeCertificate(world.root, { ...request, now: Date.now() - 60_000, lifeMs: 1_000 });
+    const caPem = createAuthority(Date.now()).certPem;
+    for (const host of [undefined, `tcp://127.0.0.1:${world.port},tcp://127.0.0.1:${world.port}/second`]) {
+      expect(await fails({ ...ci, host, certPem }, 'service ls')).toMatch(/expired on \d{4}-.*"tscluster access ls"/s);
+      expect(await fails({ ...ci, host, caPem }, 'service ls')).toMatch(/ca --rotate.*"tscluster access ls"/s);
+    }
+    await world.api.node.store.transact((tx) => tx.update('access', { ...findAccess('ci'), expiresAt: 0 }));
+    for (const line of (await ok(admin, 'access ls')).match(/tscluster access .*/g)) await ok(admin, line);
+    expect(findAccess('ci').limit).toEqual(limit);
+    expect(await ok(admin, 'access ls')).not.toContain('expired');
   });
 });
 

@@ -5,6 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { seededRandom } from '../../src/lib/random.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { TaskState } from '../../src/model/task-state.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { changeAccess } from './operator/access.ts';
 import { Terminal } from './operator/terminal.ts';
@@ -69,4 +70,97 @@ test("the operator's limited access changes no service of others", async () => {
   for (let turn = 0; turn < 12; turn++) await Promise.all([changeAccess(terminal), run.world.pass(1_000)]);
   expect(trace).toHaveBeenCalledWith(expect.stringContaining('exceed an access: refused'));
   expect(run.view.serviceByName('other')).not.toHaveProperty('stopped');
+});
+
+const create = (stack: string, name: string, flags: string) =>
+  `service create -d --no-resolve-image --name ${stack}_${name} --label com.docker.stack.namespace=${stack} ${flags} v1`;
+
+test('it learns that a hidden stack fills the node, but not which', async () => {
+  const { run, admin, ci } = await setUp();
+  await admin.ok('access update ci --allow-add port=81');
+  const most = Math.floor(run.view.get('node', 'a1').description.resources.MemoryBytes * 0.75);
+  for (const [name, flags, reason] of [
+    ['big', `--reserve-memory ${most}`, 'not enough left: memory'],
+    ['port', '-p mode=host,published=81,target=80', 'is taken by another task'],
+  ]) {
+    const wish = `--constraint node.id==a1 ${flags}`;
+    await admin.ok(create('bank', name, wish));
+    await run.world.pass(3_000);
+    const said = [
+      JSON.stringify(await ci.run(create('shop', name, `--dry-run ${wish}`))),
+      await ci.ok(create('shop', name, wish)),
+    ];
+    await run.world.pass(60_000);
+    for (const line of [`service explain shop_${name}`, `task explain shop_${name}.1`]) {
+      said.push(await ci.ok(line));
+      expect(said.at(-1)).toContain(reason);
+    }
+    said.push(await ci.ok('service ls'), await ci.ok(`service ps --no-trunc shop_${name}`));
+    expect(said.join('\n')).not.toContain('bank');
+  }
+  const big = {
+    image: 'v1',
+    deploy: { placement: { constraints: ['node.id==a1'] }, resources: { reservations: { memory: `${most}` } } },
+  };
+  writeFileSync(join(ci.dir, 'compose.yaml'), JSON.stringify({ services: { more: big } }));
+  const plan = JSON.stringify(await ci.run('stack deploy --dry-run --resolve-image never shop'));
+  expect(plan).toContain('insufficient resources');
+  expect(plan).not.toContain('bank');
+});
+
+test("a reader waits for another stack's volume, and follows when that moves", async () => {
+  const { run, admin, ci } = await setUp();
+  const findTask = (name: string) =>
+    [...run.view.list('task')].find(
+      ({ serviceName, status }) => serviceName === name && status.state === TaskState.running,
+    );
+  const runsOn = (name: string, nodeId: string) =>
+    run.until(`${name} runs on ${nodeId}`, () => findTask(name)?.nodeId === nodeId);
+  await admin.ok('access update ci --allow-add volume=bank_d:ro');
+  await admin.ok(create('bank', 'db', '--constraint node.id==a1 --mount src=bank_d,dst=/d'));
+  await ci.ok(create('shop', 'r', '--constraint node.id==a2 --mount src=shop_own,dst=/own'));
+  await run.world.pass(20_000);
+  const update = 'service update -d --no-resolve-image';
+  await admin.ok(`${update} --constraint-rm node.id==a1 bank_db`);
+  await run.world.pass(20_000);
+  const { id } = findTask('bank_db');
+  const reads = 'src=bank_d,dst=/d,readonly,volume-nocopy';
+
+  await ci.ok(`${update} --constraint-rm node.id==a2 --mount-add ${reads} shop_r`);
+  await runsOn('shop_r', 'a1');
+  await ci.ok(create('shop', 'far', `--constraint node.id==a2 --mount ${reads}`));
+  await run.world.pass(60_000);
+  expect([findTask('bank_db').id, findTask('shop_far')]).toEqual([id, undefined]);
+  const said = await ci.ok('service explain shop_far');
+  expect(said).toContain('another stack writes "bank_d"');
+  expect(said).not.toContain('bank_db');
+
+  await admin.ok(/tscluster volume move bank_d a2/.exec(await admin.ok('service explain shop_far'))[0]);
+  for (const name of ['bank_db', 'shop_r', 'shop_far']) await runsOn(name, 'a2');
+  await ci.ok('service rm shop_far');
+  await admin.ok(`${update} --constraint-add node.id==a1 bank_db`);
+  for (const name of ['bank_db', 'shop_r']) await runsOn(name, 'a1');
+});
+
+test('a template beyond the bound is refused, and a stored one holds up no other service', async () => {
+  const { run, admin, ci } = await setUp();
+  const huge = `shop_{{"a"${'|printf "%q"'.repeat(60)}}}`;
+  expect((await ci.run(create('shop', 'web', `--dry-run --env 'A=${huge}'`))).stderr).toContain(
+    'templates expand to more than',
+  );
+  await ci.ok(create('shop', 'web', ''));
+  const ContainerSpec = { Image: 'v1', Hostname: huge, Mounts: [{ Type: 'volume', Source: huge, Target: '/d' }] };
+  run.world.run(
+    admin.host.process.store.transact((tx) => {
+      const { spec, specVersion } = tx.serviceByName('shop_web');
+      tx.create('service', {
+        id: 'stored',
+        specVersion,
+        spec: { ...spec, Name: 'shop_old', TaskTemplate: { ContainerSpec } },
+      });
+    }),
+  );
+  await admin.ok('service create --no-resolve-image --name other v1');
+  expect(await ci.ok('service ps shop_old')).toContain('shop_old.1');
+  await ci.ok('service rm shop_old');
 });
