@@ -68,7 +68,7 @@ export function region(page: Page, name: string): Locator {
 /** Goes to an object with the keyboard alone. */
 export async function visit(page: Page, name: string): Promise<void> {
   await page.getByRole('main').press('/');
-  await page.getByRole('combobox').fill(name);
+  await page.getByRole('combobox', { name: 'Search' }).fill(name);
   await sees(page.getByRole('option'), name);
   await page.keyboard.press('Enter');
   await page.getByRole('heading', { name, exact: true }).waitFor();
