@@ -13,7 +13,8 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isPaused, isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { hasRun, migrationsOf } from '../../tasks/releases/migration.ts';
+import { hasDependencies } from '../../tasks/releases/dependencies.ts';
+import { hasRun } from '../../tasks/releases/migration.ts';
 import { hasCrashed } from '../../tasks/renewal.ts';
 import { isJob, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
@@ -44,8 +45,10 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   if (max < 0) return unwanted;
   const excess = Math.max(0, history.length - max);
   const evidence = evidenceOf(history, service);
-  // It shows that its code need not wait for a migration.
-  const ran = migrationsOf(service.spec.Labels).length > 0 ? history.findLast(hasRun) : undefined;
+  // It shows that its code need not wait for a migration or another dependency.
+  const ran = history.findLast(
+    (task) => hasRun(task) && [service.spec.Labels, task.serviceLabels].some(hasDependencies),
+  );
   // The slot may have to go on with its spec.
   const fallback = isUpdating(service) || isPaused(service) ? findLastRelease(history, service) : undefined;
   const isNeeded = (task: Task) => task === ran || task === fallback || evidence.has(task);

@@ -2,12 +2,36 @@
 import { autoscaleOf } from '../../model/autoscale.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { TaskState } from '../../model/task-state.ts';
 import { isScaled } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { endOf } from '../restarts.ts';
 import { isJob } from '../slot.ts';
-import { isLive } from '../task.ts';
-import { hasRunBefore, sameCode } from './migration.ts';
+import { endedByItself, isLive } from '../task.ts';
+import { listTasks, runsOnce } from './change.ts';
+import { listDependencies, mustComplete } from './dependencies.ts';
+import { getHold } from './hold.ts';
+import { hasRun, hasRunBefore, sameCode, sentAt } from './migration.ts';
 import { findReleaseWait } from './order.ts';
+
+/** Finds the task that a stop has ended under a hold, and that the start of its slot copies. */
+export function findStoppedTask(
+  view: ClusterView,
+  service: Service,
+  kept: readonly Task[],
+  now: number,
+): Task | undefined {
+  const last = kept.filter(hasRun).sort((one, other) => endOf(other) - endOf(one))[0];
+  if (last === undefined || endedByItself(last) || getHold(view, service)?.runs === undefined) return undefined;
+  if (runsOnce(view, service) || findReleaseWait(view, service, now) === undefined) return undefined;
+  // Old code must not meet a schema that has changed since it stopped. A new run may have
+  // deleted the task that would show that.
+  const hasCompletedSince = (task: Task) => task.status.state === TaskState.complete && endOf(task) > endOf(last);
+  const isMigrated = listDependencies(view, service)
+    .filter(mustComplete)
+    .some(({ service: job }) => sentAt(job) > endOf(last) || listTasks(view, job).some(hasCompletedSince));
+  return isMigrated ? undefined : last;
+}
 
 /** Finds the task of the old code that a new slot copies while the new spec waits. */
 export function findOldCodeTemplate(view: ClusterView, service: Service, now: number): Task | undefined {

@@ -5,7 +5,7 @@
  */
 
 import { hasSchedule } from '../../model/job.ts';
-import type { Service, Task } from '../../model/objects.ts';
+import type { Service } from '../../model/objects.ts';
 import type { Hold } from '../../model/service.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import { isStopped } from '../../model/stopped.ts';
@@ -16,7 +16,6 @@ import { completionOf, givenUpTasks } from '../outcome.ts';
 import { endOf } from '../restarts.ts';
 import { isServing } from '../serving.ts';
 import { skipStopWait } from '../stopping.ts';
-import { endedByItself } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import {
   awaitsFirstTask,
@@ -54,7 +53,6 @@ import {
   isSetAside,
   revisedAt,
   sameCode,
-  sentAt,
 } from './migration.ts';
 
 /** How long old code waits for a dependency, beyond the start period of that one's health check. */
@@ -301,23 +299,4 @@ function getStartLimitMs(view: ClusterView, service: Service): number {
   const changedAt = getChangeTime(service);
   const freeAt = [...view.tasksOfService(service.id)].reduce(skipStopWait, changedAt);
   return freeAt - changedAt + ownLabels.progressDeadline.read(service.spec.Labels);
-}
-
-/** Finds the task that a stop has ended under a hold, and that the start of its slot copies. */
-export function findStoppedTask(
-  view: ClusterView,
-  service: Service,
-  kept: readonly Task[],
-  now: number,
-): Task | undefined {
-  const last = kept.filter(hasRun).sort((one, other) => endOf(other) - endOf(one))[0];
-  if (last === undefined || endedByItself(last) || getHold(view, service)?.runs === undefined) return undefined;
-  if (runsOnce(view, service) || findReleaseWait(view, service, now) === undefined) return undefined;
-  // Old code must not meet a schema that has changed since it stopped. A new run may have
-  // deleted the task that would show that.
-  const hasCompletedSince = (task: Task) => task.status.state === TaskState.complete && endOf(task) > endOf(last);
-  const isMigrated = listDependencies(view, service)
-    .filter(mustComplete)
-    .some(({ service: job }) => sentAt(job) > endOf(last) || listTasks(view, job).some(hasCompletedSince));
-  return isMigrated ? undefined : last;
 }

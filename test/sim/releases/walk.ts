@@ -122,7 +122,8 @@ class Walk {
   async #mend(key: string): Promise<void> {
     const image = `${goodNames[key]}:${++this.#tag}`;
     this.#askByHand(key, image);
-    await this.#rig.update(key, `--image ${image}`);
+    // As in Docker, a deploy that asks no registry compares its image with this label.
+    await this.#rig.update(key, `--image ${image} --label-add com.docker.stack.image=${image}`);
     await this.#rig.settle(2_000);
   }
 

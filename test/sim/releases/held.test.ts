@@ -1,0 +1,254 @@
+/** What each kind of command does to code that a failed deploy has left held. */
+import { describe, expect, test } from 'vitest';
+import type { Transaction } from '../../../src/manager/store/port.ts';
+import { completed, describeServer, describeShop, healthy, type Result, Rig } from './rig.ts';
+
+const firstRelease = ['api:1', 'pg:1', 'web:1'];
+const failures = {
+  db: { db: 'absent:2', migrate: 'once:2', api: 'api:2', web: 'web:2' },
+  migrate: { migrate: 'bad:2', api: 'api:2', web: 'web:2' },
+  api: { api: 'absent:2', web: 'web:2' },
+};
+const nowhere = { constraints: ['node.labels.ssd==1'] };
+
+async function openFailed(at: keyof typeof failures, services = describeShop()): Promise<Rig> {
+  const rig = await Rig.open(services);
+  expect((await rig.deploy(failures[at])).code).toBe(1);
+  return rig;
+}
+
+/** Checks the exit code and the images that have started, and returns the output. */
+async function check(command: Promise<Result>, code: number, started: readonly string[]): Promise<string> {
+  const { text, ...result } = await command;
+  expect(result, text).toEqual({ code, started });
+  return text;
+}
+
+describe('upkeep under a failed hold', () => {
+  test('reaches the other services, and names the held one with both ways out', async () => {
+    const rig = await openFailed('api');
+    const unreached = /does not reach the tasks of shop_web: .*Deploy a fix, or roll back/;
+    const text = await check(rig.run('stack restart shop'), 1, ['api:1', 'pg:1']);
+    expect(text.split('progress')[0]).toMatch(unreached);
+    expect(text).toContain('shop_web stays held. Deploy a fix, or roll back with "tscluster stack rollback shop"');
+    expect(await check(rig.run('secret update shop_pw -', 'second'), 1, ['api:1'])).toMatch(unreached);
+    expect(await check(rig.update('web', '--limit-memory 1G'), 1, [])).toMatch(unreached);
+    expect(await check(rig.run('service restart -d shop_web'), 0, [])).toMatch(unreached);
+    await check(rig.update('api', '--limit-memory 1G'), 0, ['api:1']);
+    await check(rig.run('service scale shop_web=2'), 0, ['web:1']);
+  });
+
+  test('restarts a service whose dependency is held', async () => {
+    const rig = await Rig.open(describeShop());
+    await rig.deploy({ migrate: 'bad:2', api: 'api:2' });
+    expect(await check(rig.run('stack restart shop'), 1, ['pg:1', 'web:1'])).not.toContain('shop_web: Error');
+    await check(rig.update('web', '--image web:2'), 0, ['web:2']);
+  });
+
+  test.each([false, true])('runs no held migration (as a job: %s)', async (isJob) => {
+    const rig = await openFailed('db', describeShop({}, isJob));
+    await check(rig.run('service rollback shop_db'), 0, []);
+    await check(rig.run('service restart shop_db'), 0, ['pg:1']);
+    await check(rig.update('migrate', '--limit-memory 1G'), 1, []);
+    await rig.run('stack stop shop');
+    await check(rig.run('stack start shop'), 0, firstRelease);
+  });
+
+  test.each([
+    ['api', []],
+    ['migrate', ['bad:2']],
+  ] as const)('starts the old code after a stop, and warns (%s has failed)', async (at, retried) => {
+    const rig = await openFailed(at);
+    await check(rig.run('stack stop shop'), 0, []);
+    const text = await check(rig.run('stack start shop'), 0, [...firstRelease, ...retried].sort());
+    expect(text).toMatch(/shop_web stays held/);
+    expect(text).not.toContain('Error');
+    expect(rig.listRunning()).toEqual(firstRelease);
+  });
+
+  test('starts no old code if a migration has succeeded since the stop', async () => {
+    const rig = await openFailed('migrate');
+    await rig.run('service stop shop_api');
+    await check(rig.update('migrate', '--image once:2'), 0, ['once:2']);
+    await check(rig.update('migrate', '--image bad:3'), 1, ['bad:3']);
+    await check(rig.run('service start shop_api'), 1, []);
+  });
+
+  test.each(['api', 'migrate'] as const)('does not take the end of the failed %s for a success', async (at) => {
+    const rig = await openFailed(at, describeShop({}));
+    for (const line of [`scale shop_${at}=0`, `stop shop_${at}`, `rm shop_${at}`])
+      await check(rig.run(`service ${line}`), 0, []);
+    await rig.world.pass(35_000);
+    expect(rig.listRunning('web')).toEqual(['web:1']);
+    expect((await rig.deploy({ migrate: 'once:2', api: 'api:2' })).code).toBe(0);
+    expect(rig.listRunning()).toEqual(['api:2', 'pg:1', 'web:2']);
+  });
+
+  test("does not take a migration's rollback for a success", async () => {
+    const rig = await openFailed('migrate');
+    await rig.run('service rollback shop_migrate');
+    await check(rig.run('service restart shop_api'), 1, []);
+    await check(rig.run('service rollback shop_api'), 0, []);
+    expect(rig.listRunning()).toEqual(firstRelease);
+  });
+});
+
+describe('a mend by hand', () => {
+  test('names the code that it releases, step by step', async () => {
+    const rig = await Rig.open(describeShop());
+    await rig.deploy({ ...failures.db, migrate: 'bad:2' });
+    await rig.run('service rollback shop_db');
+    const mended = await check(rig.update('db', '--env-add DEBUG=1'), 0, ['bad:2', 'pg:1']);
+    expect(mended).toContain('this releases the held code of shop_migrate (bad:2), but service shop_db has to');
+    rig.exits.bad = rig.exits.once;
+    expect((await rig.run('service restart shop_migrate')).text).toContain(
+      'releases the held code of shop_web (web:2)',
+    );
+    await rig.settle(3_000);
+    expect(rig.listRunning()).toEqual(['api:2', 'pg:1', 'web:2']);
+  });
+
+  test('can be the start of a paused dependency that now works', async () => {
+    const rig = await Rig.open(describeShop({}));
+    await rig.deploy({ api: 'bad:2', web: 'web:2' });
+    await check(rig.run('service stop shop_api'), 0, []);
+    rig.exits.bad = undefined;
+    expect((await rig.run('service start shop_api')).text).toContain('releases the held code of shop_web');
+    await rig.settle(3_000);
+    expect(rig.listRunning('web')).toEqual(['web:2']);
+  });
+});
+
+describe('the way back', () => {
+  test('survives scaling during the wait', async () => {
+    const rig = await Rig.open(describeShop());
+    rig.services.api.deploy.placement = nowhere;
+    await rig.deploy({ api: 'api:2', web: 'bad:2' }, '-d');
+    await check(rig.run('service scale shop_web=2'), 0, ['web:1']);
+    await rig.run('node update --label-add ssd=1 a1');
+    await rig.settle(3_000);
+    expect(rig.getService('web').updateStatus.state).toBe('rollback_completed');
+    expect(rig.listRunning('web')).toEqual(['web:1', 'web:1']);
+  });
+
+  test('outlasts more tries than the history keeps', async () => {
+    const rig = await openFailed('migrate');
+    for (let tag = 3; tag < 16; tag++) await rig.update('api', `-d --image api:${tag}`);
+    await check(rig.run('service rollback shop_api'), 0, []);
+    expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:1');
+  });
+});
+
+describe('a deploy', () => {
+  test('starts held code in no replica that it adds, nor does the next deploy', async () => {
+    const rig = await Rig.open(describeShop());
+    rig.services.web.deploy.replicas = 2;
+    const text = await check(rig.deploy(failures.api), 1, []);
+    expect(text).toContain('shop_web: Error: service shop_api comes first');
+    await check(rig.deploy({ api: 'api:3', web: 'web:3' }), 0, ['api:3', 'web:3']);
+  });
+
+  test('waits for a healthy dependency to open its routed port', async () => {
+    const services = describeShop();
+    services.api['x-routes'] = ['a.test:80,tls=off'];
+    const rig = await Rig.open(services);
+    await rig.world.pass(8_000);
+    await check(rig.deploy({ api: 'deaf:2', web: 'web:2' }), 1, ['api:1', 'deaf:2']);
+  });
+
+  test('to a stopped stack starts only the new code', async () => {
+    const rig = await Rig.open(describeShop());
+    await rig.run('stack stop shop');
+    await check(rig.deploy({ ...failures.db, db: 'pg:2' }), 0, []);
+    await check(rig.run('stack start shop'), 0, ['api:2', 'once:2', 'pg:2', 'web:2']);
+  });
+});
+
+describe('a broken dependency', () => {
+  const describePair = (use: object, more: object = {}) => ({
+    mail: describeServer('mail:1', more),
+    web: describeServer('web:1', { depends_on: { mail: use } }),
+  });
+
+  test('that still serves holds a fix until it is made optional', async () => {
+    const rig = await Rig.open(describePair(healthy));
+    await rig.deploy({ mail: 'absent:2' });
+    const text = await check(rig.deploy({ web: 'web:2' }), 1, []);
+    expect(text).toContain('without shop_mail, add "required: false"');
+    expect(text).not.toContain('service stop');
+    rig.services.web.depends_on.mail = { ...healthy, required: false };
+    expect(await check(rig.deploy(), 1, ['web:2'])).not.toContain('shop_web: Error');
+  });
+
+  test('on a dead host holds a fix until it is stopped, as advised', async () => {
+    const rig = await Rig.open(
+      describePair(healthy, { deploy: { placement: { constraints: ['node.hostname==a1'] } } }),
+    );
+    await rig.setPower(rig.world.agents[0], false);
+    await rig.settle(3_000);
+    const text = await check(rig.deploy({ mail: 'mail:2', web: 'web:2' }), 1, []);
+    await check(rig.run(/"tscluster (service stop \w+)"/.exec(text)[1]), 0, []);
+    await check(rig.deploy(), 0, ['web:2']);
+  });
+
+  test.each([
+    ['service', healthy, {}],
+    ['migration', completed, { image: 'once:1', restart: 'no', healthcheck: undefined }],
+    ['job', completed, { image: 'once:1', deploy: { mode: 'replicated-job' }, healthcheck: undefined }],
+  ])('that is an optional %s keeps the order until it fails or misses its deadline', async (_, use, more) => {
+    const rig = await Rig.open(describePair({ ...use, required: false }, more));
+    await check(rig.deploy({ mail: 'bad:2', web: 'web:2' }), 1, ['bad:2', 'web:2']);
+    rig.services.mail.deploy.placement = nowhere;
+    rig.services.added = { ...rig.services.web };
+    await rig.deploy({ mail: 'mail:3', web: 'web:3', added: 'added:3' }, '-d');
+    await rig.world.pass(10_000);
+    expect(rig.listRunning()).toEqual(['web:2']);
+    await rig.world.pass(10_000);
+    expect(rig.listRunning()).toEqual(['added:3', 'web:3']);
+  });
+
+  test('is not assumed where an optional migration runs beyond its deadline', async () => {
+    const more = { image: 'once:1', restart: 'no', healthcheck: undefined };
+    const rig = await Rig.open(describePair({ ...completed, required: false }, more));
+    await rig.deploy({ mail: 'long:2', web: 'web:2' }, '-d');
+    await rig.world.pass(28_000);
+    expect(rig.listRunning()).toEqual(['long:2', 'web:1']);
+    await rig.world.pass(10_000);
+    expect(rig.listRunning()).toEqual(['web:2']);
+  });
+});
+
+describe('after a leader of 0.5.0', () => {
+  async function takeOver(rig: Rig, edit: (tx: Transaction) => void): Promise<void> {
+    rig.world.run(rig.store.transact(edit));
+    await rig.world.pass(200);
+    await rig.changeLeader();
+  }
+
+  test.each([false, true])('code stays held, and keeps its way back (stopped: %s)', async (isStopped) => {
+    const rig = await openFailed('api');
+    await rig.deploy({ api: 'absent:3', web: 'web:3' });
+    if (isStopped) await rig.run('stack stop shop');
+    await takeOver(rig, (tx) => {
+      const { hold: _, ...web } = tx.serviceByName('shop_web');
+      // That is what its scaling leaves.
+      tx.update('service', { ...web, previousSpec: web.spec });
+      for (const { trial: __, follows: ___, ...one } of [...tx.list('revision')])
+        if (one.serviceId === web.id) tx.update('revision', one);
+    });
+    await rig.run(isStopped ? 'stack start shop' : 'service restart shop_api');
+    expect(rig.listRunning()).toEqual(firstRelease);
+    await check(rig.run(isStopped ? 'stack rollback shop' : 'service rollback shop_web'), 0, []);
+    expect(rig.getService('web').spec.TaskTemplate.ContainerSpec.Image).toBe('web:1');
+  });
+
+  test('a hold learns of the rollback that it has missed', async () => {
+    const rig = await openFailed('api');
+    await rig.run('service stop shop_web');
+    await takeOver(rig, (tx) => {
+      const web = tx.serviceByName('shop_web');
+      tx.update('service', { ...web, hold: { ...web.hold, undone: [] } });
+    });
+    await check(rig.run('service start shop_web'), 0, ['web:1']);
+  });
+});
