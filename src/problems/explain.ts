@@ -33,9 +33,11 @@ import { currentTask, isGlobal, slotOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isWanted } from '../tasks/task.ts';
 import { getConsumer } from '../volumes/consumers.ts';
 import { findPreferredCopy } from '../volumes/home.ts';
+import { hasEndedBeforeOpening } from './clean-exits.ts';
 import { deadPath, untoldReports } from './dead-path.ts';
 import type { Found } from './facts.ts';
 import { reportedProblems } from './nodes.ts';
+import { isSite } from './outage.ts';
 import { currentSlots, serviceProblems } from './services.ts';
 
 /** The most tasks in one answer. Running tasks are omitted first. */
@@ -114,8 +116,10 @@ function asTask(service: Service, { view }: FitContext): Task {
   };
 }
 
+/** A site's exit with 0 counts too, since nobody has asked for it. */
 function lastFailure(view: ClusterView, service: Service): Task | undefined {
-  const failed = [...view.tasksOfService(service.id)].filter(({ status }) => status.state === TaskState.failed);
+  const states: readonly TaskState[] = isSite(service) ? [TaskState.failed, TaskState.complete] : [TaskState.failed];
+  const failed = [...view.tasksOfService(service.id)].filter(({ status }) => states.includes(status.state));
   return failed.sort((a, b) => (a.endedAt ?? 0) - (b.endedAt ?? 0)).at(-1);
 }
 
@@ -196,8 +200,15 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (task.desired === TaskState.ready) return explainPrepared(task, view, now);
   if (state === TaskState.ready) return { text: `the agent on ${host} to start it` };
   if (state === TaskState.starting) return { text: err || 'its container to start, or to be found healthy' };
+  return { text: describePortWait(task, view, now) };
+}
+
+function describePortWait(task: Task, view: ClusterView, now: number): string {
   const [port] = listRefusedPorts(task);
-  return { text: port === undefined ? '' : `its program, whose ${describeClosedPort(port, task)}` };
+  if (port === undefined) return '';
+  return hasEndedBeforeOpening(task, tasksInSlot(view, task.serviceId, slotOf(task)), port, now)
+    ? `its program to open port ${port}; the last one ended with 0 before it did`
+    : `its program, whose ${describeClosedPort(port, task)}`;
 }
 
 /** Explains a task whose node is down. */

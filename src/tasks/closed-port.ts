@@ -25,6 +25,11 @@ export function describeClosedPort(port: number, task?: Pick<Task, 'status' | 'a
   return [cause, ...remedies].join('; ');
 }
 
+/** Whether a slow start would explain these closed ports. It does not explain a wrong address. */
+export function mayBeStarting({ status: { listeners = [] } }: Task, closed: readonly number[]): boolean {
+  return closed.length > 0 && !listeners.some(({ port }) => closed.includes(port));
+}
+
 /** Describes the port by one of these running tasks, if all refuse it and one listens elsewhere. */
 export function findClosedCause(port: number, running: readonly Task[]): string | undefined {
   if (!running.every(({ status }) => status.routed?.closed.includes(port))) return undefined;

@@ -5,7 +5,7 @@ import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listHiddenVolumes } from '../../tasks/anonymous-volumes.ts';
-import { describeClosedPort } from '../../tasks/closed-port.ts';
+import { describeClosedPort, mayBeStarting } from '../../tasks/closed-port.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { listOwedPorts } from '../../tasks/proof.ts';
 import { getAwaitedStop } from '../../tasks/stopping.ts';
@@ -93,6 +93,7 @@ function convertStatus(task: Task, unknown: string) {
     ...nonEmpty({ WaitsFor: waitOf(task)?.code, ClosedPorts: listOwedPorts(task) }),
     ...defined({ WaitsForStop: getAwaitedStop(task), Renews: task.renews?.taskId }),
     ...nonEmpty({ ClosedCauses: listOwedPorts(task).map((port) => describeClosedPort(port, task)) }),
+    ...(mayBeStarting(task, listOwedPorts(task)) && { MayBeStarting: true as const }),
     ...(container === undefined
       ? {}
       : { ContainerStatus: { ContainerID: shownContainerId, PID: container.pid, ExitCode: container.exitCode } }),

@@ -8,6 +8,8 @@ import type { Context } from '../context.ts';
 
 /** Most programs listen within this time. */
 const listenMs = 10_000;
+/** One that waits for its database mostly listens or gives up within this. */
+const startMs = 60_000;
 
 export class ClosedPorts {
   /** By task: since when it runs with a closed port. */
@@ -20,11 +22,14 @@ export class ClosedPorts {
 
   /** Returns the lines that are due and new. `subject` is what waits for these tasks. */
   note(subject: string, tasks: readonly ApiTask[], now: number): readonly string[] {
-    const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts: ports, ClosedCauses } }) => {
+    const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts: ports, ClosedCauses, MayBeStarting } }) => {
       if (ports === undefined || DesiredState !== 'running') return [];
       const since = this.#since.get(ID) ?? now;
       this.#since.set(ID, since);
-      const causes = ClosedCauses ?? ports.map((port) => describeClosedPort(port));
+      const causes =
+        MayBeStarting && now - since < startMs
+          ? ports.map((port) => `port ${port} is closed: the program may still be starting`)
+          : (ClosedCauses ?? ports.map((port) => describeClosedPort(port)));
       const key = [ID, ...causes].join();
       if (now - since < listenMs || this.#said.has(key)) return [];
       this.#said.add(key);

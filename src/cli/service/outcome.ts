@@ -70,6 +70,8 @@ export class Outcome {
   service: ApiService | undefined;
   progress: Progress | undefined;
   asked: ServiceSpec | undefined;
+  /** When the wait fails without further progress, by the monotonic clock. */
+  deadlineAt = Number.POSITIVE_INFINITY;
   /** The services that are waited for together, this one included. */
   readonly #all: readonly Outcome[];
   readonly #hasDeadline: boolean;
@@ -293,7 +295,8 @@ export class Outcome {
     // The leader enforces the deadline, and knows when it does not count, as during a volume's
     // move.
     if (isUpdating(service) && failureAction !== 'continue' && service.ServiceStatus?.Held === undefined) return;
-    if (now - this.#progressAt <= deadlineMs + monitorMs + (isUpdating(service) ? delayMs : 0)) return;
+    this.deadlineAt = this.#progressAt + deadlineMs + monitorMs + (isUpdating(service) ? delayMs : 0);
+    if (now <= this.deadlineAt) return;
     this.hasFailedForGood ||= this.#rollback === undefined && tasks.some((task) => hasFailedSinceDeploy(task, service));
     this.fail(
       `no progress within the progress deadline of ${formatDuration(deadlineMs * 1e6)}; the cluster keeps trying`,
@@ -333,7 +336,7 @@ function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {
     : `To take the change back, run "tscluster service rollback ${Name}"; ${why}`;
 }
 
-function isUpdating({ UpdateStatus }: ApiService): boolean {
+export function isUpdating({ UpdateStatus }: ApiService): boolean {
   return UpdateStatus?.State === 'updating' || UpdateStatus?.State === 'rollback_started';
 }
 

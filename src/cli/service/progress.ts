@@ -12,6 +12,7 @@ import type { Context } from '../context.ts';
 import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';
 import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
+import { CrashLoops } from './crash-loops.ts';
 import { failureReport, taskReport } from './failure-report.ts';
 import { adviseOnHolds } from './held-release.ts';
 import { acceptsOldCode, Outcome, type Target } from './outcome.ts';
@@ -26,6 +27,8 @@ export interface WaitOptions {
   readonly limit?: TimeLimit;
   /** Each line names its service. Absent: if there are several. */
   readonly named?: boolean;
+  /** The command takes a failed change back, unless Ctrl-C ends it first. */
+  readonly rollbackOnFailure?: boolean;
   /**
    * Called before the failures are printed, with the names of the services that have failed for
    * good. After Ctrl-C it gets none.
@@ -77,17 +80,18 @@ export async function waitForServices(
 async function watch(
   ctx: Context,
   all: readonly Outcome[],
-  { timeout, limit = timeLimit(ctx, timeout), quiet, named = false }: WaitOptions,
+  { timeout, limit = timeLimit(ctx, timeout), quiet, named = false, rollbackOnFailure = false }: WaitOptions,
 ): Promise<void> {
   const display = new Display(ctx, quiet === true);
   const slow = { starts: new SlowStarts(), stops: new SlowStops(ctx) };
+  const loops = new CrashLoops(limit.endsAt, rollbackOnFailure);
   const open = () => all.filter(({ verdict }) => verdict === undefined);
   const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
   if (all.length === 0) return;
   await waitUntil(ctx, { see, limit, display, wakesOn: 'service' }, async () => {
-    const news = await lookAt(ctx, open(), named, slow);
+    const news = await lookAt(ctx, open(), named, { ...slow, loops });
     display.show(
-      all.flatMap((one) => linesOf(one, named)),
+      all.flatMap((one) => (loops.isMuted(one) ? [] : linesOf(one, named))),
       !named,
     );
     for (const line of news) display.say(line);
@@ -105,7 +109,7 @@ async function lookAt(
   ctx: Context,
   open: readonly Outcome[],
   named: boolean,
-  slow: { readonly starts: SlowStarts; readonly stops: SlowStops },
+  { loops, ...slow }: { readonly loops: CrashLoops; readonly starts: SlowStarts; readonly stops: SlowStops },
 ): Promise<readonly string[]> {
   const client = await ctx.client();
   const nodes = await client.nodes.list();
@@ -128,12 +132,16 @@ async function lookAt(
         now: ctx.clock.monotonic(),
         date: ctx.clock.now(),
       });
-      const crashed = one.firstCrash(tasks);
+      if (loops.isMuted(one)) continue;
+      const looping = loops.note(one, tasks);
+      const crashed = looping ?? one.firstCrash(tasks);
       // The task may be gone by now, which says nothing about its service.
-      const report = crashed === undefined ? [] : await client.tasks.inspect(crashed.ID).then(taskReport, () => []);
+      const whole = crashed && (await client.tasks.inspect(crashed.ID).catch(() => undefined));
+      const report = whole === undefined ? [] : taskReport(whole, latest);
+      const rest = looping === undefined ? [] : [loops.describeWait(one, ctx.clock.monotonic())];
       const checks = one.verdict === undefined ? await slow.starts.report(client, tasks, ctx.clock.monotonic()) : [];
       news.push(
-        ...[...lines, ...stops.lines, ...report, ...checks].map((line) =>
+        ...[...lines, ...stops.lines, ...report, ...checks, ...rest].map((line) =>
           named && !line.startsWith(' ') ? `${one.name}: ${line}` : line,
         ),
       );

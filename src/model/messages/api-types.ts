@@ -130,6 +130,8 @@ export interface ApiTask extends ApiObject {
     readonly ClosedPorts?: readonly number[];
     /** Beside `ClosedPorts`: for each, where the task listens instead, in words. */
     readonly ClosedCauses?: readonly string[];
+    /** Beside `ClosedPorts`: it listens on none of them, not even at a wrong address. */
+    readonly MayBeStarting?: true;
     readonly Output?: ApiTaskOutput;
     /** Beside `Output`: its health check ended it, and had never passed. */
     readonly NeverHealthy?: true;
