@@ -69,7 +69,8 @@ export const problemMeanings = {
   restarting: 'A task has failed, and is being restarted.',
   'crash-loop': 'A task keeps failing, and has been restarted three times.',
   'given-up': 'A task has failed, and is not restarted.',
-  'keeps-ending': 'A command keeps exiting with 0 and being restarted.',
+  'keeps-ending':
+    'A command keeps exiting with 0 and being restarted. It is a warning if the service has a route or port.',
   nodes: 'Only in `doctor`: a node could not be checked.',
   clock: "Only in `doctor`: a node's clock is more than five seconds off.",
   disk: 'Only in `doctor`: a node cannot write to its data directory.',

@@ -55,6 +55,15 @@ test.concurrent('a server on the address of its hostname is told so, in a first 
   expect(again).toMatchObject(ended(1, `waits for a new task whose ${cause}[^]*Error: .*${cause}`));
 });
 
+test.concurrent('a server that ends with 0 fails its update with its output, and no advice on jobs', async () => {
+  const server = { ...idle, ports: ['8090:80'] };
+  expect(await deploy('zero', { server })).toMatchObject({ code: 0 });
+  const dying = { ...server, command: 'echo Access denied', deploy: { update_config: { monitor: '1m' } } };
+  const report = /ended with 0, but a server has to keep running\n +Last output:\n +\| Access denied\n/;
+  expect(await deploy('zero', { server: dying })).toMatchObject(ended(1, report));
+  await ok('stack rm zero');
+});
+
 test.concurrent('a task that stays starting shows its health check in the wait, at its end, and on request', async () => {
   const healthcheck = { test: ['CMD', 'curl', 'localhost'], interval: '2s', start_period: '1h' };
   const output = 'Health check:\\n +\\| .*curl.*not found';

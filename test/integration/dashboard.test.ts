@@ -265,6 +265,15 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'failure');
   });
 
+  test('a server that ends with 0 shows its last output', async () => {
+    const create = 'service create -d --name git --route git.test:80,tls=off --restart-condition on-failure git:1';
+    await host.ok([...create.split(' '), 'echo', 'Access denied']);
+    await visit(page, 'git');
+    await sees(region(page, 'Failures'), 'Access denied');
+    await screenshot(page, 'clean-exit');
+    await host.ok(['service', 'rm', 'git']);
+  });
+
   test('a drain says what cannot move, then what holds it up, and the service explains it', async () => {
     await visit(page, 'n4');
     await click(page, 'button', 'Drain');

@@ -67,7 +67,13 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
 
 function Summary({ state, service, tasks, data }: Props & { tasks: TaskRow[]; data: ServiceDetails | undefined }) {
   const usage = useUsage({ service: service.id });
-  const failures = tasks.filter(hasFailed).sort((a, b) => b.since - a.since);
+  // A supervisor ends with 0 when its server dies.
+  const isFailingSite = service.problems.some(
+    ({ code, level }) => ['site-down', 'keeps-ending'].includes(code) && level !== 'advice',
+  );
+  const failures = tasks
+    .filter((task) => hasFailed(task) || (isFailingSite && task.state === 'complete'))
+    .sort((a, b) => b.since - a.since);
   const matters = ({ id, since }: TaskRow) =>
     data?.currentTaskIds.includes(id) && (isTrouble(serviceStatus(service)) || clock.now() - since < recentMs);
   return (
