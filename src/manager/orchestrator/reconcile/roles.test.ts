@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { TaskState } from '../../../model/task-state.ts';
+import { obedient, worldOf } from '../testing/world.ts';
 import { assignRoles } from './roles.ts';
 
 const templateOf = (version) => ({ ContainerSpec: { Image: `web:${version}` } });
@@ -31,4 +32,22 @@ test.each([
 ])('if the old task %s and the new one %s, a later change stops the %s one', (old, fresh, id) => {
   const kept = [makeTask('old', 1, old), { ...makeTask('new', 2, fresh), handover: 'start-first', updateBegunAt: 0 }];
   expect(assignRoles(kept, { service, nodeOf }).overtaken).toMatchObject([{ id }]);
+});
+
+test('a rollback that completes while the only node is silent keeps the task that serves there', async () => {
+  const world = await worldOf(1);
+  const config = { Parallelism: 1, Order: 'start-first' };
+  const listImages = () => world.running('web').map(({ spec }) => spec.ContainerSpec.Image);
+  for (const version of [1, 2])
+    await world.spec('web', { TaskTemplate: templateOf(version), UpdateConfig: config, RollbackConfig: config });
+  await world.advance(10_000);
+  world.agent = (task) => (task.desired === TaskState.running ? TaskState.starting : obedient(task));
+  await world.rollback('web');
+  await world.node('n1', { state: 'down' });
+  await world.advance(10_000);
+  await world.node('n1', { state: 'ready' });
+  expect([world.get('web').updateStatus.state, listImages()]).toEqual(['rollback_completed', ['web:2']]);
+  world.agent = obedient;
+  await world.advance(10_000);
+  expect(listImages()).toEqual(['web:1']);
 });
