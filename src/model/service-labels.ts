@@ -75,9 +75,9 @@ export const ownLabels = {
   }),
   // 0.5.0 would read the label above as empty if it had a further word.
   optionalDependencies: row('tscluster.depends-on.optional', {
-    value: list((name) => name),
+    value: list(parseServiceName),
     default: [],
-    help: 'Those of them that are not awaited once they have failed, as required: false sets them (SERVICE)',
+    help: 'Services of tscluster.depends-on whose failure holds nothing, as required: false sets them (SERVICE)',
   }),
   routes: row('tscluster.routes', {
     value: routeList,
@@ -228,4 +228,9 @@ function dependency(text: string, labelName: string): { readonly name: string; r
   const condition = startConditions.find((known) => known === word);
   if (name !== '' && condition !== undefined) return { name, condition };
   throw invalid(`label ${labelName}: use SERVICE=CONDITION, with one of ${startConditions.join(', ')}`);
+}
+
+function parseServiceName(text: string, labelName: string): string {
+  if (/^[\w.-]+$/.test(text)) return text;
+  throw invalid(`label ${labelName}: use the names of services, separated by commas`);
 }

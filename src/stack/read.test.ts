@@ -328,7 +328,7 @@ volumes:`);
     const { specs, warnings } = await plan(text);
     expect(specs['a']?.Labels).toMatchObject({ 'tscluster.depends-on': 'st_b=service_healthy,st_c=service_started' });
     expect(specs['c']?.Labels).not.toHaveProperty('tscluster.depends-on');
-    expect(warnings).toEqual([]);
+    expect(warnings).toEqual([expect.stringContaining('it starts without off, whose profile is not active')]);
     const circle = 'services: { a: { image: x, depends_on: { b: } }, b: { image: x, depends_on: { a: } } }';
     await expect(plan(circle)).rejects.toThrow(
       'stack.yml:1: services.a.depends_on: it waits for a service that waits for it',
