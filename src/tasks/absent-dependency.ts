@@ -16,9 +16,13 @@ import { isServingOn } from './serving.ts';
 import { isJob } from './slot.ts';
 import { isWanted } from './task.ts';
 
-/** Adds `failedWithout` to a task that has just failed, if a dependency does not serve. */
+/**
+ * Adds `failedWithout` to a task that has just failed, if a dependency does not serve. An unhealthy
+ * task has failed with its verdict, since its stop may outlast the outage.
+ */
 export function noteAbsentDependency(view: ClusterView, task: Task): Task {
-  if (task.status.state !== TaskState.failed || !isWanted(task)) return task;
+  const hasFailed = task.status.state === TaskState.failed || task.status.unhealthy === true;
+  if (!hasFailed || !isWanted(task)) return task;
   const service = view.get('service', task.serviceId);
   if (service === undefined) return task;
   const absent = listAbsentDependencies(view, service);

@@ -52,6 +52,22 @@ test('so is a task whose volume is on a full node', async () => {
   await scene.expectData();
 });
 
+test('a dependant with a network keeps its room and its attempts while its database is stopped', async () => {
+  const scene = await Scene.make();
+  await scene.sh('network create -d overlay back');
+  const policy = '--restart-delay 1s --restart-max-attempts 1 --label tscluster.depends-on=db=service_healthy';
+  await scene.create('web', `--network back --reserve-cpu 4 ${policy} app`);
+  await scene.runs('web');
+  await scene.create('worker', '--reserve-cpu 4 --replicas 5 good');
+  await scene.sh('service stop db');
+  scene.exits.set('app', 1);
+  await scene.world.pass(10_000);
+  scene.exits.delete('app');
+  await scene.sh('service start db');
+  await scene.runs('web');
+  expect(scene.nodesOf('worker')).toHaveLength(4);
+});
+
 test('a limited access is not told who holds it', async () => {
   const scene = await makeScene(10);
   await scene.sh('access create ci --stack shop');

@@ -84,6 +84,16 @@ describe('a dependant', () => {
     expect(world.running('web')).toHaveLength(1);
   });
 
+  test('uses up no attempt if it turns unhealthy in the outage, and ends after it', async () => {
+    const world = await deploy(on('n2', limited));
+    const id = world.running('web')[0]?.id ?? '';
+    await setStopped(world, true);
+    await world.report(id, TaskState.running, { unhealthy: true });
+    await setStopped(world, false);
+    await world.report(id, TaskState.failed, { unhealthy: true });
+    expect(await failFor(world, 60_000)).toBe(4);
+  });
+
   test('keeps the delay of its own policy', async () => {
     const world = await deploy(on('n2', { RestartPolicy: { Delay: 60e9 } }));
     await setStopped(world, true);
