@@ -1,4 +1,6 @@
 /** The product, whose programs try nothing twice, through releases that also restart its database. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster } from './cluster.ts';
@@ -17,6 +19,13 @@ const workerRestart = ['worker stopped v1', 'worker started v1'];
 async function deploy(code = 0): Promise<void> {
   const result = await product.deploy();
   expect(result.code, result.stdout + result.stderr).toBe(code);
+}
+
+/** Runs a command that cannot reach the held services, and has to say so. */
+async function meetHold(line: string): Promise<void> {
+  const { code, stdout, stderr } = await hosts.host(1).cli(line.split(' '));
+  expect(code, stdout + stderr).toBe(1);
+  for (const text of ['shop_api', 'shop_worker', 'tscluster stack rollback shop']) expect(stderr).toContain(text);
 }
 
 /** Returns what the migration and the worker have recorded meanwhile. No row or task may be lost. */
@@ -49,9 +58,33 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
     expect(await askApi()).toBe('v1 welcome');
   });
 
-  test('returns from a failed migration', async () => {
-    await product.release('v2', { migrate: 'crashes' });
-    expect(await observe(() => deploy(1).then(() => ok('stack rollback shop')))).toEqual(['migrate began v2']);
+  test('keeps its release through two failed migrations', async () => {
+    for (const release of ['v2', 'v3']) {
+      await product.release(release, { migrate: 'crashes' });
+      expect(await observe(() => deploy(1))).toEqual([`migrate began ${release}`]);
+    }
+  });
+
+  if (isAll)
+    test('starts none of the held code in a restart', async () => {
+      expect(await observe(() => meetHold('stack restart shop'))).toEqual([]);
+      expect(await askApi()).toBe('v1 welcome');
+    });
+
+  test('returns from both, with the password that its database has got since', async () => {
+    const file = join(product.dir, 'db_password.txt');
+    writeFileSync(file, 'another-password\n');
+    const journal = await observe(async () => {
+      await meetHold(`secret update shop_db_password ${file}`);
+      await product.query("alter user postgres password 'another-password'");
+      const { code, stderr } = await hosts.host(1).cli(['stack', 'rollback', 'shop']);
+      expect(code, stderr).toBe(0);
+      expect(stderr).toContain('shop_api keeps the updated content of secret shop_db_password');
+      expect(stderr).toContain('will run an earlier release than shop_web');
+    });
+    // The old worker could no longer log in to record its end.
+    expect(journal).toEqual(['worker started v1']);
+    expect(await askApi()).toBe('v1 welcome');
   });
 
   if (isAll)
@@ -73,12 +106,12 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
 
   if (isAll)
     test('migrates before the mended release', async () => {
-      await product.release('v3');
+      await product.release('v4');
       expect(await observe(deploy)).toEqual([
-        'migrate began v3',
-        'migrate ended v3',
+        'migrate began v4',
+        'migrate ended v4',
         'worker stopped v1',
-        'worker started v3',
+        'worker started v4',
       ]);
     });
 });

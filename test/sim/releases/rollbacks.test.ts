@@ -1,0 +1,160 @@
+/** `stack rollback` after failed deploys, judged by the containers that start. */
+import { describe, expect, test } from 'vitest';
+import { serviceProblems } from '../../../src/problems/services.ts';
+import { completed, describeServer, describeShop, healthy, Rig } from './rig.ts';
+
+const rollback = 'stack rollback shop';
+const mixed = 'will run an earlier release than';
+const firstRelease = ['api:1', 'pg:1', 'web:1'];
+const cleanup = () => ({
+  image: 'once:1',
+  restart: 'no',
+  depends_on: { api: healthy },
+  deploy: { mode: 'replicated-job' },
+});
+
+/** Lists the rollbacks that the list of problems advises. */
+function listAdvised({ store, world }: Rig): readonly string[] {
+  const problems = [...store.view.list('service')].flatMap(serviceProblems(store.view, world.clock.now()));
+  const steps = problems.flatMap(({ remedy }) => remedy);
+  return [...new Set(steps.map(({ run }) => run).filter((run) => run.includes(' rollback ')))];
+}
+
+function listPasswords({ store, world }: Rig): readonly string[] {
+  return world.agents
+    .flatMap(({ executor, programs }) => executor.running().map((id) => programs.starts.get(id).task))
+    .flatMap(({ spec }) => spec.ContainerSpec.Secrets ?? [])
+    .map(({ SecretID }) => atob(store.view.get('secret', SecretID).spec.Data));
+}
+
+describe('after two failed tries', () => {
+  test.each([
+    ['the API', { api: 'absent:2', web: 'web:2' }, { api: 'absent:3', web: 'web:3' }],
+    ['only the API', { api: 'absent:2', web: 'web:2' }, { api: 'absent:3' }],
+    ['the migration', { migrate: 'bad:2', api: 'api:2' }, { migrate: 'bad:3', api: 'api:3' }],
+    ['only the migration', { migrate: 'bad:2', api: 'api:2', web: 'web:2' }, { migrate: 'bad:3' }],
+    ['the same database', { db: 'absent:2', api: 'api:2' }, { api: 'api:3' }],
+  ])('of %s, the one advised rollback returns to what runs', async (_, first, second) => {
+    const rig = await Rig.open(describeShop());
+    for (const images of [first, second]) {
+      const { code, text } = await rig.deploy(images);
+      expect([code, ...new Set(text.match(/\w+ rollback shop\w*/g))], text).toEqual([1, rollback]);
+      expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
+    }
+    expect(await rig.run(rollback)).toEqual({ code: 0, started: [], text: expect.not.stringContaining(mixed) });
+    expect(await rig.run('stack restart shop')).toMatchObject({ code: 0, started: firstRelease });
+  });
+
+  test('the automatic rollback of the second skips the first', async () => {
+    const rig = await Rig.open(describeShop());
+    await rig.deploy({ migrate: 'bad:2', api: 'bad:2' });
+    expect(await rig.deploy({ migrate: 'once:3', api: 'bad:3' })).toMatchObject({
+      started: ['api:1', 'bad:3', 'once:3'],
+    });
+    expect(rig.listRunning()).toEqual(firstRelease);
+  });
+
+  test.each([
+    ['both', 'worker:2', 'worker:3', true],
+    ['the first', 'worker:2', 'worker:2', true],
+    ['the second', 'worker:1', 'worker:3', false],
+  ])('the warning of two releases is right for a worker that took %s', async (_, second, third, isMixed) => {
+    const web = describeServer('web:1', {}, { failure_action: 'rollback' });
+    const rig = await Rig.open({ web, worker: describeServer('worker:1') });
+    await rig.deploy({ web: 'bad:2', worker: second });
+    await rig.deploy({ web: 'bad:3', worker: third });
+    const { text } = await rig.run(rollback);
+    expect(rig.listRunning()).toEqual(['web:1', second]);
+    expect(text.includes(`shop_web ${mixed} shop_worker`), text).toBe(isMixed);
+  });
+});
+
+test('a change by hand that fails is advised its own rollback', async () => {
+  const rig = await Rig.open({ web: describeServer('web:1') });
+  await rig.deploy({ web: 'web:2' });
+  await rig.update('web', '--image bad:3');
+  expect(listAdvised(rig)).toEqual(['tscluster service rollback shop_web']);
+});
+
+test.each(['pause', 'rollback'])(
+  'a job that a failed API (%s) has held runs only with a later deploy',
+  async (failure_action) => {
+    const rig = await Rig.open({ api: describeServer('api:1', {}, { failure_action }), cleanup: cleanup() });
+    expect((await rig.deploy({ api: 'absent:2', cleanup: 'once:2' })).text).toContain(rollback);
+    expect(await rig.run(rollback)).toEqual({
+      code: 0,
+      started: [],
+      text: expect.stringContaining('Taking back job shop_cleanup'),
+    });
+    await rig.run('stack stop shop');
+    expect(await rig.run('stack start shop')).toMatchObject({ code: 0, started: ['api:1'] });
+    expect(await rig.update('api', '--image api:3')).toMatchObject({ code: 0, started: ['api:3'] });
+    expect(await rig.deploy({ api: 'api:3' })).toMatchObject({ code: 0, started: ['once:2'] });
+  },
+);
+
+test('a job that was taken back waits while the services stay off its build', async () => {
+  const build = `@sha256:${'2'.repeat(64)}`;
+  const rig = await Rig.open({ api: describeServer('api:1'), cleanup: cleanup() });
+  await rig.deploy({ api: `bad:2${build}`, cleanup: `once:2${build}` });
+  await rig.run(rollback);
+  expect(await rig.deploy({ api: 'api:1' })).toMatchObject({ code: 0, started: [] });
+  expect((await rig.deploy({ api: `api:2${build}` })).started).toContain(`once:2${build}`);
+});
+
+test.each([
+  ['API', { api: 'absent:2', web: 'web:2' }],
+  ['migration', { migrate: 'bad:2', api: 'api:2', web: 'web:2' }],
+  ['migration that only the API needs', { migrate: 'bad:2', api: 'api:2' }],
+])('after a failed %s, the rollback gives every service the rotated password', async (_, images) => {
+  const worker = describeServer('worker:1', { depends_on: { migrate: completed, api: healthy }, secrets: ['pw'] });
+  const rig = await Rig.open({ ...describeShop(), worker });
+  await rig.deploy(images);
+  await rig.run('secret update shop_pw -', 'second');
+  expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
+  const { code, text, started } = await rig.run(rollback);
+  expect([code, started.filter((image) => !image.endsWith(':1'))], text).toEqual([0, []]);
+  expect(text).toContain('shop_api keeps the updated content of secret shop_pw');
+  await rig.settle(3_000);
+  expect(listPasswords(rig), rig.transcript.join('\n')).toEqual(['second', 'second', 'second']);
+  expect(await rig.run(rollback)).toMatchObject({ code: 0, started: [] });
+});
+
+test('a wrong password that has failed in a dependency reaches no dependant', async () => {
+  const rig = await Rig.open(describeShop());
+  rig.observer = { noteStart: () => (rig.exits.api = rig.getService('api').rollbackRevision ? undefined : [1, 1]) };
+  expect(await rig.run('secret update shop_pw -', 'wrong')).toMatchObject({ code: 1, started: ['api:1'] });
+  expect(listPasswords(rig)).toEqual(['first', 'first']);
+});
+
+describe('--rollback-on-failure', () => {
+  const flag = '--rollback-on-failure';
+
+  test('takes a deploy back whose new service crashes until its deadline, but not if it only waits', async () => {
+    const rig = await Rig.open({ web: describeServer('web:1') });
+    rig.services.worker = describeServer('bad:2');
+    expect(await rig.deploy({ web: 'web:2' }, flag)).toMatchObject({ code: 1 });
+    expect(rig.listRunning('web')).toEqual(['web:1']);
+    await rig.run('service rm shop_worker');
+    rig.services.worker.deploy.placement = { constraints: ['node.labels.a==b'] };
+    expect((await rig.deploy({}, flag)).text).toContain('Not rolling back');
+    expect(rig.listRunning('web')).toEqual(['web:2']);
+  });
+
+  test('lets the running attempt of a migration end that has failed until its deadline', async () => {
+    const deploy = { mode: 'replicated-job', restart_policy: { delay: '3s' } };
+    const rig = await Rig.open({
+      migrate: { image: 'once:1', 'x-progress-deadline': '2s', deploy },
+      api: describeServer('api:1', { depends_on: { migrate: completed } }),
+      // Its verdict comes during the second attempt.
+      web: describeServer('web:1', {}, { monitor: '25s' }),
+    });
+    rig.exits.long = [15_000, 1];
+    const besideOldCode: string[] = [];
+    rig.observer = { noteStart: (_, image) => image === 'web:1' && besideOldCode.push(...rig.listRunning('migrate')) };
+    const { code, text } = await rig.deploy({ migrate: 'long:2', api: 'api:2', web: 'web:2' }, flag);
+    expect(text).toMatch(/waiting for the running attempt.*has rolled back shop_api and shop_web/s);
+    await rig.settle(10_000);
+    expect([code, besideOldCode, rig.listRunning()]).toEqual([1, [], ['api:1', 'web:1']]);
+  });
+});
