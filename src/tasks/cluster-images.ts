@@ -57,7 +57,9 @@ export function usersByReference(view: ClusterView): ReadonlyMap<string, Readonl
   for (const { spec, previousSpec = spec } of view.list('service'))
     for (const { TaskTemplate } of [spec, previousSpec]) add(TaskTemplate, spec.Name);
   for (const { spec } of view.list('revision')) add(spec.TaskTemplate, spec.Name);
-  for (const { spec, serviceName } of view.list('task')) add(spec, serviceName);
+  // The tasks of a removed service only have to stop, for which they fetch nothing.
+  for (const { spec, serviceId, serviceName } of view.list('task'))
+    if (view.get('service', serviceId) !== undefined) add(spec, serviceName);
   return users;
 }
 

@@ -143,4 +143,6 @@ withDocker('while the root rotates, contexts of both roots work; then the old on
     return states.includes('old rotated') || undefined;
   });
   expect(await answers('old', 'new')).toEqual([1, 0]);
+  const ours = await runCommand(['--context', 'old', 'node', 'ls'], { env: env() });
+  expect(ours).toMatchObject({ code: 1, stderr: expect.stringContaining('as after "tscluster ca --rotate"') });
 });

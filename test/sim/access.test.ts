@@ -164,3 +164,12 @@ test('a template beyond the bound is refused, and a stored one holds up no other
   expect(await ci.ok('service ps shop_old')).toContain('shop_old.1');
   await ci.ok('service rm shop_old');
 });
+
+test('it removes the image of a stack right after that stack', async () => {
+  const { run, ci } = await setUp();
+  const image = { id: `sha256:${'a'.repeat(64)}`, platforms: [], totalBytes: 1 };
+  await run.call('image.record', { image, repository: 'shop/web', names: ['shop/web:latest'], nodeId: 'm1' });
+  expect(await deploy(ci, { image: 'shop/web' })).toMatchObject({ code: 0 });
+  await ci.ok('stack rm --volumes shop');
+  expect(await ci.ok('image rm shop/web')).toContain(`Deleted: ${image.id}`);
+});
