@@ -1,4 +1,4 @@
-/** Finds out whether the services of a stack will run different releases after its rollback. Pure. */
+/** Finds out whether a stack's services will run different releases after its rollback. Pure. */
 import { listed } from '../lib/listed.ts';
 import type { ApiRevision } from '../model/messages/api-types.ts';
 
@@ -30,7 +30,7 @@ function getOrigin({ history, runs }: Destination): ApiRevision {
   return history.find(({ Revision }) => Revision === runs.Origin) ?? runs;
 }
 
-/** Lists the revisions that brought later code than it will run, before the deploy that is undone. */
+/** Lists the revisions that brought later code than it will run, before the last deploy. */
 function listMissed(service: Destination): readonly ApiRevision[] {
   const { history, before = 0 } = service;
   const first = getOrigin(service).Revision;

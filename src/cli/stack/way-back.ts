@@ -6,7 +6,7 @@ import { isMigration, lastDeployOf } from '../../stack/last-deploy.ts';
 import type { Context } from '../context.ts';
 import type { Target } from '../service/outcome.ts';
 
-/** Prints the command only if it would undo a change of this deploy, or of its earlier tries, that is still in force. */
+/** Prints the command only if it would undo a change of this release that is still in force. */
 export async function printWayBack(ctx: Context, stack: string, targets: readonly Target[]): Promise<void> {
   const client = await ctx.client();
   // The verdict stands, also if the managers are gone by now.

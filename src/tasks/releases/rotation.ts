@@ -49,7 +49,7 @@ export function listHeldRotations(view: ClusterView, service: Service): readonly
   return runsOnce(view, service) ? [] : listRotated(service, runs);
 }
 
-/** Whether the service waits only with rotations, and a dependency's rollback undoes none of them. */
+/** Whether the service waits only with rotations, and a dependency's rollback undoes none. */
 export function outlastsRollback(view: ClusterView, service: Service, from: ServiceSpec, to: ServiceSpec): boolean {
   const held = listHeldRotations(view, service);
   return held.length > 0 && held.every(({ ID }) => !uses(from, ID) || uses(to, ID));
