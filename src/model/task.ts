@@ -130,7 +130,7 @@ export interface Task extends StoreObject {
   readonly returnsTo?: string;
   /** The cluster's default when the task was created. Absent: its spec has one. */
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
-  /** After a failure or an unasked exit. Older tasks lose it (`manager/orchestrator/outputs.ts`). */
+  /** After a failure or unasked exit. Old tasks lose it (`manager/orchestrator/outputs.ts`). */
   readonly output?: TaskOutput;
 }
 

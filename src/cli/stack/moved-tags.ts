@@ -33,7 +33,7 @@ export async function warnOfMovedTags(
   return notices;
 }
 
-/** Whether the file names a tag as it did in the last deploy, and the service still runs that tag. */
+/** Whether the file names the same tag as in the last deploy, and the service still runs it. */
 function isSameTag(written: ServiceSpec, running: ServiceSpec): boolean {
   return running.Labels[imageLabel] === imageIn(written) && keepingPin(written, running) !== undefined;
 }

@@ -25,7 +25,7 @@ interface Details {
   readonly exitReason?: ExitReason;
   readonly routed?: RoutedPorts | undefined;
   readonly mayHaveRun?: true;
-  /** It has exited though it was to keep running. A supervisor does so with 0 if its server dies. */
+  /** It was meant to keep running. A supervisor exits with 0 if its server dies. */
   readonly isUnasked?: boolean;
 }
 
