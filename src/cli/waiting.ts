@@ -132,13 +132,14 @@ async function notifyOfEvents(ctx: Context, type: string, due: Signal, signal: A
 export async function retryWhile<T>(
   ctx: Context,
   code: ErrorDetails['code'],
-  wait: Wait,
+  wait: Wait & { readonly onRetry?: () => Promise<void> },
   write: () => Promise<T>,
 ): Promise<T> {
   let last = write();
   const isAnswer = (error: unknown) => detailsOf(error).code !== code;
   if (await last.then(() => true, isAnswer)) return last;
-  await waitUntil(ctx, wait, () => {
+  await waitUntil(ctx, wait, async () => {
+    await wait.onRetry?.();
     last = write();
     return last.then(() => true, isAnswer);
   }).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 /** The usual shapes of services, for the table of `shapes.test.ts` and for the operator. */
 import type { Labels, Placement, ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
-import { listenPort } from './programs.ts';
+import { habitLabel, listenPort } from './programs.ts';
 
 export interface Surroundings {
   /** No other service has this number. */
@@ -29,7 +29,14 @@ export const shapes = {
       ContainerSpec: { ...spec.TaskTemplate.ContainerSpec, Healthcheck: { Test: ['CMD', 'true'] } },
     }),
   dependency: (spec, { other }) => withLabels(spec, { 'tscluster.depends-on': `${other}=service_healthy` }),
+  'slow stop': (spec) => withHabit(spec, 'slow-stop'),
 } satisfies Record<string, (spec: ServiceSpec, surroundings: Surroundings) => ServiceSpec>;
+
+/** Their tasks end by themselves. The operator does not draw them, since its cluster has to come to rest. */
+export const endingShapes = {
+  'failing check': (spec: ServiceSpec) => withHabit(shapes['health check'](spec), 'unhealthy-once'),
+  'clean exit': (spec: ServiceSpec) => withHabit(spec, 'exits-once'),
+};
 
 export type Shape = keyof typeof shapes;
 
@@ -55,6 +62,10 @@ export function withPlacement(spec: ServiceSpec, change: Placement): ServiceSpec
 
 function withConstraint(spec: ServiceSpec, constraint: string): ServiceSpec {
   return withPlacement(spec, { Constraints: [...(spec.TaskTemplate.Placement?.Constraints ?? []), constraint] });
+}
+
+function withHabit(spec: ServiceSpec, habit: string): ServiceSpec {
+  return withTemplate(spec, { ContainerSpec: { ...spec.TaskTemplate.ContainerSpec, Labels: { [habitLabel]: habit } } });
 }
 
 function withTemplate(spec: ServiceSpec, change: Partial<TaskSpec>): ServiceSpec {

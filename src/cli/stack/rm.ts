@@ -1,10 +1,12 @@
 import type { Command } from 'commander';
-import type { Client } from '../../client/index.ts';
+import type { ApiService, Client } from '../../client/index.ts';
+import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { readTask } from '../read-task.ts';
+import { SlowStops } from '../service/slow-stops.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -12,7 +14,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] STACK [STACK...]')
     .argument('<stacks...>')
     .option('-d, --detach', 'Do not wait for stack removal (default true)')
-    .addOption(timeoutOption('10m'))
+    .addOption(timeoutOption('10m, plus the stop grace period with --volumes'))
     .option('--volumes', 'Remove the volumes of the stack, too, with their files on all nodes')
     .action(async (stacks: string[], options: Options) => {
       for (const stack of stacks) await removeStack(ctx, stack, options);
@@ -36,20 +38,23 @@ interface Removal {
 
 async function removeStack(ctx: Context, stack: string, { detach, timeout, volumes = false }: Options): Promise<void> {
   const client = await ctx.client();
-  const removals = [...(await find(client, stack)), ...(volumes ? await findVolumes(client, stack) : [])];
+  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
+  const removals = [...(await find(client, stack, services)), ...(volumes ? await findVolumes(client, stack) : [])];
   if (removals.length === 0) {
     ctx.stderr.write(`Nothing found in stack: ${stack}\n`);
     ctx.fail(1);
     return;
   }
-  const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9) };
+  const graceMs = volumes ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
+  const tellStops = createStopTeller(ctx, client, services);
+  const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
   for (const { kind, name, remove } of removals) {
     ctx.stdout.write(`Removing ${kind} ${name}\n`);
     try {
       // Networks and volumes stay until the last task of the removed services has stopped.
       const limit =
         timeout === undefined && detach !== false && !volumes ? timeLimit(ctx, detachedTimeout) : wait.limit;
-      await retryWhile(ctx, 'in_use_by_task', { ...wait, limit }, remove);
+      await retryWhile(ctx, 'in_use_by_task', { ...wait, limit, onRetry: tellStops }, remove);
     } catch (error) {
       if (error instanceof WaitEnded) throw error;
       ctx.stderr.write(`Failed to remove ${kind} ${name}: ${describeError(error)}\n`);
@@ -59,10 +64,21 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   if (detach === false) await waitUntil(ctx, wait, async () => !(await runs(client, stack)));
 }
 
-async function find(client: Client, stack: string): Promise<Removal[]> {
+/** Makes a function that names the tasks of these removed services which are slow to stop. */
+function createStopTeller(ctx: Context, client: Client, services: readonly ApiService[]): () => Promise<void> {
+  const stops = new SlowStops(ctx, services);
+  const ids = new Set(services.map(({ ID }) => ID));
+  return async () => {
+    // This is only a hint, so a failure to get it must not end the wait.
+    const tasks = await client.tasks.list({ 'desired-state': ['remove'] }).catch(() => []);
+    const { lines } = await stops.report(tasks.filter(({ ServiceID }) => ids.has(ServiceID)));
+    for (const line of lines) ctx.stderr.write(`${line}\n`);
+  };
+}
+
+async function find(client: Client, stack: string, services: readonly ApiService[]): Promise<Removal[]> {
   const filters = { label: [`${stackLabel}=${stack}`] };
-  const [services, networks, secrets, configs] = await Promise.all([
-    client.services.list(filters),
+  const [networks, secrets, configs] = await Promise.all([
     client.networks.list(filters),
     client.secrets.list(filters),
     client.configs.list(filters),

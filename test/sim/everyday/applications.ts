@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { stackLabel } from '../../../src/model/service-labels.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { specOf } from '../run.ts';
-import { type Shape, shapeNames, shapes } from '../shapes.ts';
+import { endingShapes, type Shape, shapeNames, shapes } from '../shapes.ts';
 import { releaseVariable, type SmallCluster, stack } from './cluster.ts';
 
 export interface Application {
@@ -47,6 +47,9 @@ export function listApplications(): readonly Application[] {
       .sort()
       .flatMap(fromStackFile),
     ...shapeNames.flatMap((shape) => listVariants(shape, db)),
+    ...Object.entries(endingShapes).map(([name, shape]) =>
+      fromSpecs(name, [shape(buildSpec('worker', 2, ['queue-{{.Task.Slot}}']))]),
+    ),
   ];
 }
 

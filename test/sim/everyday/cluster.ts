@@ -144,6 +144,8 @@ export class SmallCluster extends BackupRun {
 
   #findWork(): string | undefined {
     if (this.moves.some(({ phase }) => !hasEnded(phase))) return 'a volume moves';
+    if (this.world.agents.some(({ programs }) => programs.calmAt > this.world.clock.monotonic()))
+      return 'a program is about to end';
     const { containers, activeNodes } = this;
     // A task that no node suits any more stays where it is.
     const misplaced = containers.find(

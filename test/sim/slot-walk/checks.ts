@@ -57,12 +57,16 @@ export class Checks {
     return this.#world.store.view.get('node', nodeId).spec.Availability === 'drain';
   }
 
-  /** Under start-first, the last task that serves stops only at the user's wish. */
-  #checkStop({ desired, nodeId }: Task): void {
+  /** Under start-first, a slot's last task that serves stops only at the user's wish. */
+  #checkStop(task: Task): void {
+    const { desired, nodeId } = task;
     if (this.#setting.order === 'stop-first' || this.#isDrained(nodeId)) return;
     // Scaling down cannot know that a silent node lives.
     if (desired === TaskState.remove && !this.#isUp(nodeId)) return;
-    if (!this.#world.tasks('web').some(serves)) this.fail('the last task that serves is stopped');
+    const others = this.#world
+      .tasks('web')
+      .filter((one) => desired === TaskState.remove || slotOf(one) === slotOf(task));
+    if (!others.some(serves)) this.fail('the last task that serves is stopped');
   }
 
   /** A task that stops has its room and its files until it has ended. */
@@ -80,7 +84,7 @@ export class Checks {
     for (const ended of this.#ended.slice(this.#checkedCount)) {
       if (!this.#taken.has(ended.nodeId)) continue;
       const wanted = this.#world.tasks('web').filter((task) => isWanted(task) && slotOf(task) === slotOf(ended));
-      const next = wanted.find(({ specVersion }) => specVersion === ended.specVersion);
+      const next = wanted.find(({ spec }) => spec.ContainerSpec.Image === ended.spec.ContainerSpec.Image);
       if (next === undefined || !wanted.every(isPending)) continue;
       if (this.#countCrashes(ended) < 3 || this.#setting.mode !== 'replicated')
         this.fail('a pending task takes the room of a slot that restarts');
@@ -89,9 +93,10 @@ export class Checks {
     this.#taken.clear();
   }
 
-  /** Counts them for the task's slot and spec. Only a service without a port may end with 0. */
-  #countCrashes({ slot, specVersion }: Task): number {
-    const own = this.#ended.filter((task) => task.slot === slot && task.specVersion === specVersion);
+  /** Counts them for the task's slot and release. Only a service without a port may end with 0. */
+  #countCrashes({ slot, spec }: Task): number {
+    const { Image } = spec.ContainerSpec;
+    const own = this.#ended.filter((task) => task.slot === slot && task.spec.ContainerSpec.Image === Image);
     return own.filter(({ status }) => status.state !== TaskState.complete || this.#setting.needs === 'a host port')
       .length;
   }

@@ -49,10 +49,16 @@ class Walk {
   }
 
   async play(): Promise<string | undefined> {
-    await this.#take(this.#deploy('good'));
+    await this.#take(this.#deploy('late'));
+    await this.#world.advance(2_000);
     await this.#take(this.#scale());
     if (this.#setting.needs !== 'nothing' && this.#pick(true, false)) await this.#take(this.#addRival());
-    for (let step = 0; step < stepCount; step++) await this.#take(this.#drawStep());
+    // Each walk leaves out some kinds of steps, so that the others meet more often.
+    const isUsed = this.#drawSteps().map((_, at) => at === 0 || this.#pick(true, true, false));
+    for (let step = 0; step < stepCount; step++) {
+      await this.#take(this.#pick(...this.#drawSteps().filter((_, at) => isUsed[at])));
+      await this.#world.advance(this.#pick(0, 0, 1_000, 2_500));
+    }
     await this.#releaseWell();
     if (this.#pick(true, false, false, false)) await this.#releaseBadly();
     return this.#checks.failure;
@@ -69,7 +75,8 @@ class Walk {
     await this.#world.advance(10);
   }
 
-  #drawStep(): Step {
+  /** Draws one step of each kind. */
+  #drawSteps(): readonly Step[] {
     const world = this.#world;
     const node = this.#pick(...this.#setting.nodes);
     const { spec, status } = world.store.view.get('node', node);
@@ -77,21 +84,23 @@ class Walk {
     const Availability = spec.Availability === 'active' ? this.#pick('drain', 'active') : 'active';
     const container = this.#pick(...this.#hosts.listRunning().filter(({ task }) => task.serviceId === 'web'));
     const name = container?.task.id.slice(0, 4);
-    const ms = this.#pick(1_000, 1_000, 4_000, 4_000, deadlineMs + 5_000);
+    const ms = this.#pick(4_000, 6_000, deadlineMs + 5_000);
     const wait: Step = [`wait ${ms} ms`, () => world.advance(ms)];
+    const rollback: Step = ['roll back', () => world.rollback('web')];
     const outage: Step = [`${node} is ${state}`, () => world.node(node, { state })];
-    return this.#pick<Step>(
-      this.#deploy(this.#pick('good', 'late', 'worker')),
+    return [
+      this.#deploy(this.#pick('good', 'late', 'late', 'worker')),
       this.#deploy(this.#pick('good', ...badPrograms)),
-      ['roll back', () => world.rollback('web')],
+      rollback,
+      rollback,
       this.#pick(this.#scale(), ['new leader', () => world.stop().then(() => world.start())]),
       [`${node}: ${Availability}`, () => world.node(node, { Availability, state: status.state })],
       container ? [`${name} crashes`, () => this.#hosts.crash(container)] : outage,
       container ? [`${name} is unhealthy`, () => this.#hosts.failCheck(container)] : wait,
       outage,
+      outage,
       wait,
-      wait,
-    );
+    ];
   }
 
   #deploy(program: string): Step {
