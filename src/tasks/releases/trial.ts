@@ -11,7 +11,7 @@ import { networksOf } from '../../model/network.ts';
 import type { Revision, Service, Task } from '../../model/objects.ts';
 import { currentRevision, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import { findSourceRevision } from '../../model/rollback.ts';
-import type { Skip, Trial } from '../../model/service.ts';
+import type { RevisionTrial, Skip } from '../../model/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -24,23 +24,23 @@ import { measureRunMs } from '../worked.ts';
 import { getHold } from './hold.ts';
 
 /** A leader of an earlier release leaves the record of a replaced spec behind. */
-export function getTrial({ trial, specVersion }: Service): Trial | undefined {
+export function getTrial({ trial, specVersion }: Service): RevisionTrial | undefined {
   return trial?.specVersion === specVersion ? trial : undefined;
 }
 
 /** Returns the record for an update that begins. A `service start` opens its own, if any. */
-export function openTrial(service: Service): Trial | undefined {
+export function openTrial(service: Service): RevisionTrial | undefined {
   const { specVersion, startVersion } = service;
   return getTrial(service) ?? (specVersion === startVersion ? undefined : { specVersion });
 }
 
 /** Adds what these tasks show about `spec`. Undefined: one has served, or there was no record. */
 export function judgeTrial(
-  trial: Trial | undefined,
+  trial: RevisionTrial | undefined,
   spec: ServiceSpec,
   tasks: Iterable<Task>,
   now: number,
-): Trial | undefined {
+): RevisionTrial | undefined {
   if (trial === undefined) return undefined;
   const own = [...tasks].filter(matchSpec(spec));
   if (own.some((task) => hasServed(task, spec, now))) return undefined;

@@ -11,7 +11,7 @@ import { run } from '../system/run.ts';
 import { defaultSeccomp, isAtLeast } from './seccomp.ts';
 import type { HostFacts } from './spec.ts';
 
-export interface Trial {
+export interface CrunTestOptions {
   /** For the container's bundle and crun's state. */
   readonly directory: string;
   readonly cgroupParent: string;
@@ -22,7 +22,7 @@ const id = 'crun-trial';
 const limitMs = 10_000;
 
 /** Runs the host's `true` in a container. Returns crun's version, or rejects with the reason. */
-export async function tryCrun(binary: string, trial: Trial): Promise<string> {
+export async function tryCrun(binary: string, trial: CrunTestOptions): Promise<string> {
   const about = await run(binary, ['--version']);
   const version = /^crun version (\S+)/.exec(about)?.[1] ?? '';
   // Old versions ignore mount options that they lack, such as recursive read-only.
@@ -39,7 +39,7 @@ export async function tryCrun(binary: string, trial: Trial): Promise<string> {
   return version;
 }
 
-function trialSpec({ cgroupParent, host: { arch, kernel } }: Trial) {
+function trialSpec({ cgroupParent, host: { arch, kernel } }: CrunTestOptions) {
   const system = ['/bin', '/lib', '/lib64', '/usr'].filter((path) => existsSync(path));
   return {
     ociVersion: '1.0.2',

@@ -90,7 +90,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   if (ports.length > 0) return { actions: [{ kind: 'await', taskId: fresh.id, ports }] };
 
   // The old task need not go, so the new one has to prove itself.
-  if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideTrial(pair, context);
+  if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideRebalancing(pair, context);
 
   // A paused update stops its new tasks that do not serve yet.
   const serves = mayTakeOver(pair, context);
@@ -109,7 +109,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 /** Nothing forces a rebalancing, so its new task gets one attempt, and has to prove itself. */
-function decideTrial({ old, fresh }: Pair, context: SlotContext): SlotDecision {
+function decideRebalancing({ old, fresh }: Pair, context: SlotContext): SlotDecision {
   const { now, service, nodeOf } = context;
   const giveUp = { actions: [desire(fresh, TaskState.shutdown)] };
   const isElsewhere = fresh.nodeId !== '' && fresh.nodeId !== fresh.rebalancesTo;

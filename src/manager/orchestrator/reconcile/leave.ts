@@ -22,7 +22,7 @@ export function decideLeave(wanted: readonly Task[], context: SlotContext, next?
   const actions = wanted.flatMap((task) => {
     const order = leaveRuleOf(task)?.order;
     if (order === 'at-once') return next === undefined ? stopAtOnce(task, wanted) : interrupt(task);
-    return order === 'trial' ? beginTrial(task, wanted, context) : [];
+    return order === 'trial' ? beginRebalancing(task, wanted, context) : [];
   });
   return next === undefined ? actions : [...actions, next];
 }
@@ -55,7 +55,7 @@ function stopAtOnce(task: Task, wanted: readonly Task[]): Action {
 }
 
 /** The request ends here, so that a successor that fails gets no second attempt. */
-function beginTrial(task: Task, wanted: readonly Task[], context: SlotContext): readonly Action[] {
+function beginRebalancing(task: Task, wanted: readonly Task[], context: SlotContext): readonly Action[] {
   const stay: Action = { kind: 'stay', taskId: task.id };
   const to = task.leave?.to;
   // An update or a failure has reached the slot since the request.

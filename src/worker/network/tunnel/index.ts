@@ -25,7 +25,7 @@ import { KeyFile } from './key.ts';
 import { type Ends, type Measured, peersUp, TunnelPath } from './path.ts';
 import { heardSet, preferences, probesOf, rulesOf, tunnelGuards } from './plan.ts';
 import { TunnelRules } from './rules.ts';
-import { Trial } from './trial.ts';
+import { TunnelTest } from './trial.ts';
 
 export interface TunnelOptions {
   readonly stateDir: string;
@@ -65,7 +65,7 @@ export class Tunnel implements TunnelPart {
   /** What `#measured` is about. Undefined: the next sync measures again. */
   #subject: string | undefined;
   #cancelLook: Cancel | undefined;
-  #trial: Trial | undefined;
+  #trial: TunnelTest | undefined;
   #self: SelfRecord | undefined;
   #key: string | undefined;
   #underlay: Underlay | undefined;
@@ -181,7 +181,7 @@ export class Tunnel implements TunnelPart {
     const any = self.underlay.includes(':') ? '::' : '0.0.0.0';
     const address = isBehindNat ? any : canonicalAddress(self.underlay);
     const heardMore = () => again(false);
-    this.#trial ??= await Trial.start({ kernel: this.#kernel, clock, set: heardSet(order), address, heardMore });
+    this.#trial ??= await TunnelTest.start({ kernel: this.#kernel, clock, set: heardSet(order), address, heardMore });
     this.#trial.probes = probesOf(self, order, state);
   }
 

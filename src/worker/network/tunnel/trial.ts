@@ -12,7 +12,7 @@ import { tableName } from '../kernel/names.ts';
 import { parseTable } from '../kernel/table.ts';
 import type { Probed } from './plan.ts';
 
-export interface TrialOptions {
+export interface TunnelTestOptions {
   readonly kernel: Kernel;
   readonly clock: Clock;
   /** The name of the set. */
@@ -24,18 +24,18 @@ export interface TrialOptions {
 
 const roundMs = 500;
 
-export class Trial {
+export class TunnelTest {
   readonly set: string;
   /** Sending goes on after all are heard, because the others may still be waiting. */
   probes: readonly Probed[] = [];
-  readonly #options: TrialOptions;
+  readonly #options: TunnelTestOptions;
   readonly #socket: Socket;
   readonly #heard = new Set<string>();
   #cancel: Cancel | undefined;
   #isStopped = false;
 
   /** Errors: `failed_precondition`. */
-  static async start(options: TrialOptions): Promise<Trial> {
+  static async start(options: TunnelTestOptions): Promise<TunnelTest> {
     const { address } = options;
     const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');
     try {
@@ -45,10 +45,10 @@ export class Trial {
       const message = `its test packets cannot leave from udp/${probePort}: ${messageOf(cause)}`;
       throw new ClusterError('failed_precondition', message, { cause });
     }
-    return new Trial(options, socket);
+    return new TunnelTest(options, socket);
   }
 
-  private constructor(options: TrialOptions, socket: Socket) {
+  private constructor(options: TunnelTestOptions, socket: Socket) {
     this.set = options.set;
     this.#options = options;
     this.#socket = socket.on('error', () => {});
