@@ -51,9 +51,9 @@ export class CrashLoops {
     return `its tasks keep ending. Waiting in case it recovers (time left: ${left}). Ctrl-C is safe: the cluster keeps trying${but}`;
   }
 
-  /** Exits with 0 from before the wait do not count, because a sound worker has them too. */
+  /** Exits from before the wait do not count, nor do those of a worker that renews itself. */
   #findRepeatedExit(outcome: Outcome, tasks: readonly ApiTask[]): ApiTask | undefined {
-    const completed = tasks.filter(({ Status }) => Status.State === 'complete');
+    const completed = tasks.filter(({ Status }) => Status.State === 'complete' && Status.Renews === undefined);
     const earlier = this.#earlier.get(outcome) ?? new Set(completed.map(({ ID }) => ID));
     this.#earlier.set(outcome, earlier);
     for (const task of sortByAge(completed.filter(({ ID }) => !earlier.has(ID))).toReversed()) {
