@@ -44,7 +44,12 @@ function settledTask(task: Task, now: number): Task {
     updateBegunAt: now,
     moveBegunAt: now,
   };
-  const settled = atMost(atMost(task, limits), { notBefore: now + delayMs });
+  const { renews, stopWait } = task;
+  let settled = atMost(atMost(task, limits), { notBefore: now + delayMs });
+  settled = withField(settled, 'renews', renews && atMost(renews, { since: now }));
+  // A wait that goes on ends by the other task's `stopAskedAt`.
+  if (stopWait?.taskId === undefined)
+    settled = withField(settled, 'stopWait', stopWait && atMost(stopWait, { until: now }));
   const restarts = task.restarts.some((at) => at > now) ? task.restarts.map((at) => Math.min(at, now)) : task.restarts;
   return withField(withField(settled, 'restarts', restarts), 'leave', task.leave && atMost(task.leave, { since: now }));
 }

@@ -1,7 +1,9 @@
 /** Updates of workers, which stop slowly or end on purpose. */
 import { describe, expect, test } from 'vitest';
+import { Pace } from '../../../lib/pace.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { keepsCrashing } from '../../../tasks/restarts.ts';
+import { settleStamps } from '../../store/stamps.ts';
 import { obedient, type World, worldOf } from '../testing/world.ts';
 
 const [ms, minute] = [1e6, 60_000];
@@ -118,6 +120,17 @@ describe('a new task that ends', () => {
     const world = await inUpdate(spec);
     for (let count = 0; count < 3; count++) await endAfter10s(world, TaskState.complete);
     expect(world.get('w').updateStatus.message).toMatch(/paused.*it ended 3 times/);
+  });
+
+  test('with 0 under a clock that was a day ahead holds the update only for its delay', async () => {
+    const world = await inUpdate();
+    await endAfter10s(world, TaskState.complete, { ranMs: 10_000 });
+    await world.stop();
+    world.clock.time -= 24 * 60 * minute;
+    await settleStamps(world.store, world.clock.time, new Pace(world.clock));
+    await world.start();
+    await world.advance(2 * minute);
+    expect(stateOf(world)).toBe('completed');
   });
 
   test('with one crash after many renewals is in no crash loop', async () => {
