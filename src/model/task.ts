@@ -206,7 +206,7 @@ export interface TaskStatus {
    * starts again after the boot, unless it is replaced.
    */
   readonly halted?: true;
-  /** Its node has found it unhealthy, and stops it. Its state stays until the container has ended. */
+  /** Its node has found it unhealthy, and stops it. Its state stays until it has ended. */
   readonly unhealthy?: true;
   /** Its process has exited, and the clean-up is slow. It stays `running` until that is done. */
   readonly exited?: true;

@@ -131,7 +131,7 @@ export class ObservedStatus {
     this.#set({ ...this.#current, timestamp: this.#options.clock.now(), err });
   }
 
-  /** Says whether a verdict has ended the task's work, and how long it ran until that or its exit. */
+  /** Says whether the task has a verdict, and how long it ran until that or its exit. */
   #describeEnd(exitedAt: number | undefined): Pick<TaskStatus, 'unhealthy' | 'ranMs'> {
     const verdict = this.#options.controller.verdict?.();
     if (verdict === undefined) return defined({ ranMs: this.#measureUntil(exitedAt) });

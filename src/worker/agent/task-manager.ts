@@ -56,7 +56,7 @@ export interface TaskManagerOptions {
 const retryMs = { firstMs: 1_000, maxMs: 30_000 };
 /** Maximum attempts per step before the container runs. */
 const attemptsMax = 10;
-/** An exit gets a report of its own, which is a write of Raft, only if its clean-up takes longer. */
+/** An exit gets its own report, a write of Raft, only if its clean-up takes longer. */
 const slowCleanUpMs = 500;
 
 export class TaskManager {

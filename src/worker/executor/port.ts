@@ -102,7 +102,7 @@ export interface Controller {
   status(): Promise<ContainerStatus | undefined>;
   /** Host-mode ports that are bound now. */
   ports(): readonly PortConfig[];
-  /** A container gets none once its stop has begun. The next agent has it from its first step on. */
+  /** A container gets none once its stop has begun. The next agent has it after any step. */
   verdict?(): Verdict | undefined;
   /**
    * Sets the one listener that hears of each probe, also of those that count for no retry. It hears
