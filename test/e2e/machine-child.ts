@@ -45,7 +45,7 @@ await sh(`ip link add uplink type veth peer name router
   sysctl -w net.ipv4.ip_forward=0 net.ipv4.conf.all.accept_redirects=0
   until [ "$(ip -br link | grep -c ' UP ')" = 2 ]; do sleep 0.1; done`);
 const before = await readState();
-const options = { prefix: 'mach', network: '10.204.19', count: 2 };
+const options = { prefix: 'mach', network: '10.204.91', count: 2 };
 const hosts = await Hosts.up(options);
 const isContainerdApart = hosts.containerdPids.every((pid) => netnsOf(pid) !== netnsOf('self'));
 let errors: readonly string[] = [];
