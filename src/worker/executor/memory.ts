@@ -117,7 +117,7 @@ export class MemoryExecutor implements Executor {
 
   async discard(taskId: string): Promise<void> {
     if (this.isRunning(taskId)) await this.#take([0, 0], new AbortController().signal);
-    this.exit(taskId, killedCode);
+    this.#end(taskId, killedCode);
     await this.#shutdown(taskId);
     this.networks?.detach(taskId);
     this.#probeListeners.delete(taskId);
@@ -213,6 +213,10 @@ export class MemoryExecutor implements Executor {
 
   /** The process ends by itself. False when it does not run. */
   exit(taskId: string, exitCode: number, reason?: string): boolean {
+    return this.#end(taskId, exitCode, reason);
+  }
+
+  #end(taskId: string, exitCode: number, reason?: string): boolean {
     const container = this.#containers.get(taskId);
     if (container?.state !== 'running') return false;
     const why = defined({ reason: container.verdict === undefined ? reason : 'unhealthy container' });
@@ -351,7 +355,7 @@ export class MemoryExecutor implements Executor {
       const graceMs = stopGraceMs(task.spec);
       const [low, high] = trap === undefined ? (this.#options.stopMs ?? [1, 1]) : [graceMs, graceMs];
       container.stopping = this.#take([Math.min(low, graceMs), Math.min(high, graceMs)], ended).then(
-        () => void this.exit(task.id, low < graceMs ? terminatedCode : killedCode),
+        () => void this.#end(task.id, low < graceMs ? terminatedCode : killedCode),
         () => {}, // it has ended sooner
       );
       this.#signals.set(task.id, this.signals(task.id) + 1);
