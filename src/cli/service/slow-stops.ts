@@ -1,4 +1,4 @@
-/** Tells a waiting user which tasks the command waits for while they use their time for stopping. */
+/** Tells the user which tasks a command waits for while they use their time for stopping. */
 import type { ApiService, ApiTask } from '../../client/index.ts';
 import { groupBy } from '../../lib/group-by.ts';
 import { listed } from '../../lib/listed.ts';

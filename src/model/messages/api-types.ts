@@ -124,7 +124,7 @@ export interface ApiTask extends ApiObject {
     readonly Unhealthy?: true;
     /** A tscluster extension: the id of a stopping task whose end it waits for. */
     readonly WaitsForStop?: string;
-    /** A tscluster extension: the id of the first task of its slot that worked and then ended with 0. */
+    /** A tscluster extension: the id of its slot's first task that worked and ended with 0. */
     readonly Renews?: string;
     /** A tscluster extension: it runs, but its update waits for these routed ports. */
     readonly ClosedPorts?: readonly number[];

@@ -1,5 +1,5 @@
 /**
- * Names the old, the new and the standby task of a slot. The reconciler and the update loop both ask
+ * Names the old, the new and the standby task of a slot. The reconciler and the update loop ask
  * here, so that they cannot disagree. Nothing of it is stored. Pure.
  */
 import type { Node, Task } from '../../../model/objects.ts';
