@@ -11,8 +11,8 @@ export interface Side {
 }
 
 const options: Readonly<Record<Orchestrator, HostsOptions>> = {
-  swarm: { prefix: 'twsw', network: '10.85.0', count: 3 },
-  tscluster: { prefix: 'twts', network: '10.86.0', count: 3 },
+  swarm: { prefix: 'twsw', network: '10.208.1', count: 3 },
+  tscluster: { prefix: 'twts', network: '10.208.2', count: 3 },
 };
 
 async function runDocker(host: Host, line: string): Promise<string> {

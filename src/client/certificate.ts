@@ -1,4 +1,6 @@
-/** TLS ends a connection with a bad certificate before the daemon can say why, so the client does. */
+/**
+ * TLS ends a connection with a bad certificate before the daemon can say why, so the client does.
+ */
 import { messageOf } from '../lib/errors.ts';
 import { type Address, formatAddress } from './address.ts';
 import { CertificateError } from './errors.ts';

@@ -81,7 +81,9 @@ export function stateOf(access: Access, cluster: Cluster | undefined, now: numbe
   return roots.includes(access.caPem) ? 'valid' : 'rotated';
 }
 
-/** Chooses the name of a successor, so that the old access works until the new one is handed out. */
+/**
+ * Chooses the name of a successor, so that the old access works until the new one is handed out.
+ */
 export function chooseNextName(name: string, taken: readonly string[]): string {
   // The dot keeps a name such as "pr-7" whole. A name has at most 64 characters.
   const stem = name.replace(/\.\d+$/, '').slice(0, 59);

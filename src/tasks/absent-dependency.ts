@@ -31,7 +31,9 @@ export function noteAbsentDependency(view: ClusterView, task: Task): Task {
   return { ...task, failedWithout, absentServiceIds: absent.map(({ id }) => id) };
 }
 
-/** Whether a dependency that the task awaits is back. One is enough: others may stay away for good. */
+/**
+ * Whether a dependency that the task awaits is back. One is enough: others may stay away for good.
+ */
 export function isDependencyBack({ awaitedServiceIds = [] }: Task, absentIds: readonly string[] = []): boolean {
   return awaitedServiceIds.some((id) => !absentIds.includes(id));
 }

@@ -67,8 +67,8 @@ function expandName(
 }
 
 /**
- * Fills in the actions of a volume's name that are the same for all tasks of the service. Those that
- * depend on the task or its node stay.
+ * Fills in the actions of a volume's name that are the same for all tasks of the service. Those
+ * that depend on the task or its node stay.
  */
 export function expandForService(source: string, service: Pick<Service, 'id' | 'spec'>): string {
   const [task, budget] = [imaginedTask(service), new TemplateBudget()];

@@ -42,7 +42,9 @@ function printRenewals(ctx: Context, accesses: readonly ApiAccess[]): void {
   }
 }
 
-/** A script may remove all that is not `valid`, so it learns of `closed` from a field of its own. */
+/**
+ * A script may remove all that is not `valid`, so it learns of `closed` from a field of its own.
+ */
 function columns(now: number, isForPeople: boolean): Column<ApiAccess>[] {
   const column = (field: string, value: (access: ApiAccess) => string) => ({
     field,

@@ -145,7 +145,9 @@ async function restoreImages(ctx: Context, env: Buffer, at: string): Promise<voi
   await followJob(ctx, await backups.restore({ images: true, at }));
 }
 
-/** Names the valid certificates, since a restore undoes each later `access rm` and `access update`. */
+/**
+ * Names the valid certificates, since a restore undoes each later `access rm` and `access update`.
+ */
 async function warnOfAccess(ctx: Context): Promise<void> {
   const accesses = await (await ctx.client()).access.list().catch((error: unknown) => {
     // The daemon may be of a release without them.

@@ -62,7 +62,9 @@ function checkPrefixes(view: ClusterView, limit: Limit, added: Limit): void {
   );
 }
 
-/** Whoever repeats a name often wants to renew it, and another name alone would give full access. */
+/**
+ * Whoever repeats a name often wants to renew it, and another name alone would give full access.
+ */
 function checkNameFree(view: ClusterView, name: string): void {
   const all = [...view.list('access')];
   const other = all.find((one) => one.name.toLowerCase() === name.toLowerCase());

@@ -8,7 +8,9 @@ import { isSetAside } from '../../tasks/releases/migration.ts';
 import { findReleaseWait } from '../../tasks/releases/order.ts';
 import type { Transaction } from '../store/port.ts';
 
-/** Compares the holds in the stacks of `written`. A limited access must not hear of other stacks. */
+/**
+ * Compares the holds in the stacks of `written`. A limited access must not hear of other stacks.
+ */
 export function warnOfHolds(before: ClusterView, tx: Transaction, written: readonly Service[]): string[] {
   return [...tx.list('service')].flatMap((service) => {
     if (getHold(tx, service) === undefined || !written.some((one) => sameStack(one, service))) return [];

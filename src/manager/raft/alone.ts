@@ -21,7 +21,10 @@ export interface AloneOptions {
   readonly dataKeys: readonly DataKey[];
   /** Default: the host's file system. */
   readonly fileSystem?: FileSystem;
-  /** Tests shorten the election. A daemon must not: on a slow disk, its own vote would never be durable in time. */
+  /**
+   * Tests shorten the election. A daemon must not: on a slow disk, its own vote would never be
+   * durable in time.
+   */
   readonly tickMs?: number;
   readonly clock: Clock;
   readonly random: Random;

@@ -1,6 +1,7 @@
 /**
  * What a user can do about a task that lacks room. It names other services, so it is computed when
- * it is read, and only for full access. A command is named only if it gives this task the room. Pure.
+ * it is read, and only for full access. A command is named only if it gives this task the room.
+ * Pure.
  */
 import { groupBy } from '../../lib/group-by.ts';
 import { listed } from '../../lib/listed.ts';
@@ -29,7 +30,9 @@ import { findShortage, type Shortage } from './shortage.ts';
 /** The most nodes that are examined for one task. */
 const nodesMax = 5;
 
-/** Says who holds the room that a pending task lacks, and lists the ways to get it, the best first. */
+/**
+ * Says who holds the room that a pending task lacks, and lists the ways to get it, the best first.
+ */
 export function adviseOnShortage(context: FitContext, task: Task): readonly Advice[] {
   const { view } = context;
   if (view.whole !== undefined || !needsRoom(task)) return [];

@@ -97,7 +97,10 @@ export class Runtime {
     }
   }
 
-  /** The pid that {@link create} or {@link process} gave last, or 0 during the creation. That process may have ended. */
+  /**
+   * The pid that {@link create} or {@link process} gave last, or 0 during the creation. That
+   * process may have ended.
+   */
   recallPid(id: string): number | undefined {
     return this.#pids.get(id);
   }
