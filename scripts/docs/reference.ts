@@ -265,13 +265,28 @@ function stackFiles(): readonly string[] {
       rows.some(([name]) => name === code(key)),
       `the schema has no key ${key}`,
     );
+  const isPlain = ([name = '', , support]: Row): boolean => support === 'yes' && !/[`.]x-/.test(name);
+  const special = rows.filter((row) => !isPlain(row));
   return [
-    'These are all keys that `tscluster stack deploy` knows. `*` stands for a name that you choose, and `[]`\nfor an item of a list. An ignored key causes a warning, unless it is as harmless as `expose`.\nKeys that begin with `x-` are free to use.',
-    table(['Key', 'Value', 'Support'], rows),
+    "Most keys [work as in Compose or Swarm](#other-supported-keys). This table has the exceptions, and tscluster's own `x-` keys.\n`*` stands for a name that you choose, and `[]` for an item of a list. An ignored key causes a warning, unless it is as\nharmless as `expose`. Other keys that begin with `x-` are free to use.",
+    table(['Key', 'Value', 'Support'], special),
+    '## Other supported keys',
+    listKeysByParent(rows.filter(isPlain)),
     '## Service labels',
     "Settings that Docker lacks are labels of the service. Docker's own client sets them with `--label`\nor `deploy.labels`. Commas separate the items of a list.",
     table(['Label', 'Key', 'Flag', 'Meaning'], labelRows()),
   ];
+}
+
+/** Names the keys without their values, so that a key which is gone still shows in a release's diff. */
+function listKeysByParent(rows: readonly Row[]): string {
+  const groups = new Map<string, readonly string[]>();
+  for (const [name = ''] of rows) {
+    const path = name.replaceAll('`', '').split('.');
+    const parent = path.length === 1 ? 'At the top' : code(path.slice(0, -1).join('.'));
+    groups.set(parent, [...(groups.get(parent) ?? []), ...path.slice(-1).map(code)]);
+  }
+  return [...groups].map(([parent, keys]) => `- ${parent}: ${keys.join(', ')}`).join('\n');
 }
 
 function labelRows(): readonly Row[] {
