@@ -51,7 +51,7 @@ test.for(['runc', 'crun'])('containers see the same under %s', async (runtime) =
   writeProject({ runtime });
   await laptop.ok(`tscluster stack deploy --detach=false ${runtime}`);
   const seen = await lookInside((service, script) => host.ok(['exec', `${runtime}_${service}.1`, 'sh', '-c', script]));
-  // docs/reference/runtimes.md lists this.
+  // design/runtimes.md lists this.
   const differences = runtime === 'crun' && isCrunBefore(11) ? { 'tmpfs: [/run]': 'tmpfs 1777 writable' } : {};
   const wanted = { ...expected, ...differences };
   expect(seen).toEqual({ main: wanted, exec: wanted });

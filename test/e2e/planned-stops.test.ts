@@ -69,7 +69,10 @@ describe.skipIf(lacksPostgres).each(isAll ? [1, 3] : [1])('with replicas: %i', (
         const listTasks = async () => (await running(hosts.host(1), 'shop_web')).map(({ id }) => id);
         const before = await listTasks();
         const [{ text }] = blocksIn('docs/https.md', 'Security headers and compression');
-        Object.assign(product.compose.services.web['x-routes'][0], parse(text)['x-routes'][0]);
+        const [route] = parse(text)['x-routes'];
+        // A policy shows that the browser obeys the route's headers.
+        route.headers['Content-Security-Policy'] = "default-src 'self'";
+        Object.assign(product.compose.services.web['x-routes'][0], route);
         await deploy(0);
         expect(await listTasks()).toEqual(before);
         const resolver = `--host-resolver-rules=MAP ${shopHost} ${proxies[0]}, MAP * ~NOTFOUND`;
