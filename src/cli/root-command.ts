@@ -3,7 +3,8 @@ import { defaultHost } from '../client/index.ts';
 
 /** The top of the help. */
 export const firstSteps = `First steps:
-  tscluster install --package release ssh://admin@host1   # create a cluster
+  tscluster init                                          # a cluster here, or
+  tscluster install --package release ssh://admin@host1   # one over SSH, and
   export TSCLUSTER_HOST=ssh://admin@host1                 # send commands to it
   tscluster stack deploy --build shop                     # deploy compose.yaml
 

@@ -93,8 +93,8 @@ test('no two paths differ only in case, which the disk of a Mac ignores', () => 
   expect(new Set([...paths].map((path) => path.toLowerCase())).size).toBe(paths.size);
 });
 
-test("the README's count of source lines is right within a tenth", () => {
-  const stated = Number(/about ([\d,]+) lines/.exec(read('README.md'))?.[1]?.replaceAll(',', ''));
+test("the architecture's count of source lines is right within a tenth", () => {
+  const stated = Number(/about ([\d,]+) lines/.exec(read('ARCHITECTURE.md'))?.[1]?.replaceAll(',', ''));
   const counted = sources.reduce((sum, name) => sum + read(name).split('\n').length - 1, 0);
   expect(Math.abs(stated - counted), `the source has ${counted} lines`).toBeLessThan(counted / 10);
 });
