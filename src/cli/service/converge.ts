@@ -108,7 +108,7 @@ export function isOfThisRun({ JobIteration }: ApiTask, { JobStatus }: ApiService
   return (JobIteration?.Index ?? 0) === (JobStatus?.JobIteration?.Index ?? 0);
 }
 
-/** Tasks on lost nodes do not count. */
+/** Tasks on lost nodes do not count, unless they have done their work. */
 function currentTasks(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): readonly Current[] {
   const known = new Map(nodes.map((node) => [node.ID, readNode(node)]));
   const nodeOf = (id: string) => known.get(id);
@@ -121,7 +121,7 @@ function currentTasks(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): rea
       isUnhealthy: task.Status.Unhealthy === true,
       isClosed: task.Status.ClosedPorts !== undefined,
     }))
-    .filter((task) => !isLost(task, nodeOf(task.nodeId)));
+    .filter((task) => task.status.state === TaskState.complete || !isLost(task, nodeOf(task.nodeId)));
   return slotsOf(present, nodeOf).flatMap((slot) => currentTask(slot.tasks) ?? []);
 }
 

@@ -4,8 +4,9 @@
  * since no dependency may keep old code down. `Service.hold` says which failures count. Pure.
  */
 
+import { defined } from '../../lib/defined.ts';
 import { hasSchedule } from '../../model/job.ts';
-import type { Service } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import type { Hold } from '../../model/service.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import { isStopped } from '../../model/stopped.ts';
@@ -14,8 +15,9 @@ import { isPaused, isRollback, isUpdating } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { completionOf, givenUpTasks } from '../outcome.ts';
 import { endOf } from '../restarts.ts';
-import { isServing } from '../serving.ts';
+import { isJob } from '../slot.ts';
 import { skipStopWait } from '../stopping.ts';
+import { endedByItself, isLive, isPending, isRunningOn } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import {
   awaitsFirstTask,
@@ -116,20 +118,27 @@ function listMigrationWaits(inquiry: Inquiry, service: Service): readonly Releas
   const wait = findMigrationWait(view, service);
   if (wait === undefined) return [];
   const jobs = listRequiredMigrations(view, service);
-  const ends = jobs
-    .filter((job) => completionOf(view, job) !== 'succeeded')
-    .flatMap((job) => job.updateStatus?.pausedAt ?? givenUpTasks(view, job).slice(0, 1).map(endOf));
-  const failedAt = ends[0] ?? (wait.hasFailed ? getChangeTime(service) : undefined);
+  const unfinished = jobs.filter((job) => completionOf(view, job) !== 'succeeded');
+  const ends = unfinished.flatMap(
+    (job) => job.updateStatus?.pausedAt ?? givenUpTasks(view, job).slice(0, 1).map(endOf),
+  );
+  // The service waits on for a migration that is stuck, but to its dependants that is a failure.
+  const runs = unfinished.map((job) => assessRun(inquiry, job));
+  const [missedAt] = runs.flatMap((run) => (run.state === 'failed' ? run.at : []));
+  const [until] = runs
+    .flatMap((run) => (run.state === 'underway' ? (run.until ?? []) : []))
+    .sort((one, other) => one - other);
+  const failedAt = ends[0] ?? (wait.hasFailed ? getChangeTime(service) : missedAt);
   const inherited = jobs.flatMap((job) => {
     const held = findWait(inquiry, job);
     return held?.hasFailed === true ? { dependency: job.spec.Name, ...held } : [];
   });
-  return [failedAt === undefined ? wait : { ...wait, failedAt }, ...inherited];
+  return [{ ...wait, ...defined({ failedAt, until }) }, ...inherited];
 }
 
 /** Lists the optional migrations and jobs that have neither failed nor missed their deadline. */
 function listOptionalRunWaits(inquiry: Inquiry, service: Service): readonly ReleaseWait[] {
-  const { view, now } = inquiry;
+  const { view } = inquiry;
   const runs = listDependencies(view, service).filter((one) => one.isOptional && isRun(one));
   if (runs.length === 0 || hasRunBefore(view, service, service.spec.TaskTemplate)) return [];
   return runs.flatMap((dependency) => {
@@ -137,14 +146,36 @@ function listOptionalRunWaits(inquiry: Inquiry, service: Service): readonly Rele
     const tasks = listTasks(view, job).filter((task) => isUpToDate(task, job, view));
     const isOver = completionOf(view, job) !== 'open' || (!mustComplete(dependency) && tasks.some(hasRun));
     if (isOver || isStopped(job) || isPaused(job) || isSetAside(view, job)) return [];
-    const held = findWait(inquiry, job);
-    if (held?.hasFailed === true) return [];
-    // The deadline is for getting to run. A first attempt may then take any time.
-    if (tasks.some((task) => isServing(task)) && !tasks.some(({ status }) => status.state === TaskState.failed))
-      return describeWait(dependency);
-    const until = findDeadline(now, getChangeTime(job), getStartLimitMs(view, job));
-    return until === undefined ? [] : describeWait(dependency, Math.min(until, held?.until ?? until));
+    const run = assessRun(inquiry, job);
+    return run.state === 'failed' ? [] : describeWait(dependency, run.until);
   });
+}
+
+/** Judges a run that has not ended. An attempt may take any time, but has a deadline to begin. */
+function assessRun(inquiry: Inquiry, job: Service): Change {
+  const { view, now } = inquiry;
+  const held = findWait(inquiry, job);
+  if (held !== undefined) return assessWait(held);
+  const tasks = listTasks(view, job).filter((task) => isUpToDate(task, job, view));
+  const isGoing = (task: Task): boolean =>
+    isRunningOn(task, view.get('node', task.nodeId)) ||
+    (isLive(task) && isPending(task) && task.waitsFor?.code === 'dependency');
+  if (tasks.some(isGoing) || (tasks.length === 0 && !isJob(job))) return { state: 'underway' };
+  // A first attempt may have waited long for its own dependencies.
+  const hasFailed = tasks.some((task) => endedByItself(task) && task.status.state !== TaskState.complete);
+  const since = (hasFailed ? [] : tasks).reduce((at, { meta }) => Math.max(at, meta.updatedAt), getChangeTime(job));
+  return assessDeadline(now, since, getStartLimitMs(view, job));
+}
+
+function assessWait({ failedAt, until }: ReleaseWait): Change {
+  if (failedAt !== undefined) return { state: 'failed', at: failedAt, why: 'a failure holds its update' };
+  return { state: 'underway', ...defined({ until }) };
+}
+
+function assessDeadline(now: number, since: number, limitMs: number): Change {
+  const until = findDeadline(now, since, limitMs);
+  if (until === undefined) return { state: 'failed', at: since + limitMs, why: 'does not start' };
+  return { state: 'underway', ...(Number.isFinite(until) && { until }) };
 }
 
 /** Lists the waits for the dependencies that keep running. */
@@ -282,16 +313,11 @@ function assessChange(inquiry: Inquiry, service: Service): Change | undefined {
     return getHold(view, service)?.runs === undefined ? undefined : { state: 'failed', at: 0, why: 'is stopped' };
   if (isPaused(service)) return { state: 'failed', at: updateStatus?.pausedAt ?? 0, why: 'its update has paused' };
   const held = findWait(inquiry, service);
-  if (held?.failedAt !== undefined) return { state: 'failed', at: held.failedAt, why: 'a failure holds its update' };
-  if (isUpdating(service)) return { state: 'underway' };
-  if (held !== undefined) return { state: 'underway', ...(held.until !== undefined && { until: held.until }) };
-  if (listOutdatedTasks(view, service).length > 0) return { state: 'underway' };
+  if (held !== undefined) return assessWait(held);
+  if (isUpdating(service) || listOutdatedTasks(view, service).length > 0) return { state: 'underway' };
   if (hasWorked(view, service)) return undefined;
   // It is new or was started, or its update ignores failures. So no update judges it.
-  const [since, limitMs] = [getChangeTime(service), getStartLimitMs(view, service)];
-  const until = findDeadline(inquiry.now, since, limitMs);
-  if (until === undefined) return { state: 'failed', at: since + limitMs, why: 'does not start' };
-  return { state: 'underway', ...(Number.isFinite(until) && { until }) };
+  return assessDeadline(inquiry.now, getChangeTime(service), getStartLimitMs(view, service));
 }
 
 /** Returns how long after its change the service has to run. A wait for a stop does not count. */

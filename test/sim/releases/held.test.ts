@@ -156,6 +156,26 @@ describe('a deploy', () => {
     await check(rig.deploy({ api: 'deaf:2', web: 'web:2' }), 1, ['api:1', 'deaf:2']);
   });
 
+  test('counts a migration that has completed on a host that has died since', async () => {
+    const rig = await Rig.open(describeShop());
+    const [{ nodeId }] = rig.store.view.tasksOfService(rig.getService('migrate').id);
+    await rig.setPower(
+      rig.world.agents.find(({ name }) => name === nodeId),
+      false,
+    );
+    await rig.settle(3_000);
+    await check(rig.deploy({ web: 'web:2' }), 0, ['web:2']);
+  });
+
+  test('with a migration that keeps failing leaves no later command waiting without end', async () => {
+    const services = describeShop({}, true);
+    services.migrate.restart = undefined;
+    const rig = await openFailed('migrate', services);
+    expect((await rig.run('service restart shop_web')).code).toBe(1);
+    expect(rig.listRunning('web')).toEqual(['web:1']);
+    expect((await rig.update('web', '--image web:3')).code).toBe(0);
+  });
+
   test('to a stopped stack starts only the new code', async () => {
     const rig = await Rig.open(describeShop());
     await rig.run('stack stop shop');

@@ -19,6 +19,8 @@ import type { World } from '../world.ts';
 const pauseMinMs = 1_000;
 /** Longer timers are the limits of answers, and no wait of the command. */
 const pauseMaxMs = 10_000;
+/** Beyond the two minutes for which old code waits. */
+const commandMaxMs = 200_000;
 
 export class PatientShell {
   /** The working directory, for stack files. */
@@ -48,7 +50,9 @@ export class PatientShell {
       // Events only bring a look forward, at a moment that would depend on this machine.
       createClient: async (endpoint) => Object.assign(createClient(endpoint), { events: () => [] }),
     }).then((ended) => (result = ended));
+    const cancel = this.#world.clock.timer(commandMaxMs, () => this.#world.fail(`the command hangs: ${line}`));
     while (result === undefined) await this.#step();
+    cancel();
     return result;
   }
 

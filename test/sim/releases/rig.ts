@@ -39,7 +39,7 @@ export function describeShop(update: object = { failure_action: 'rollback' }, is
   const deploy = isJob ? { mode: 'replicated-job' } : { update_config: { monitor: '1s' } };
   return {
     db: describeServer('pg:1'),
-    migrate: { image: 'once:1', restart: 'no', depends_on: { db: healthy }, deploy },
+    migrate: { image: 'once:1', restart: 'no', 'x-progress-deadline': '12s', depends_on: { db: healthy }, deploy },
     api: describeServer('api:1', { depends_on: { migrate: completed }, secrets: ['pw'] }, update),
     web: describeServer('web:1', { depends_on: { api: healthy }, secrets: ['pw'] }, update),
   };
