@@ -5,7 +5,10 @@
 
 import type { Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { findClosedCause } from '../tasks/closed-port.ts';
 import { crashLoopRestarts, endOf } from '../tasks/restarts.ts';
+import { slotOf, tasksInSlot } from '../tasks/slot.ts';
 import { endedByItself } from '../tasks/task.ts';
 
 /** A server that ends less often than this renews itself. */
@@ -28,6 +31,21 @@ export function hasEndedBeforeOpening(task: Task, tasks: readonly Task[], port: 
   const ended = findCleanExit(tasks);
   if (ended?.specVersion !== task.specVersion || ended.acceptedPorts?.includes(port) === true) return false;
   return now - endOf(ended) < renewalMs;
+}
+
+/** Says why these running tasks refuse a port. An earlier exit comes before advice on ports. */
+export function explainClosedPort(
+  view: ClusterView,
+  port: number,
+  running: readonly Task[],
+  now: number,
+): string | undefined {
+  const hasEnded = (task: Task) =>
+    task.acceptedPorts?.includes(port) !== true &&
+    hasEndedBeforeOpening(task, tasksInSlot(view, task.serviceId, slotOf(task)), port, now);
+  return running.length > 0 && running.every(hasEnded)
+    ? 'the command ends with 0 before it listens: read its log'
+    : findClosedCause(port, running);
 }
 
 function findCleanExit(tasks: readonly Task[]): Task | undefined {

@@ -6,6 +6,8 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { FakeNode } from '../../src/api/testing/fake-node.ts';
 import { stackLabel } from '../../src/model/service-labels.ts';
+import { TaskState } from '../../src/model/task-state.ts';
+import { explainClosedPort } from '../../src/problems/clean-exits.ts';
 import { blocksOf, commandsOf } from '../support/markdown.ts';
 import { BackupRun } from './backup-run.ts';
 import { specOf } from './run.ts';
@@ -69,6 +71,11 @@ test('an open port, a moving tag and a supervisor that gives up are each told on
   expect(count(explained, denied)).toBe(1);
   expect(explained + scene.messages[0]).not.toMatch(wrongAdvice);
   expect(await scene.sh('service ps --no-trunc app_git')).toContain(denied);
+  const listRunning = (name: string) =>
+    [...scene.view.list('task')].filter((task) => task.serviceName === name && task.status.state === TaskState.running);
+  await scene.until('the next task runs', () => listRunning('app_git').length > 0);
+  const explainRoute = (name: string) => explainClosedPort(scene.view, 80, listRunning(name), scene.world.clock.now());
+  expect(['app_git', 'app_flows'].map(explainRoute)).toEqual([expect.stringContaining('ends with 0'), undefined]);
 
   git.environment = { PASSWORD: 'right' };
   moveTag('b');

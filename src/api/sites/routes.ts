@@ -13,9 +13,9 @@ import { awaitsCertificate, devRoutePort, routeProblem } from '../../model/route
 import { listProtections, routeAddress, routeUrl } from '../../model/routes.ts';
 import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { explainClosedPort } from '../../problems/clean-exits.ts';
 import { proxyProblems } from '../../problems/routes.ts';
 import { serviceProblems } from '../../problems/services.ts';
-import { findClosedCause } from '../../tasks/closed-port.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isHealthyOn } from '../../tasks/serving.ts';
@@ -35,7 +35,7 @@ export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
       ...proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id])),
       ...[...proxyProblems(view), ...failingRoutes(view, context.clock.now())].map(({ text }) => text),
     ];
-    const routes = listRoutes(view, counted);
+    const routes = listRoutes(view, context.clock.now(), counted);
     return context.respond.json(reply, {
       Routes: routes,
       Proxies: proxies.map((node) => ({ Name: hostnameOf(node), Addr: node.status.addr })),
@@ -94,7 +94,7 @@ function portWarning({
   return AcceptingTasks === 0 ? [`a proxy reaches no task of ${URL}: ${listens}, and run "tscluster doctor"`] : [];
 }
 
-function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRoute[] {
+function listRoutes(view: ClusterView, now: number, counted?: ClusterAnswers): readonly ApiRoute[] {
   const counts = new Map(Object.entries(counted?.answers ?? {}));
   const devPort = devRoutePort(view);
   const routed = [...view.list('service')].filter(({ spec }) => routesOf(spec).length > 0);
@@ -115,7 +115,7 @@ function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRo
         Protections: listProtections(route),
         RunningTasks: running,
         AcceptingTasks: route.port === undefined ? undefined : counted?.accepting.get(routeAddress(route)),
-        ClosedCause: route.port === undefined ? undefined : findClosedCause(route.port, tasks),
+        ClosedCause: route.port === undefined ? undefined : explainClosedPort(view, route.port, tasks, now),
         DesiredTasks: desired,
         Certificate: issued && { Issuer: issued.issuer, ExpiresAt: time(issued.notAfter) },
         Pending: awaitsCertificate(view, route),

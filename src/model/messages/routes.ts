@@ -23,7 +23,7 @@ export interface ApiRoute {
   readonly RunningTasks: number;
   /** With `?answers=1`: those that accept connections, from the proxy that reaches fewest. */
   readonly AcceptingTasks?: number;
-  /** All running tasks refuse its port: where they listen instead, in words. */
+  /** All running tasks refuse its port: why, in words, such as where they listen instead. */
   readonly ClosedCause?: string;
   readonly DesiredTasks: number;
   /** The one that is served. */
