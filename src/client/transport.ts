@@ -18,7 +18,7 @@ import { errorTrailer, warningsHeader } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, type Endpoint, formatAddress, type SshAddress } from './address.ts';
 import { blameCertificate } from './certificate.ts';
-import { ConnectionError, DaemonError } from './errors.ts';
+import { CertificateError, ConnectionError, DaemonError } from './errors.ts';
 
 export const apiVersion = '1.50';
 
@@ -168,7 +168,8 @@ export class DaemonTransport extends Transport {
       if ((response.statusCode ?? 500) < 400) return response;
       throw daemonError(response, await readAll(response, this.address), path);
     } catch (error) {
-      if (error instanceof ConnectionError) this.#observer.onContact?.(false);
+      // A bad certificate is no fault of this address, and another would refuse it too.
+      if (error instanceof ConnectionError) this.#observer.onContact?.(error instanceof CertificateError);
       throw error;
     } finally {
       this.#cancelNotice?.();

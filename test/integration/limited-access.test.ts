@@ -758,7 +758,7 @@ describe('the advice to a limited access', () => {
     world.api.node.backups = {
       list: async () => [{ ID: 'b1', CreatedAt: new Date().toISOString(), Size: 2, Volumes }],
     };
-    expect(await ok(ci, 'backups ls')).toContain('Volumes in the newest backup: shop_it\n');
+    expect(await ok(ci, 'backups ls')).toMatch(/in the newest backup: shop_it\n.*restore.* with full access/s);
     await addToBank(mount('volume', 'bank_it'));
     await ok(admin, 'access update ci --allow-add network=bank_it --allow-add volume=bank_it');
     for (const noun of ['network', 'volume'])
@@ -847,8 +847,8 @@ describe('the advice to a limited access', () => {
     const certPem = issueNodeCertificate(world.root, { ...request, now: Date.now() - 60_000, lifeMs: 1_000 });
     const caPem = createAuthority(Date.now()).certPem;
     for (const host of [undefined, `tcp://127.0.0.1:${world.port},tcp://127.0.0.1:${world.port}/second`]) {
-      expect(await fails({ ...ci, host, certPem }, 'service ls')).toMatch(/expired on \d{4}-.*"tscluster access ls"/s);
-      expect(await fails({ ...ci, host, caPem }, 'service ls')).toMatch(/ca --rotate.*"tscluster access ls"/s);
+      expect(await fails({ ...ci, host, certPem }, 'service ls')).toMatch(/expired on \d{4}-.*access ls"[^\n]*\n$/s);
+      expect(await fails({ ...ci, host, caPem }, 'service ls')).toMatch(/ca --rotate.*access ls"[^\n]*\n$/s);
     }
     await world.api.node.store.transact((tx) => tx.update('access', { ...findAccess('ci'), expiresAt: 0 }));
     for (const line of (await ok(admin, 'access ls')).match(/tscluster access .*/g)) await ok(admin, line);

@@ -33,10 +33,10 @@ export function define(command: Command, ctx: Context): void {
       const client = await ctx.client();
       const all = await client.problems().catch((error: unknown) => {
         // A limited access sees its backups, but not the problems of the cluster.
-        if (isKind(error, 'permission_denied')) return [];
+        if (isKind(error, 'permission_denied')) return undefined;
         throw error;
       });
-      const problems = all.filter(({ check }) => check === 'backups');
+      const problems = all?.filter(({ check }) => check === 'backups') ?? [];
       if (format === undefined) warnOfProblems(ctx, problems);
       else printWarnings(ctx, { Warnings: problems.map(problemLine) });
       const runs = (await client.backups.list()).toReversed();
@@ -48,12 +48,12 @@ export function define(command: Command, ctx: Context): void {
       printWarnings(ctx, { Warnings: describeChangedFiles(volume === undefined ? rows.slice(0, 1) : rows) });
       // Scripts read the table, so the names stay out of it.
       if (volume === undefined && format === undefined && quiet === undefined && names.length > 0)
-        ctx.stderr.write(`\n${names.join('\n')}\n${nextSteps}\n`);
+        ctx.stderr.write(`\n${names.join('\n')}\n${nextSteps}${all === undefined ? ' with full access' : ''}.\n`);
     });
 }
 
 const nextSteps =
-  '"tscluster backups ls VOLUME" lists the backups of one, and "tscluster volume restore VOLUME" brings it back.';
+  '"tscluster backups ls VOLUME" lists the backups of one, and "tscluster volume restore VOLUME" brings it back';
 
 /**
  * Lists the saved volumes, since only the repository knows the name of one that was removed. `runs`
