@@ -64,9 +64,9 @@ export function databaseAt(target: string): string | undefined {
   )?.[0];
 }
 
-/** Whether this path of a host is a socket, a device or the like, which holds no data. */
+/** Whether this path of a host is a socket, a device, its time zone or the like, and no data. */
 export function isSystemPath(path: string): boolean {
-  return /^\/((var\/)?run|dev|proc|sys|tmp)(\/|$)|\.sock$/.test(path);
+  return /^\/((var\/)?run|dev|proc|sys|tmp)(\/|$)|^\/etc\/(localtime|timezone)$|\.sock$/.test(path);
 }
 
 /** The settings by which tasks of this spec replace others: a database always stops first. */

@@ -79,6 +79,7 @@ describe('a tag that has moved', () => {
     ['/srv/data:/data', 'x:1', 'x:1', true],
     ['data:/data:ro', 'x', 'x', false],
     ['/data', 'x', 'x', false],
+    ['/etc/localtime:/etc/localtime', 'x', 'x', false],
     ['/run/app.sock:/app.sock', 'x', 'x', false],
     ['data:/data', 'x:1', 'x:2', false],
     ['data:/data', `x:1@${makeDigest('a')}`, 'x:1', false],
