@@ -51,6 +51,11 @@ export function fitTable(
     beside.splice(beside.map(({ wordWidth }) => wordWidth).lastIndexOf(widest), 1);
   }
   if (isLastCramped(beside, width)) beside.pop();
+  const isCut = (at: number) => rows.some((cells, row) => cells[at] !== uncut[row]?.[at]);
+  const shares = shareWidth(beside, width);
+  const wrapped = beside.filter(({ cellWidth }, at) => at > 0 && (shares[at] ?? 0) < cellWidth);
+  // A cut cell that needs a second line anyway can be whole there.
+  for (const column of wrapped) if (isCut(headers.indexOf(column.header))) beside.splice(beside.indexOf(column), 1);
   const below = kept
     .filter((column) => !beside.includes(column))
     .map(({ header }) => measureColumn(uncut.map((row) => printable(row[headers.indexOf(header)] ?? ''))));

@@ -130,6 +130,10 @@ test('at 80 columns a service keeps its image, a volume its remark, and an error
     await daemon.run(line.split(' '), { stdout: screen, stderr: screen });
     expect(screen.shown).toContain(text);
   }
+  // Here the cut error would fit beside its row, in two lines.
+  const wider = makeScreen(90);
+  await daemon.run(['stack', 'ps', 'git'], { stdout: wider, stderr: wider });
+  expect(wider.shown).toContain(Status.Err);
 });
 
 test('an explanation fits, and names each command once, on its own line', async () => {
