@@ -118,7 +118,7 @@ function patienceFor({ Service }: ApiRoute, specs: readonly Routed[]): number {
   return Math.min(returnWaitMs, ownLabels.progressDeadline.read(specs.find(({ Name }) => Name === Service)?.Labels));
 }
 
-/** Those whose tasks run, and accept no connection of a proxy. */
+/** Those whose tasks run, and accept no connection of a proxy, or end before they do. */
 async function closedRoutes(
   ctx: Context,
   names: readonly string[],
@@ -130,7 +130,10 @@ async function closedRoutes(
   let closed: readonly ApiRoute[] = [];
   await waitUntil(ctx, { see: 'tscluster route ls', limit, pollMs: 500 }, async () => {
     const { Routes } = await read(ctx, names, true);
-    closed = Routes.filter(({ RunningTasks, AcceptingTasks }) => RunningTasks > 0 && AcceptingTasks === 0);
+    const earlier = new Set(closed.map(({ URL }) => URL));
+    closed = Routes.filter(({ URL, RunningTasks, AcceptingTasks }) =>
+      RunningTasks > 0 ? AcceptingTasks === 0 : earlier.has(URL),
+    );
     return closed.every((route) => ctx.clock.monotonic() - since >= patienceMs(route));
   }).catch((error: unknown) => {
     if (hasEndedBy(error, 'interrupt')) throw error;
@@ -142,7 +145,8 @@ function closedText(route: ApiRoute): string {
   return `${route.URL} does not work yet, since ${closedCause(route)}`;
 }
 
-function closedCause({ Service, Port, ClosedCause }: ApiRoute): string {
+function closedCause({ Service, Port, ClosedCause, RunningTasks }: ApiRoute): string {
+  if (RunningTasks === 0) return `${Service} has ended without answering: see "tscluster service logs ${Service}"`;
   if (ClosedCause !== undefined) return `in ${Service}, ${ClosedCause}`;
   return `no task accepts a proxy's connections: check that ${Service} listens on 0.0.0.0:${Port}, and see "tscluster route ls"`;
 }
