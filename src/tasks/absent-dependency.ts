@@ -17,15 +17,21 @@ import { isJob } from './slot.ts';
 import { isWanted } from './task.ts';
 
 /**
+ * Whether the leader hears from the node now. The store calls a silent node ready for its whole
+ * grace period, also after a power cut, and that is time enough to use up all attempts.
+ */
+export type IsHeard = (nodeId: string) => boolean;
+
+/**
  * Adds `failedWithout` to a task that has just failed, if a dependency does not serve. An unhealthy
  * task has failed with its verdict, since its stop may outlast the outage.
  */
-export function noteAbsentDependency(view: ClusterView, task: Task): Task {
+export function noteAbsentDependency(view: ClusterView, task: Task, isHeard?: IsHeard): Task {
   const hasFailed = task.status.state === TaskState.failed || task.status.unhealthy === true;
   if (!hasFailed || !isWanted(task)) return task;
   const service = view.get('service', task.serviceId);
   if (service === undefined) return task;
-  const absent = listAbsentDependencies(view, service);
+  const absent = listAbsentDependencies(view, service, isHeard);
   if (absent.length === 0 || !isLongRunning(view, service)) return task;
   const failedWithout = absent.every(isScaledAway) ? 'unwanted-dependency' : 'dependency';
   return { ...task, failedWithout, absentServiceIds: absent.map(({ id }) => id) };
@@ -42,19 +48,22 @@ export function isDependencyBack({ awaitedServiceIds = [] }: Task, absentIds: re
  * Lists the long-running dependencies of which no task serves. The members of a circle are left
  * out, because they would excuse each other for ever.
  */
-export function listAbsentDependencies(view: ClusterView, { spec }: Service): readonly Service[] {
+export function listAbsentDependencies(
+  view: ClusterView,
+  { spec }: Service,
+  isHeard: IsHeard = () => true,
+): readonly Service[] {
   return ownLabels.dependsOn
     .read(spec.Labels)
     .flatMap((one) => (mustComplete(one) ? [] : (view.serviceByName(one.name) ?? [])))
-    .filter((other) => !serves(view, other) && isLongRunning(view, other))
+    .filter((other) => !serves(view, other, isHeard) && isLongRunning(view, other))
     .filter((other) => !collectUpstream(view, other.spec.Name).has(spec.Name));
 }
 
-/** After a power cut, the store has running tasks on nodes that have yet to return. */
-function serves(view: ClusterView, { id }: Service): boolean {
+function serves(view: ClusterView, { id }: Service, isHeard: IsHeard): boolean {
   for (const task of view.tasksOfService(id)) {
     const node = view.get('node', task.nodeId);
-    if (node?.status.state === 'ready' && isServingOn(task, node)) return true;
+    if (node?.status.state === 'ready' && isHeard(node.id) && isServingOn(task, node)) return true;
   }
   return false;
 }

@@ -123,7 +123,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#brake = new Brake({ view: store.view, clock, liveness: this.#liveness, release, isBecomingReady });
     this.#writer = new NodeWriter(store, { clock, log });
     this.#clones = new Clones(clock, (nodeId, cloneAddrs) => this.#writer.write(nodeId, { cloneAddrs }));
-    this.#intake = new StatusIntake({ store, clock, log, waitingMax: this.#limits.waitingStatusesMax });
+    const isHeard = (nodeId: string) => this.#isHeard(nodeId);
+    this.#intake = new StatusIntake({ store, clock, log, isHeard, waitingMax: this.#limits.waitingStatusesMax });
     this.#certificates = new Certificates({
       clock,
       desired: options.certificate,
@@ -188,6 +189,13 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   hasSession(nodeId: string): boolean {
     return this.#nodes.has(nodeId);
+  }
+
+  /** A longer grace period of the cluster does not count here. */
+  #isHeard(nodeId: string): boolean {
+    const node = this.#nodes.get(nodeId);
+    const silentMs = this.#liveness.silenceOf(nodeId)?.ms ?? 0;
+    return node !== undefined && silentMs < node.heartbeatMs * this.#limits.missedHeartbeats;
   }
 
   sessionCount(): number {

@@ -9,7 +9,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { noteAbsentDependency } from '../../tasks/absent-dependency.ts';
+import { type IsHeard, noteAbsentDependency } from '../../tasks/absent-dependency.ts';
 import { boundCheckOutput, boundedOutput } from '../../tasks/output.ts';
 import { isSameCondition, reported } from '../../tasks/report.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -27,6 +27,7 @@ export interface IntakeOptions {
   readonly log: Log;
   /** Tasks with a report that waits; more are refused. */
   readonly waitingMax: number;
+  readonly isHeard: IsHeard;
 }
 
 const retryMs = 500;
@@ -84,7 +85,7 @@ export class StatusIntake {
     const items = [...this.#waiting.values()];
     if (items.length === 0) return;
     this.#waiting = new Map();
-    const { store, log, clock } = this.#options;
+    const { store, log, clock, isHeard } = this.#options;
     const pace = new Pace(clock);
     let stored = true;
     try {
@@ -92,7 +93,7 @@ export class StatusIntake {
       await pace.each(items, (item) => {
         if (moves(store.view, item)) changing.push(item);
       });
-      if (changing.length > 0) await store.batch(changing, apply);
+      if (changing.length > 0) await store.batch(changing, (tx, item) => apply(tx, item, isHeard));
     } catch (error) {
       stored = false;
       log.debug('storing task statuses', { reason: messageOf(error), count: items.length });
@@ -130,10 +131,10 @@ function missing(view: ClusterView, item: Item, stored: boolean): boolean {
   return !stored || known === undefined || !isSameCondition(known, item.report.status);
 }
 
-function apply(tx: Transaction, item: Item): void {
+function apply(tx: Transaction, item: Item, isHeard: IsHeard): void {
   const task = tx.get('task', item.report.taskId);
   if (task === undefined || !moves(tx, item)) return;
-  const after = noteAbsentDependency(tx, reported(task, item.report.status, tx.now));
+  const after = noteAbsentDependency(tx, reported(task, item.report.status, tx.now), isHeard);
   tx.update('task', after);
   bindClaims(tx, after);
 }
