@@ -76,7 +76,8 @@ export function taskRow(task: ApiTask): TaskRow {
     error: task.Status.Err ?? '',
     createdAt: Date.parse(task.CreatedAt),
     since: Date.parse(task.Status.Timestamp),
-    ...defined({ isUnhealthy: task.Status.Unhealthy, cpuLimit: cpuLimitOf(task.Spec) || undefined }),
+    ...(task.Status.State !== 'shutdown' && defined({ isUnhealthy: task.Status.Unhealthy })),
+    ...defined({ cpuLimit: cpuLimitOf(task.Spec) || undefined }),
     ...defined({ slot: task.Slot, reserved: reserved.cores + reserved.memoryBytes > 0 ? reserved : undefined }),
   };
 }

@@ -14,7 +14,12 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
   const isEvicted = task.leave?.reason === 'eviction' && status.state === TaskState.shutdown;
   const kept = output !== undefined && keepsOutput(task, status) ? { output: boundedOutput(output) } : {};
   return notePorts(
-    { ...noteLastStep(task, status), status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept },
+    {
+      ...noteLastStep(dropOldOutput(task, status), status),
+      status: isEvicted ? { ...status, ...evicted } : status,
+      ...stamps,
+      ...kept,
+    },
     now,
   );
 }
@@ -32,12 +37,20 @@ export function isSameCondition(one: TaskStatus, other: TaskStatus): boolean {
 }
 
 /**
- * Whether the output of a task that has ended may explain a fault. Of a worker that exits with 0
+ * Whether the output of a task that ends may explain a fault. Of a worker that exits with 0
  * after each piece of work, only the first few may, and the rest would only fill Raft's log.
  */
-function keepsOutput({ restarts, serviceLabels, endpoint }: Task, { state }: TaskStatus): boolean {
+function keepsOutput({ restarts, serviceLabels, endpoint }: Task, { state, unhealthy }: TaskStatus): boolean {
+  if (unhealthy === true) return true;
   if (state !== TaskState.complete) return state === TaskState.failed;
   return restarts.length < crashLoopRestarts || isServer({ Labels: serviceLabels, EndpointSpec: endpoint });
+}
+
+/** After a boot, a task that was unhealthy gets a container that the output says nothing about. */
+function dropOldOutput(task: Task, { unhealthy }: TaskStatus): Task {
+  if (task.output === undefined || unhealthy === true) return task;
+  const { output: _, ...rest } = task;
+  return rest;
 }
 
 function noteLastStep({ lastStepAt, ...task }: Task, { failingCheck, unhealthy }: TaskStatus): Task {

@@ -79,8 +79,9 @@ function convertStatus(task: Task, unknown: string) {
   const { id, shownContainerId = containerId(id), status, dataWarning = '' } = task;
   const container = status.container;
   const ports = status.ports ?? [];
-  const isUnhealthy = status.unhealthy === true && isOnNode(task);
-  const verdict = isUnhealthy ? 'unhealthy, and being stopped' : '';
+  const isUnhealthy = status.unhealthy === true && (isOnNode(task) || stateName(status.state) === 'shutdown');
+  const words = isOnNode(task) ? 'unhealthy, and being stopped' : 'unhealthy container';
+  const verdict = isUnhealthy ? words : '';
   const err = [unknown, verdict, status.err, dataWarning, ...listHiddenVolumes(task)]
     .filter((text) => text !== '')
     .join('; ');

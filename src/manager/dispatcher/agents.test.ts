@@ -85,7 +85,7 @@ describe('dispatcher and agent: the life of a task', () => {
     host.executor.reboot();
     await host.restart();
     await cluster.clock.until(() => isServing(stored()));
-    expect([host.executor.starts('sick'), stored().status.ranMs]).toEqual([2, undefined]);
+    expect([host.executor.starts('sick'), stored().status.ranMs, stored().output]).toEqual([2, undefined, undefined]);
   });
 
   test('a task has worked until its exit, however late the leader hears of that', async () => {

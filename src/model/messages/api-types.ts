@@ -120,7 +120,7 @@ export interface ApiTask extends ApiObject {
     readonly Err?: string;
     /** A tscluster extension: what keeps it from getting a node. */
     readonly WaitsFor?: WaitReason['code'];
-    /** A tscluster extension: it has failed its health check, and its node is stopping it. */
+    /** A tscluster extension: it has failed its health check, and is stopping or was shut down. */
     readonly Unhealthy?: true;
     /** A tscluster extension: the id of a stopping task whose end it waits for. */
     readonly WaitsForStop?: string;

@@ -69,7 +69,8 @@ export class ObservedStatus {
     const { message, err = '', at, routed, mayHaveRun, isUnasked = false, ...exit } = details;
     const known = (await this.#container()) ?? this.#current.container;
     const container = known && { ...known, ...exit };
-    const output = state === TaskState.failed || isUnasked ? await this.#options.lastOutput() : undefined;
+    const hasFailed = state === TaskState.failed || this.#options.controller.verdict?.() !== undefined;
+    const output = hasFailed || isUnasked ? await this.#options.lastOutput() : undefined;
     const now = this.#options.clock.now();
     const ports = isTerminal(state) ? [] : this.#options.controller.ports();
     if (state === TaskState.running && this.state < state) this.#runningSince = this.#options.clock.monotonic();
@@ -113,11 +114,11 @@ export class ObservedStatus {
    * Takes over the controller's verdict after a probe. One that the controller has lost, as with a
    * full disk, holds until a probe passes.
    */
-  noteVerdict({ hasPassed }: { readonly hasPassed: boolean }): void {
-    const { unhealthy, ranMs: _, ...rest } = this.#current;
+  noteVerdict({ hasPassed, output }: { readonly hasPassed: boolean; readonly output?: TaskOutput | undefined }): void {
+    const { unhealthy, ranMs: _, output: _earlier, ...rest } = this.#current;
     const end = this.#describeEnd(undefined);
     if (end.unhealthy === unhealthy || isTerminal(this.state)) return;
-    if (end.unhealthy === true || hasPassed) this.#set({ ...rest, ...end });
+    if (end.unhealthy === true || hasPassed) this.#set({ ...rest, ...end, ...defined({ output }) });
   }
 
   /** Notes an exit whose clean-up goes on. */

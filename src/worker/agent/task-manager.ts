@@ -6,10 +6,10 @@
 
 import { assert } from '../../lib/assert.ts';
 import { Backoff } from '../../lib/backoff.ts';
-import { type Clock, sleep } from '../../lib/clock.ts';
+import { type Clock, deadline, sleep } from '../../lib/clock.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { defined } from '../../lib/defined.ts';
-import { messageOf, toClusterError } from '../../lib/errors.ts';
+import { ClusterError, messageOf, toClusterError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Semaphore } from '../../lib/semaphore.ts';
 import { Signal } from '../../lib/signal.ts';
@@ -58,6 +58,8 @@ const retryMs = { firstMs: 1_000, maxMs: 30_000 };
 const attemptsMax = 10;
 /** An exit gets its own report, a write of Raft, only if its clean-up takes longer. */
 const slowCleanUpMs = 500;
+/** An unhealthy task keeps its traffic until it is reported, so its log gets little time. */
+const verdictLogMs = 250;
 
 export class TaskManager {
   readonly #options: TaskManagerOptions;
@@ -113,9 +115,18 @@ export class TaskManager {
     this.#options.controller.watchProbes?.((failure) => {
       if (this.#detached || this.#unassigned) return;
       track(failure);
-      this.#status.noteVerdict({ hasPassed: failure === undefined });
+      if (this.#options.controller.verdict?.() !== undefined) void this.#reportVerdict();
+      else this.#status.noteVerdict({ hasPassed: failure === undefined });
     });
     this.#done = this.#run().finally(this.#halted.resolve);
+  }
+
+  /** Sends the last output along, because an update may fail long before the task has ended. */
+  async #reportVerdict(): Promise<void> {
+    const { clock, lastOutput } = this.#options;
+    const late = () => new ClusterError('deadline', 'reading the log');
+    const output = await deadline(clock, verdictLogMs, lastOutput(), late).catch(() => undefined);
+    if (!this.#detached && !this.#unassigned) this.#status.noteVerdict({ hasPassed: false, output });
   }
 
   /** The desired state only grows. */
