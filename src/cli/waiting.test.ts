@@ -96,7 +96,7 @@ test.each([
 
 test('stack rm outlasts an election while it waits', async () => {
   const result = await (await started())
-    .on('GET', '/services', () => [{ ID: 'id', Spec: { Name: 'a_web' } }])
+    .on('GET', '/services', () => [{ ID: 'id', Spec: { Name: 'a_web', TaskTemplate: { ContainerSpec: {} } } }])
     .on('GET', /^\/(networks|secrets|configs)$/, () => [])
     .on('DELETE', '/services/id', () => ({}))
     .on('GET', '/tasks', inTurn(election, []))

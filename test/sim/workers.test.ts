@@ -48,3 +48,37 @@ test.each(['1s', '24h'])('the update of workers that end with 0 and restart afte
   await shell.ok('service update --env-add V=2 w');
   expect(view.serviceByName('w').updateStatus.state).toBe('completed');
 });
+
+test('stack rm --detach=false waits for a slow stop, but not for a node that is down', async () => {
+  const cluster = await SmallCluster.make(2);
+  const w = { image: 'worker:1', labels: { habit: 'slow-stop' }, stop_grace_period: '30m', deploy: { mode: 'global' } };
+  await cluster.sh('stack deploy --resolve-image never --wait -c - app', JSON.stringify({ services: { w } }));
+  cluster.host('a2').powerOff();
+  expect(await cluster.shell.ok('stack rm --detach=false --timeout 20s app')).toMatch(/waiting for app_w\..* to stop/);
+  expect(cluster.containers).toEqual([]);
+});
+
+test('a wait outlasts the slow stop of an unhealthy task, but not those of all its successors', async () => {
+  const cluster = await SmallCluster.make(1);
+  const { shell, world } = cluster;
+  const failChecks = () => cluster.containers.map(({ id, host }) => cluster.host(host).executor.failCheck(id));
+  await shell.ok(`service create --name w ${slow} --update-monitor 2s --restart-delay 1s worker:1`);
+  failChecks();
+  expect(await shell.ok('service scale w=1')).toMatch(waitsFor('w'));
+  for (let second = 0; second < 60; second += 1) world.clock.timer(second * 1_000, failChecks);
+  expect((await shell.run('service scale w=1')).stderr).toContain('no progress within');
+});
+
+test.each(['pause', 'rollback'])('an update that fails at a verdict shows the last output: %s', async (action) => {
+  const cluster = await SmallCluster.make(1);
+  const { shell, world } = cluster;
+  await shell.ok(`service create --name w ${slow} --replicas 3 --update-parallelism 0 worker:1`);
+  world.clock.timer(12_000, () => {
+    const [{ id, host }] = cluster.containers;
+    cluster.host(host).executor.write(id, 'pool exhausted');
+    cluster.host(host).executor.failCheck(id, 'status 503');
+  });
+  const flags = `--update-monitor 10s --update-failure-action ${action}`;
+  const { stderr } = await shell.run(`service update -q --env-add V=2 ${flags} w`);
+  for (const text of ['unhealthy container', 'pool exhausted', 'status 503']) expect(stderr).toContain(text);
+});

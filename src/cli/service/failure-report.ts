@@ -90,7 +90,7 @@ function causeText({ Spec, JobIteration, Status: { State, Err = '', Output } }: 
 function runningText(tasks: readonly ApiTask[], history: readonly ApiRevision[]): string {
   const counts = new Map<string, number>();
   for (const { Spec, Status, DesiredState } of tasks) {
-    if (Status.State !== 'running' || DesiredState !== 'running') continue;
+    if (Status.State !== 'running' || DesiredState !== 'running' || Status.Unhealthy) continue;
     const { Revision: number, Commit } = history.find((one) => sameTaskSpec(one.Spec.TaskTemplate, Spec)) ?? {};
     const image = appendCommit(imageWithoutDigest(Spec.ContainerSpec.Image), Commit);
     const text = `${number === undefined ? 'an old revision' : `revision ${number}`} (${image})`;

@@ -32,6 +32,8 @@ export class SlowStops {
   readonly #said = new Set<string>();
   /** By id. Undefined: it is gone, or hidden from this user. */
   readonly #awaited = new Map<string, ApiTask | undefined>();
+  /** By slot: the id of the first task that was seen to have turned unhealthy. */
+  readonly #firstUnhealthy = new Map<string, string>();
   readonly #services: Map<string, ApiService | undefined>;
 
   /** `removed`: services that cannot be looked up any more. */
@@ -40,7 +42,10 @@ export class SlowStops {
     this.#services = new Map(removed.map((service) => [service.ID, service]));
   }
 
-  /** Reports on the stops that keep these tasks from starting. The leader bounds those waits. */
+  /**
+   * Reports on the stops that keep these tasks from starting, which the leader bounds, or from
+   * being restarted.
+   */
   async reportAwaited(tasks: readonly ApiTask[]): Promise<StopReport> {
     const ids = [...new Set(tasks.flatMap(({ Status }) => Status.WaitsForStop ?? []))].slice(0, namesMax);
     const client = await this.#ctx.client();
@@ -48,9 +53,10 @@ export class SlowStops {
       if (!this.#awaited.has(id)) this.#awaited.set(id, await client.tasks.inspect(id).catch(() => undefined));
     const { lines } = await this.report(ids.flatMap((id) => this.#awaited.get(id) ?? []));
     const hidden = ids.filter((id) => this.#awaited.get(id) === undefined && this.#takeIfDue(id, usualStopMs));
+    const unhealthy = await this.report(tasks.filter((task) => this.#isFirstUnhealthy(task)));
     return {
-      isGranted: ids.length > 0,
-      lines: [...lines, ...hidden.map((id) => `waiting for task ${shortId(id)} to stop`)],
+      isGranted: ids.length > 0 || unhealthy.isGranted,
+      lines: [...lines, ...unhealthy.lines, ...hidden.map((id) => `waiting for task ${shortId(id)} to stop`)],
     };
   }
 
@@ -68,6 +74,14 @@ export class SlowStops {
       return this.#measureMs(ID) < getStopLimitMs({ spec, serviceLabels });
     });
     return { isGranted, lines };
+  }
+
+  /** Only one counts in each slot, or a release that keeps turning unhealthy would never fail. */
+  #isFirstUnhealthy(task: ApiTask): boolean {
+    if (!hasTurnedUnhealthy(task)) return false;
+    const slot = `${task.ServiceID}.${task.Slot ?? task.NodeID}`;
+    if (!this.#firstUnhealthy.has(slot)) this.#firstUnhealthy.set(slot, task.ID);
+    return this.#firstUnhealthy.get(slot) === task.ID;
   }
 
   #measureMs(taskId: string): number {
@@ -92,8 +106,13 @@ export class SlowStops {
   }
 }
 
-/** Whether the task was asked to stop, and its container has yet to end. */
+function hasTurnedUnhealthy({ Status }: ApiTask): boolean {
+  return Status.State === 'running' && Status.Unhealthy === true;
+}
+
+/** Whether the task was asked to stop or has turned unhealthy, and its container has yet to end. */
 export function isStopping(task: ApiTask): boolean {
+  if (hasTurnedUnhealthy(task)) return true;
   const facts = readTask(task);
   return !isWanted(facts) && facts.status.state >= TaskState.starting && !isTerminal(facts.status.state);
 }

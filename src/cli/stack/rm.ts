@@ -3,9 +3,10 @@ import type { ApiService, Client } from '../../client/index.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import { isLost } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
-import { readTask } from '../read-task.ts';
+import { readNode, readTask } from '../read-task.ts';
 import { SlowStops } from '../service/slow-stops.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
 
@@ -14,7 +15,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] STACK [STACK...]')
     .argument('<stacks...>')
     .option('-d, --detach', 'Do not wait for stack removal (default true)')
-    .addOption(timeoutOption('10m, plus the stop grace period with --volumes'))
+    .addOption(timeoutOption('10m, plus the stop grace period'))
     .option('--volumes', 'Remove the volumes of the stack, too, with their files on all nodes')
     .action(async (stacks: string[], options: Options) => {
       for (const stack of stacks) await removeStack(ctx, stack, options);
@@ -23,6 +24,8 @@ export function define(command: Command, ctx: Context): void {
 
 /** For each network, if nothing has asked the command to wait. In nanoseconds. */
 const detachedTimeout = 30e9;
+/** Each look lists all tasks. */
+const pollMs = 500;
 
 interface Options {
   readonly detach?: boolean;
@@ -45,15 +48,15 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
     ctx.fail(1);
     return;
   }
-  const graceMs = volumes ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
+  const waits = volumes || detach === false;
+  const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
   const tellStops = createStopTeller(ctx, client, services);
   const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
   for (const { kind, name, remove } of removals) {
     ctx.stdout.write(`Removing ${kind} ${name}\n`);
     try {
       // Networks and volumes stay until the last task of the removed services has stopped.
-      const limit =
-        timeout === undefined && detach !== false && !volumes ? timeLimit(ctx, detachedTimeout) : wait.limit;
+      const limit = timeout === undefined && !waits ? timeLimit(ctx, detachedTimeout) : wait.limit;
       await retryWhile(ctx, 'in_use_by_task', { ...wait, limit, onRetry: tellStops }, remove);
     } catch (error) {
       if (error instanceof WaitEnded) throw error;
@@ -61,7 +64,12 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
       ctx.fail(1);
     }
   }
-  if (detach === false) await waitUntil(ctx, wait, async () => !(await runs(client, stack)));
+  if (detach !== false) return;
+  await waitUntil(ctx, { ...wait, pollMs }, async () => {
+    if (!(await mayRun(client, services))) return true;
+    await tellStops();
+    return false;
+  });
 }
 
 /** Makes a function that names the tasks of these removed services which are slow to stop. */
@@ -109,7 +117,17 @@ async function findVolumes(client: Client, stack: string): Promise<Removal[]> {
   }));
 }
 
-async function runs(client: Client, stack: string): Promise<boolean> {
-  const tasks = await client.tasks.list({ label: [`${stackLabel}=${stack}`] });
-  return tasks.some((task) => !isTerminal(readTask(task).status.state));
+/**
+ * Whether a task of these removed services has yet to end, on a node that is not down. Filters by
+ * service or label no longer find such a task.
+ */
+async function mayRun(client: Client, services: readonly ApiService[]): Promise<boolean> {
+  const ids = new Set(services.map(({ ID }) => ID));
+  const tasks = (await client.tasks.list())
+    .filter(({ ServiceID }) => ids.has(ServiceID))
+    .map(readTask)
+    .filter(({ status }) => !isTerminal(status.state));
+  if (tasks.length === 0) return false;
+  const nodes = new Map((await client.nodes.list()).map((node) => [node.ID, readNode(node)]));
+  return tasks.some((task) => !isLost(task, nodes.get(task.nodeId)));
 }
