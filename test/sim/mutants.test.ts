@@ -272,6 +272,24 @@ const mutants: readonly Mutant[] = [
     complaint: /leads clients to it/,
   },
   {
+    name: 'a stop that does not wait for the routes to a task that was unhealthy, and serves again',
+    async prepare(run) {
+      await run.put(published(1));
+      const host = run.host('a1');
+      const [{ id }] = run.view.tasksOfService(run.view.serviceByName('db').id);
+      host.executor.trap(id, () => {});
+      host.executor.failCheck(id);
+      await run.until('it is unhealthy', () => run.view.get('task', id).status.unhealthy);
+      host.powerOff();
+      host.start();
+      await run.until('it serves', () => serving.isServing(run.view.get('task', id)));
+      await run.world.pass(12_000);
+    },
+    mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(false),
+    scenario: (run) => run.put(published(2)),
+    complaint: /leads clients to it/,
+  },
+  {
     name: 'a start-first update whose old task never gets its stop',
     mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(true),
     scenario: (run) => run.put(web(2, 'start-first'), 20_000),
