@@ -7,6 +7,7 @@ import { find } from '../../model/lookup.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { createControlApi } from '../controlapi/index.ts';
 import { eventsOf } from '../events/attributes.ts';
+import { guardStore } from '../store/guard.ts';
 import { obedient, worldOf } from './testing/world.ts';
 
 const seconds = 1e9;
@@ -116,6 +117,27 @@ test("a start waits for two minutes and the start period of a dependency's healt
   expect(listRunning()).toEqual(['good']);
 });
 
+test('a limited access removes a secret and rolls back while another stack waits for its service', async () => {
+  const { world, view, call, release, rollBack, listRunning } = await openCluster();
+  const [Labels, limitedTo] = [{ 'com.docker.stack.namespace': 'shop' }, 'ci'];
+  const limit = { stacks: ['shop'], grants: [] };
+  await world.store.transact((tx) => tx.create('access', { id: 'ci', name: 'ci', limit }));
+  const { id } = await call('secret.create', { spec: { Name: 'shop_pw', Labels, Data: btoa('old') } });
+  const Secrets = [{ SecretID: id, SecretName: 'shop_pw', File: { Name: 'pw' } }];
+  await release({ Image: 'good', Secrets }, { Labels }, 'shop_api');
+  await release({ Image: 'good' }, { Labels: { 'tscluster.depends-on': 'shop_api=service_healthy' } });
+  await release({ Image: 'stuck', Secrets: [] }, {}, 'shop_api');
+  await release({ Image: 'better' });
+  await call('secret.remove', { id, limitedTo });
+  await rollBack({ to: 1, limitedTo }, 'shop_api');
+  expect([listRunning('shop_api'), listRunning()]).toEqual([['good old'], ['good']]);
+  const web = view.get('service', 'web');
+  for (const change of [{ hold: undefined }, { hold: { ...web.hold, ignored: ['db'] } }, { specVersion: 9 }]) {
+    const write = guardStore(world.store, 'ci').transact((tx) => tx.update('service', { ...web, ...change }));
+    await expect(write).rejects.toMatchObject({ kind: 'permission_denied' });
+  }
+});
+
 describe.each(fileKinds)('a %s', (kind) => {
   const Kind = kind === 'secret' ? 'Secret' : 'Config';
 
@@ -129,8 +151,10 @@ describe.each(fileKinds)('a %s', (kind) => {
     });
     const update = async (text: string, roll = true) => {
       const { id, meta } = find(view, kind, 'pw');
-      await call(`${kind}.update`, { id, version: meta.version, spec: { Name: 'pw', Data: btoa(text) }, roll });
+      const spec = { Name: 'pw', Data: btoa(text) };
+      const { warnings } = await call(`${kind}.update`, { id, version: meta.version, spec, roll });
       await world.advance(30_000);
+      return warnings;
     };
     const { id } = await create('pw', 'old');
     await create('other', 'other');
@@ -215,7 +239,7 @@ describe.each(fileKinds)('a %s', (kind) => {
       await expect(put({ Image: 'good', ...use('pw', id) }, {}, 'second')).rejects.toThrow(`${kind} not found: pw`);
       await world.advance(700_000);
       await create('pw', 'foreign');
-      await update('still foreign');
+      expect(await update('still foreign')).toEqual([expect.stringContaining('does not reach web')]);
       await remove();
       expect(listRunning()).toEqual(['good old']);
     });

@@ -4,6 +4,7 @@ import { findStack, isLimited, type LimitedAccess, owns, ownsName } from '../../
 import { listAliases } from '../../model/aliases.ts';
 import { networksOf } from '../../model/network.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
+import type { Hold } from '../../model/service.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listClosingNeeds, listWaysBack } from '../../tasks/access/causes.ts';
 import { checkOpen } from '../../tasks/access/closure.ts';
@@ -81,6 +82,7 @@ function guardTransaction(tx: Transaction, accessId: string): Transaction {
     else checkTable({ ...caller, before: tx.get(table, id), after });
   };
   const put = (verb: 'create' | 'update') => (table: TableName, draft: Draft<TableName>) => {
+    if (table === 'service' && isNoteInForeignHold(caller, draft as Draft<'service'>)) return tx[verb](table, draft);
     check(table, draft.id, draft);
     if (table === 'service') tx[verb](table, freezeAliases(tx, access, draft as Draft<'service'>));
     else if (table === 'image') tx[verb](table, keepRepository(tx, access, draft as Draft<'image'>));
@@ -101,6 +103,21 @@ function guardTransaction(tx: Transaction, accessId: string): Transaction {
       return typeof value === 'function' ? value.bind(target) : value;
     },
   });
+}
+
+/**
+ * Whether the write only tells the hold of another stack's service what has become of the access's
+ * own services. Full access has made it depend on them, and that must not block their deploys.
+ */
+function isNoteInForeignHold({ view, access: { limit } }: Caller, after: Draft<'service'>): boolean {
+  const before = view.get('service', after.id);
+  if (before?.hold === undefined || after.hold === undefined || owns(limit, before.spec)) return false;
+  const omitNotes = ({ ignored, undone, turnedOff = [], ...rest }: Hold) => [
+    rest,
+    [ignored, undone, turnedOff].map((names) => names.filter((name) => !ownsName(limit, name))),
+  ];
+  const present = JSON.stringify({ ...before, hold: omitNotes(before.hold) });
+  return present === JSON.stringify({ ...after, hold: omitNotes(after.hold) });
 }
 
 function checkOwned(write: Write<'service' | 'revision'>): void {
