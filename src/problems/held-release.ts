@@ -4,10 +4,11 @@ import { type Task } from '../model/objects.ts';
 import { isStopped } from '../model/stopped.ts';
 import { type ClusterView } from '../model/view.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
-import { isMigration, isSetAside, migrationsOf } from '../tasks/releases/migration.ts';
+import { getHold } from '../tasks/releases/hold.ts';
+import { isMigration, isRetried, isSetAside, listDependants, migrationsOf } from '../tasks/releases/migration.ts';
 import { findReleaseWait } from '../tasks/releases/order.ts';
+import { adviseRollback } from '../tasks/releases/rollback-advice.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
-import { adviseRollback } from './rollback-advice.ts';
 
 /** The codes under which a migration's own failure appears. */
 const failureCodes: readonly Found['code'][] = ['given-up', 'update-paused', 'restarting', 'crash-loop'];
@@ -18,7 +19,7 @@ export function* findHeldRelease(facts: ServiceFacts): Iterable<Found> {
   if (wait?.hasFailed !== true) return;
   const { Name, Labels } = service.spec;
   const text = `the new tasks of ${Name} wait: ${wait.text}`;
-  const back = adviseRollback(facts);
+  const back = adviseRollback(view, service, now);
   if (wait.dependency !== undefined) {
     const runsOnce = isMigration(view, service);
     const remedy = [{ run: `tscluster service explain ${wait.dependency}` }, ...back];
@@ -53,7 +54,7 @@ function findFailedRun(view: ClusterView, names: readonly string[]): Task | unde
 }
 
 /** Marks a migration's failure as the cause of its problems. Once taken back, it calls nobody. */
-export function judgeAsMigration({ view, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
+export function judgeAsMigration({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
   const { Name } = service.spec;
   const isFailure = ({ code }: Found): boolean => failureCodes.includes(code);
   if (!isStopped(service) && isSetAside(view, service)) {
@@ -68,5 +69,11 @@ export function judgeAsMigration({ view, service }: ServiceFacts, found: readonl
     return [note, ...found.filter((one) => !isFailure(one) && one.code !== 'not-starting')];
   }
   if (!found.some(isFailure) || !isMigration(view, service)) return found;
-  return found.map((one) => (isFailure(one) ? { ...one, cause: Name } : one));
+  // While it is retried, its dependants have no problem of their own that names their way back.
+  const held = isRetried(view, service) ? listDependants(view, service).filter((one) => getHold(view, one)) : [];
+  const back = held.flatMap((one) => adviseRollback(view, one, now));
+  return found.map((one) => {
+    const steps = new Map([...(one.remedy ?? []), ...back].map((step) => [step.run, step]));
+    return isFailure(one) ? { ...one, cause: Name, remedy: [...steps.values()] } : one;
+  });
 }

@@ -26,6 +26,7 @@ import {
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { findMigrationWait, isMigration, migrationsOf } from '../tasks/releases/migration.ts';
+import { adviseRollback } from '../tasks/releases/rollback-advice.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
 import { isHealthyOn } from '../tasks/serving.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
@@ -41,7 +42,6 @@ import { about, type Found, on, serviceCommands, start } from './facts.ts';
 import { findFailingChecks } from './health.ts';
 import { findHeldRelease, judgeAsMigration } from './held-release.ts';
 import { endsEverywhere, outageOf } from './outage.ts';
-import { adviseRollback } from './rollback-advice.ts';
 import { routeProblems } from './routes.ts';
 import { notRestartedText, taskProblems } from './tasks.ts';
 
@@ -142,7 +142,10 @@ function* ofRelease(facts: ServiceFacts): Iterable<Found> {
   const { spec, previousSpec, updateStatus } = service;
   const { state, message, completedAt = now } = updateStatus ?? {};
   if (isPaused(service)) {
-    const remedy = [...serviceCommands(service, 'logs'), ...(state === 'paused' ? adviseRollback(facts) : [])];
+    const remedy = [
+      ...serviceCommands(service, 'logs'),
+      ...(state === 'paused' ? adviseRollback(facts.view, service, facts.now) : []),
+    ];
     const code = state === 'paused' ? 'update-paused' : 'rollback-paused';
     yield { code, check: 'services', text: `service ${spec.Name}: ${message}`, remedy };
   }

@@ -8,6 +8,9 @@ import { isAwaited } from '../../stack/last-deploy.ts';
 import type { Context } from '../context.ts';
 import { imageWithoutDigest } from '../output/text.ts';
 
+/** The problems that advise the rollback of held code. A retried migration has the last two. */
+const holdCodes = ['migration-failed', 'dependency-failed', 'restarting', 'crash-loop'];
+
 /** Says which revision `service run` takes, if the service's tasks still run an earlier one. */
 export async function noteHeldRelease(ctx: Context, reference: string): Promise<void> {
   const [name = ''] = reference.split('.');
@@ -25,10 +28,20 @@ function nameRevision(revision: ApiRevision): string {
   return `revision ${revision.Revision} (${shortenCommit(revision.Commit) || imageWithoutDigest(Image)})`;
 }
 
-/** Prints the ways out for those of the services whose new code is held. */
-export async function adviseOnHolds(ctx: Context, services: readonly ApiService[]): Promise<void> {
-  const held = services.filter(({ ServiceStatus }) => ServiceStatus?.Held?.HasFailed);
-  const lines = held.length === 0 ? [] : [describeWaysOut(held)];
+/**
+ * Prints the ways out for those of the services whose new code is held. `failed` also names the
+ * migrations that have failed until their deadline, and that the cluster keeps trying.
+ */
+export async function adviseOnHolds(
+  ctx: Context,
+  services: readonly ApiService[],
+  failed: readonly string[],
+): Promise<void> {
+  const held = services.filter(({ Spec, ServiceStatus }) => {
+    const wait = ServiceStatus?.Held;
+    return wait !== undefined && (wait.HasFailed || failed.some((name) => isAwaited(name, [Spec.Labels])));
+  });
+  const lines = held.length === 0 ? [] : [describeWaysOut(held, services)];
   const labels = services.map(({ Spec }) => Spec.Labels);
   const client = await ctx.client();
   for (const name of new Set(services.flatMap(findRequiredDependency))) {
@@ -46,10 +59,10 @@ function findRequiredDependency({ Spec, ServiceStatus }: ApiService): string | [
   return name === undefined || ownLabels.optionalDependencies.read(Spec.Labels).includes(name) ? [] : name;
 }
 
-function describeWaysOut(held: readonly ApiService[]): string {
-  const rollbacks = held
+function describeWaysOut(held: readonly ApiService[], all: readonly ApiService[]): string {
+  const rollbacks = all
     .flatMap(problemsIn)
-    .filter(({ code }) => code === 'migration-failed' || code === 'dependency-failed')
+    .filter(({ code }) => holdCodes.includes(code))
     .flatMap(({ remedy }) => remedy.flatMap(({ run }) => (run.split(' ')[2] === 'rollback' ? `"${run}"` : [])));
   const back = rollbacks.length === 0 ? '' : `, or roll back with ${listed([...new Set(rollbacks)])}`;
   return `The new code of ${listed(held.map(({ Spec }) => Spec.Name))} stays held. Deploy a fix${back}`;

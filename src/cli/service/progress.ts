@@ -60,7 +60,7 @@ export async function waitForServices(
   const unreached = all.flatMap(({ verdict, target, service }) =>
     typeof verdict === 'object' || target.isStart ? (service ?? []) : [],
   );
-  if (!isInterrupted) await adviseOnHolds(ctx, unreached);
+  if (!isInterrupted) await adviseOnHolds(ctx, unreached, failed);
   // The root cause belongs in the last lines. A service that waited for it only says what it runs.
   const blocked = all.filter(({ blocker }) => blocker !== undefined);
   for (const { verdict, name, service, blocker, isExcused } of new Set([

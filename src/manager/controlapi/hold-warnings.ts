@@ -3,9 +3,11 @@ import type { Service } from '../../model/objects.ts';
 import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { sameStack } from '../../tasks/releases/change.ts';
+import { listRequiredMigrations } from '../../tasks/releases/dependencies.ts';
 import { getHold } from '../../tasks/releases/hold.ts';
-import { isSetAside } from '../../tasks/releases/migration.ts';
+import { isRetried, isSetAside } from '../../tasks/releases/migration.ts';
 import { findReleaseWait } from '../../tasks/releases/order.ts';
+import { adviseRollback } from '../../tasks/releases/rollback-advice.ts';
 import type { Transaction } from '../store/port.ts';
 
 /**
@@ -20,15 +22,23 @@ export function warnOfHolds(before: ClusterView, tx: Transaction, written: reado
   });
 }
 
+/** Names a migration that never fails for good, as under a job's default restart policy. */
+function describeRetries(view: ClusterView, service: Service): string | undefined {
+  const job = listRequiredMigrations(view, service).find((one) => isRetried(view, one));
+  return job && `service ${job.spec.Name} has to complete first, but has failed so far`;
+}
+
 function describeChange(before: ClusterView, earlier: Service, tx: Transaction, service: Service): string | undefined {
   const { Name, TaskTemplate } = service.spec;
   const { Image } = TaskTemplate.ContainerSpec;
   const code = `the held code of ${Name} (${Image.replace(/@.*/, '')})`;
   const wait = findReleaseWait(tx, service, tx.now);
-  if (wait?.hasFailed === true) {
+  const failure = wait?.hasFailed === false ? describeRetries(tx, service) : wait?.text;
+  if (failure !== undefined) {
     if (service.specVersion === earlier.specVersion) return undefined;
     const effect = isStopped(earlier) ? `${code} does not start` : `this change does not reach the tasks of ${Name}`;
-    return `${effect}: ${wait.text}. Deploy a fix, or roll back: see "tscluster service explain ${Name}"`;
+    const [back] = adviseRollback(tx, service, tx.now);
+    return `${effect}: ${failure}. Deploy a fix${back === undefined ? '' : `, or roll back with "${back.run}"`}`;
   }
   const hold = getHold(before, earlier);
   // The user has named the new image.

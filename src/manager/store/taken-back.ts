@@ -9,7 +9,7 @@ import { sameDeploy } from '../../tasks/releases/change.ts';
 import { hasRunBefore, isMigration, listDependants, migrationsOf } from '../../tasks/releases/migration.ts';
 import { hasReleaseRun } from '../../tasks/releases/rotation.ts';
 import { isJob } from '../../tasks/slot.ts';
-import type { Transaction } from './port.ts';
+import type { Draft, Transaction } from './port.ts';
 
 /**
  * Marks the unfinished migrations of the release that `service` leaves for the spec `kept`.
@@ -33,6 +33,12 @@ export function takeBackJob(tx: Transaction, job: Service): void {
   if (!isMigration(tx, job) && (!isJob(job) || hasSchedule(job.spec.Labels)))
     throw invalid(`service ${job.spec.Name} does not run once: roll it back instead`);
   if (completionOf(tx, job) !== 'succeeded') recordKeptCode(tx, job, job, job.spec);
+}
+
+/** Keeps a job taken back through an update that does not ask for its run. */
+export function keepTakenBack(before: Service, next: Draft<'service'>): Draft<'service'> {
+  const record = findTakenBack(before);
+  return record === undefined ? next : { ...next, takenBack: { ...record, Run: getRunNumber({ ...before, ...next }) } };
 }
 
 function recordKeptCode(tx: Transaction, job: Service, service: Service, kept: ServiceSpec): void {

@@ -12,6 +12,8 @@ import { findTakenBack, staysOffRelease } from '../../model/taken-back.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { completionOf } from '../outcome.ts';
+import { endedByItself } from '../task.ts';
+import { isUpToDate } from '../up-to-date.ts';
 import { listRequiredMigrations } from './dependencies.ts';
 import { getHold } from './hold.ts';
 
@@ -118,6 +120,17 @@ export function isSetAside(view: ClusterView, job: Service): boolean {
     const { Name, TaskTemplate } = dependant.spec;
     return staysOffRelease(record, Name, TaskTemplate.ContainerSpec) || hasRunBefore(view, dependant, TaskTemplate);
   });
+}
+
+/** Whether an attempt of the migration's present run has failed, and the cluster keeps trying. */
+export function isRetried(view: ClusterView, job: Service): boolean {
+  const isFailedAttempt = (task: Task): boolean =>
+    task.jobIteration === job.jobStatus?.iteration &&
+    task.specVersion >= (job.startVersion ?? 0) &&
+    task.status.state !== TaskState.complete &&
+    endedByItself(task) &&
+    isUpToDate(task, job, view);
+  return [...view.tasksOfService(job.id)].some(isFailedAttempt) && completionOf(view, job) === 'open';
 }
 
 /** Whether the migration was rolled back after the dependant's spec was asked for. */

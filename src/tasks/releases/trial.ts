@@ -21,7 +21,9 @@ import { isServing } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
 import { isWanted, mayHaveStarted } from '../task.ts';
 import { measureRunMs } from '../worked.ts';
+import { bringsNewCode } from './change.ts';
 import { getHold } from './hold.ts';
+import { findMigrationWait } from './migration.ts';
 
 /** A leader of an earlier release leaves the record of a replaced spec behind. */
 export function getTrial({ trial, specVersion }: Service): RevisionTrial | undefined {
@@ -80,8 +82,10 @@ type Tried = Omit<Revision, 'meta'>;
 export function judgeCurrentRevision(view: ClusterView, service: Service, now: number): Tried {
   const { id, spec, previousSpec, specVersion } = service;
   const hold = getHold(view, service);
-  // Held code has not served, so a rollback skips it.
-  const trial = judgeTrial(getTrial(service) ?? (hold && { specVersion }), spec, view.tasksOfService(id), now);
+  // Held code has not served, so a rollback skips it. After `--to`, only its migration holds it.
+  const isHeld = hold !== undefined || (findMigrationWait(view, service) !== undefined && bringsNewCode(view, service));
+  const opened = getTrial(service) ?? (isHeld ? { specVersion } : undefined);
+  const trial = judgeTrial(opened, spec, view.tasksOfService(id), now);
   const follows = trial && (hold?.runs ?? findSourceRevision(revisionsOf(view, id), spec, previousSpec));
   return { ...currentRevision(service), ...defined({ trial, follows }) };
 }

@@ -27,7 +27,8 @@ async function check(command: Promise<Result>, code: number, started: readonly s
 describe('upkeep under a failed hold', () => {
   test('reaches the other services, and names the held one with both ways out', async () => {
     const rig = await openFailed('api');
-    const unreached = /does not reach the tasks of shop_web: .*Deploy a fix, or roll back/;
+    const unreached =
+      /does not reach the tasks of shop_web: .*Deploy a fix, or roll back with "tscluster stack rollback shop"/;
     const text = await check(rig.run('stack restart shop'), 1, ['api:1', 'pg:1']);
     expect(text.split('progress')[0]).toMatch(unreached);
     expect(text).toContain('shop_web stays held. Deploy a fix, or roll back with "tscluster stack rollback shop"');
@@ -36,6 +37,14 @@ describe('upkeep under a failed hold', () => {
     expect(await check(rig.run('service restart -d shop_web'), 0, [])).toMatch(unreached);
     await check(rig.update('api', '--limit-memory 1G'), 0, ['api:1']);
     await check(rig.run('service scale shop_web=2'), 0, ['web:1']);
+  });
+
+  test('moves the old code off a drained node', async () => {
+    const rig = await openFailed('migrate');
+    const [{ nodeId }] = rig.store.view.tasksOfService(rig.getService('api').id);
+    expect((await rig.run(`node update --availability drain ${nodeId}`)).started).toContain('api:1');
+    await rig.settle(3_000);
+    expect(rig.listRunning()).toEqual(firstRelease);
   });
 
   test('restarts a service whose dependency is held', async () => {
@@ -129,6 +138,22 @@ describe('the way back', () => {
     await rig.settle(3_000);
     expect(rig.getService('web').updateStatus.state).toBe('rollback_completed');
     expect(rig.listRunning('web')).toEqual(['web:1', 'web:1']);
+  });
+
+  test('skips held code that --to has asked for in vain', async () => {
+    const rig = await openFailed('migrate');
+    await rig.update('api', '--image api:3');
+    await check(rig.run('service rollback --to 2 shop_api'), 1, []);
+    await check(rig.deploy({ migrate: 'once:4', api: 'bad:4', web: 'web:1' }), 1, ['api:1', 'bad:4', 'once:4']);
+  });
+
+  test('leads to a release that was scaled to 0 for the next deploy', async () => {
+    const rig = await Rig.open(describeShop());
+    await rig.deploy({ migrate: 'once:2', api: 'api:2' });
+    await rig.run('service scale shop_api=0');
+    await rig.deploy({ migrate: 'bad:3', api: 'api:3' });
+    await rig.run('stack rollback shop');
+    expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:2');
   });
 
   test('outlasts more tries than the history keeps', async () => {

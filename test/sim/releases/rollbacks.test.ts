@@ -69,6 +69,21 @@ describe('after two failed tries', () => {
   });
 });
 
+test('every command advises the rollback of code that a retried migration holds', async () => {
+  const services = describeShop({}, true);
+  services.migrate.restart = undefined;
+  const rig = await Rig.open(services);
+  const waysOut = `Deploy a fix, or roll back with "tscluster ${rollback}"`;
+  expect((await rig.deploy({ migrate: 'bad:2', api: 'api:2' })).text).toContain(`shop_api stays held. ${waysOut}`);
+  expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
+  for (const line of ['service restart -d shop_api', 'secret update -d shop_pw -'])
+    expect((await rig.run(line, 'second')).text).toContain(`has failed so far. ${waysOut}`);
+  await rig.run('stack stop shop');
+  expect(await rig.run('stack start shop')).toMatchObject({ code: 0, text: expect.stringContaining('stays held') });
+  expect((await rig.run(rollback)).code).toBe(0);
+  expect(rig.listRunning()).toEqual(firstRelease);
+});
+
 test('a change by hand that fails is advised its own rollback', async () => {
   const rig = await Rig.open({ web: describeServer('web:1') });
   await rig.deploy({ web: 'web:2' });
@@ -89,6 +104,7 @@ test.each(['pause', 'rollback'])(
     await rig.run('stack stop shop');
     expect(await rig.run('stack start shop')).toMatchObject({ code: 0, started: ['api:1'] });
     expect(await rig.update('api', '--image api:3')).toMatchObject({ code: 0, started: ['api:3'] });
+    expect(await rig.update('cleanup', '--limit-memory 1G')).toMatchObject({ code: 0, started: [] });
     expect(await rig.deploy({ api: 'api:3' })).toMatchObject({ code: 0, started: ['once:2'] });
   },
 );

@@ -1,25 +1,26 @@
 /** Chooses the rollback to advise for a change that has failed. Pure. */
 
-import { hasSchedule } from '../model/job.ts';
-import type { Service } from '../model/objects.ts';
-import type { Problem } from '../model/problem.ts';
-import { stackLabel } from '../model/service-labels.ts';
-import type { ClusterView } from '../model/view.ts';
-import { getHold } from '../tasks/releases/hold.ts';
-import { isMigration, migrationsOf } from '../tasks/releases/migration.ts';
-import { listHeldRotations } from '../tasks/releases/rotation.ts';
-import { findSkip } from '../tasks/releases/trial.ts';
-import { isJob } from '../tasks/slot.ts';
-import { type ServiceFacts, serviceCommands } from './facts.ts';
+import { hasSchedule } from '../../model/job.ts';
+import type { Service } from '../../model/objects.ts';
+import type { Problem } from '../../model/problem.ts';
+import { stackLabel } from '../../model/service-labels.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { isJob } from '../slot.ts';
+import { getHold } from './hold.ts';
+import { isMigration, migrationsOf } from './migration.ts';
+import { listHeldRotations } from './rotation.ts';
+import { findSkip } from './trial.ts';
 
 /** What a deploy has brought goes back with its stack, or the services would mix two releases. */
-export function adviseRollback({ view, now, service }: ServiceFacts): Problem['remedy'] {
+export function adviseRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
   const stack = service.spec.Labels[stackLabel];
   if (stack !== undefined && goesBackWithStack(view, service, now))
     return [{ run: `tscluster stack rollback ${stack}` }];
   // The rollback of a held job would run its earlier version.
   const isHeldJob = keepsItsSpec(view, service) && service.updateStatus === undefined;
-  return service.previousSpec === undefined || isHeldJob ? [] : serviceCommands(service, 'rollback');
+  return service.previousSpec === undefined || isHeldJob
+    ? []
+    : [{ run: `tscluster service rollback ${service.spec.Name}` }];
 }
 
 function goesBackWithStack(view: ClusterView, service: Service, now: number): boolean {
