@@ -5,6 +5,7 @@ const long = [
   'test/apps/',
   'test/releases/',
   'test/sim/seeds',
+  'test/sim/shapes.',
   'test/integration/dashboard.',
   'test/contract/containerd.',
   ...['backups', 'cluster', 'data-path', 'doctor', 'networks', 'ssh', 'upgrade', 'week'].map(

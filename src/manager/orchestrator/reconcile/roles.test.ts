@@ -34,6 +34,20 @@ test.each([
   expect(assignRoles(kept, { service, nodeOf }).overtaken).toMatchObject([{ id }]);
 });
 
+test.each([
+  ['is silent', { standby: { id: 'spare' }, isHandover: true }],
+  ['serves', { fresh: { id: 'spare' }, isHandover: false }],
+])('the move of an unhealthy task keeps an earlier one that %s', (condition, roles) => {
+  const sick = {
+    ...makeTask('sick', 3),
+    status: { state: TaskState.running, unhealthy: true },
+    leave: { reason: 'drain', since: 0 },
+  };
+  const move = { handover: 'start-first', moveBegunAt: 0, replaces: 'sick', status: { state: TaskState.starting } };
+  const kept = [makeTask('spare', 3, condition), sick, { ...makeTask('new', 3), ...move }];
+  expect(assignRoles(kept, { service, nodeOf })).toMatchObject(roles);
+});
+
 test('a rollback that completes while the only node is silent keeps the task that serves there', async () => {
   const world = await worldOf(1);
   const config = { Parallelism: 1, Order: 'start-first' };

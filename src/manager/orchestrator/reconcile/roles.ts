@@ -43,7 +43,11 @@ export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles
   const wanted = tasks.filter((task) => isWanted(task) && !overtaken.includes(task));
   const pair = findPair(wanted, context);
   if (pair !== undefined) {
-    const standby = findStandby(listOldTasks(pair.fresh, wanted), pair.old, context);
+    const standby = findStandby(
+      [...listOldTasks(pair.fresh, wanted), ...listSpares(pair.fresh, wanted)],
+      pair.old,
+      context,
+    );
     return { old: pair.old, fresh: pair.fresh, standby, overtaken, isHandover: true };
   }
   // A lost task may meet a new placement, while the successor that waits has the old one.
@@ -82,6 +86,14 @@ function listOldTasks(fresh: Task, wanted: readonly Task[]): readonly Task[] {
   return wanted.filter((task) => task.specVersion < specVersion);
 }
 
+/** Lists the tasks that could do the work of one that `fresh` moves and that does not serve. */
+function listSpares(fresh: Task, wanted: readonly Task[]): readonly Task[] {
+  const moved = wanted.find(({ id }) => id === fresh.replaces);
+  if (fresh.handover !== 'start-first' || fresh.moveBegunAt === undefined || moved === undefined || isServing(moved))
+    return [];
+  return wanted.filter((task) => task !== fresh && task !== moved && task.specVersion === moved.specVersion);
+}
+
 function findStandby(tasks: readonly Task[], old: Task | undefined, context: Nodes): Task | undefined {
   if (old !== undefined && isServing(old)) return undefined;
   return tasks.findLast((task) => mayServeUnseen(task, context));
@@ -115,7 +127,8 @@ function findPair(wanted: readonly Task[], context: RoleContext): Pair | undefin
   );
   if (fresh === undefined) return undefined;
   const oldTasks = listOldTasks(fresh, wanted);
-  const old = pickNearest(oldTasks, context) ?? wanted.find((task) => task.id === fresh.replaces);
+  const returned = listSpares(fresh, wanted).findLast((task) => isServingOn(task, nodeOf(task.nodeId)));
+  const old = pickNearest(oldTasks, context) ?? returned ?? wanted.find((task) => task.id === fresh.replaces);
   if (old === undefined) return undefined;
   const pair = { old, fresh };
   if (!isLiveOn(old, nodeOf(old.nodeId))) {
