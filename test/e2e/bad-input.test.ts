@@ -232,6 +232,7 @@ describe('the daemon', () => {
       '--regid=65534',
       '--clear-groups',
       // Only to read the checkout and Node.js, which may lie in a private home folder.
+      '--securebits=+no_setuid_fixup',
       '--inh-caps=+dac_override',
       '--ambient-caps=+dac_override',
       process.execPath,

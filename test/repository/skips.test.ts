@@ -15,12 +15,13 @@ async function runVitest(CI, reporter, tests) {
     'a.test.js': `test('runs', () => {}); ${tests}`,
   });
   const vitest = [installedPath('node_modules/vitest/vitest.mjs'), 'run', '--root', dir];
-  return execute(process.execPath, vitest, { env: { PATH: process.env['PATH'], CI, NO_COLOR: '1' } });
+  return execute(process.execPath, vitest, { env: { PATH: dir, CI, NO_COLOR: '1' } });
 }
 
 test.each([
   ['fails CI', 'true', 'anything', 1, 'anything: NOT ALLOWED in CI'],
   ['passes CI with its reason if it is listed', 'true', 'a cut answer is an error', 0, "Debian 12's HAProxy cannot"],
+  ['passes CI outside Debian if its program is missing', 'true', 'runsc', 0, 'this distribution lacks runsc'],
   ['passes elsewhere', '', 'anything', 0, '1 skipped'],
 ])('a skipped test %s', async (_, CI, title, code, text) => {
   const result = await runVitest(CI, 'new Skips(undefined, [], false)', `test('${title}', ({ skip }) => skip());`);

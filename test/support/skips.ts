@@ -1,9 +1,10 @@
+import { readFileSync } from 'node:fs';
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
-import { programs } from '../../src/worker/system/programs.ts';
+import { findProgram, programs } from '../../src/worker/system/programs.ts';
 import { linuxOnly } from './linux-only.ts';
 import type { LeftOut } from './needs.ts';
 
-/** The only tests that CI may skip. `project` is vitest's, and `title` a part of the test's. */
+/** The only tests that CI may skip on Debian. `project` is vitest's, and `title` a part of the test's. */
 const allowed: readonly { readonly project: string; readonly title: string; readonly reason: string }[] = [
   {
     project: 'all-contract',
@@ -38,7 +39,7 @@ export class Skips implements Reporter {
       );
     this.#sayWhatIsLacking(skipped);
     const isCi = process.env['CI'] === 'true';
-    if (isCi) judge(skipped);
+    if (isCi) judge(skipped, this.#isDebian);
     const isQuick = modules.every(({ project }) => !/^(more|all)-/.test(project.name));
     for (const { program, files } of this.#leftOut) {
       // `npm test` neither installs nor needs the peers.
@@ -70,9 +71,16 @@ export function findReasonToSkip({ project, fullName }: TestCase): string | unde
   return allowed.find((one) => one.project === project.name && fullName.includes(one.title))?.reason;
 }
 
-function judge(skipped: readonly TestCase[]): void {
+/** Names a program that the test's file asks for, and that set-up could not install. */
+function findMissingProgram({ module }: TestCase): string | undefined {
+  const source = readFileSync(module.moduleId, 'utf8');
+  const missing = programs.find(({ name }) => source.includes(`'${name}'`) && findProgram(name) === undefined);
+  return missing && `this distribution lacks ${missing.package}`;
+}
+
+function judge(skipped: readonly TestCase[], isDebian: boolean): void {
   for (const test of skipped) {
-    const reason = findReasonToSkip(test);
+    const reason = findReasonToSkip(test) ?? (isDebian ? undefined : findMissingProgram(test));
     const verdict = reason ?? 'NOT ALLOWED in CI: make it run, or list it in test/support/skips.ts';
     process.stdout.write(`skipped: ${test.module.relativeModuleId} > ${test.fullName}: ${verdict}\n`);
     if (reason === undefined) process.exitCode = 1;
