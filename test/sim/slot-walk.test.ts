@@ -17,9 +17,13 @@ async function findFailure(seeds: string): Promise<string | undefined> {
   }
 }
 
-test.each(['1..100', '101..200', '201..300'])('the walks %s keep every invariant', async (seeds) => {
-  expect(await findFailure(seeds)).toBeUndefined();
-});
+// The single ones meet rare cases: the drain of an unhealthy task beside a standby, and a drain that is cancelled late.
+test.each(['1..100', '101..200', '201..300', '104437', '226808'])(
+  'the walks %s keep every invariant',
+  async (seeds) => {
+    expect(await findFailure(seeds)).toBeUndefined();
+  },
+);
 
 test.each([
   ['a stop counts towards the deadline', stopping, 'skipStopWait', (since) => since, /a good release fails/],

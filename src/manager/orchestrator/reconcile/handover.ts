@@ -128,8 +128,11 @@ function decideRebalancing({ old, fresh }: Pair, context: SlotContext): SlotDeci
 /** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
 function givesUpAt(pair: Pair, context: SlotContext): number {
   const { old, fresh } = pair;
-  const { service, view } = context;
+  const { service, view, nodeOf } = context;
   const since = leavingSince(old);
+  // The drain was cancelled, and its request is about to be withdrawn.
+  if (old.leave?.reason === 'drain' && nodeOf(old.nodeId)?.spec.Availability !== 'drain')
+    return Number.POSITIVE_INFINITY;
   // The move of its volume stops it, when little is left to copy.
   if (since === undefined || awaitsMove(fresh)) return Number.POSITIVE_INFINITY;
   // Its volume could not follow, so stopping it would only cause an outage.
