@@ -103,7 +103,9 @@ const mergeFileUses: Merge = (base, other) => {
 /** Two lists stay a list, which delays no start. */
 const mergeDependencies: Merge = (base, other) => {
   const conditions = (value: unknown) =>
-    Array.isArray(value) ? Object.fromEntries(value.map((name) => [name, { condition: 'service_started' }])) : value;
+    Array.isArray(value)
+      ? Object.fromEntries(value.map((name) => [name, { condition: 'service_started', required: true }]))
+      : value;
   return isRecord(base) || isRecord(other) ? mergeValue(conditions(base), conditions(other)) : mergeValue(base, other);
 };
 

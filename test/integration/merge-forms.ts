@@ -63,6 +63,7 @@ export const forms: Forms = {
     ['db'],
     ['cache'],
     { db: { condition: 'service_healthy' } },
+    { db: { condition: 'service_started', required: false } },
     { cache: { condition: 'service_completed_successfully' } },
     [],
   ],

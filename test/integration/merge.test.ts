@@ -74,8 +74,8 @@ async function read(files: readonly string[]): Promise<Map<string, unknown>> {
     // Compose prints a list with conditions, and only conditions give this label.
     delete spec.Labels['tscluster.depends-on'];
     const waits = Array.isArray(needs)
-      ? Object.fromEntries(needs.map((name) => [name, { condition: 'service_started' }]))
-      : needs;
+      ? Object.fromEntries(needs.map((name) => [name, { condition: 'service_started', required: true }]))
+      : Object.fromEntries(Object.entries(needs).map(([name, need]) => [name, { required: true, ...need }]));
     const built = builds.find(({ services }) => services.includes(key));
     const build = built && {
       ...built,
