@@ -17,7 +17,7 @@ import type { NodeInfo } from '../node-info.ts';
 import { refusalAt } from '../schedule.ts';
 import { needsRoom } from './kept.ts';
 import type { SpecBonds } from './only-node.ts';
-import { listRoomRequests, type RoomRequest, requestRanks } from './requests.ts';
+import { compareRequests, listRoomRequests, type RoomRequest } from './requests.ts';
 
 export class Bookings {
   readonly #index: ClusterIndex;
@@ -112,10 +112,7 @@ export class Bookings {
 
   #bookNode(nodeId: string): readonly string[] {
     const info = this.#index.get(nodeId);
-    const requests = [...this.#byNode.get(nodeId)].sort(
-      (one, other) =>
-        requestRanks[one.reason] - requestRanks[other.reason] || one.task.meta.createdAt - other.task.meta.createdAt,
-    );
+    const requests = [...this.#byNode.get(nodeId)].sort(compareRequests);
     const earlier = requests.filter((request) => this.#isBooked(request));
     for (const request of earlier) this.#cancel(request);
     for (const request of requests) if (info !== undefined && fits(info, request)) this.#book(request);

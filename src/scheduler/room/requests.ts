@@ -23,10 +23,23 @@ export interface RoomRequest {
   readonly reason: 'kept' | Bond['reason'];
   /** An imagined task of the slot that is as large as the room, with an id of its own. */
   readonly task: Task;
+  /** `kept`: when the slot's last task left the room. */
+  readonly leftAt?: number;
 }
 
-/** The lowest is served first. Among equals, the oldest task is. */
 export const requestRanks: Readonly<Record<RoomRequest['reason'], number>> = { kept: 0, global: 1, volume: 2, spec: 3 };
+
+/**
+ * Sorts a node's requests, the first to be served first. Others may have got a slot's kept room
+ * after a drain, so the slot that was there last goes first. Among equals, the oldest task does.
+ */
+export function compareRequests(one: RoomRequest, other: RoomRequest): number {
+  return (
+    requestRanks[one.reason] - requestRanks[other.reason] ||
+    (other.leftAt ?? 0) - (one.leftAt ?? 0) ||
+    one.task.meta.createdAt - other.task.meta.createdAt
+  );
+}
 
 /** Lists the slot's requests. It has two only if both tasks of a handover have ended. */
 export function listRoomRequests(
@@ -42,7 +55,7 @@ export function listRoomRequests(
   const kept = new Map<string, RoomRequest>();
   for (const task of listOngoingTasks(tasks, service)) {
     const room = getRoom(task);
-    if (room !== undefined && mayReturnTo(view, task, room)) kept.set(room.taskId, requestKeptRoom(task, room));
+    if (room !== undefined && mayReturnTo(view, task, room)) kept.set(room.taskId, requestKeptRoom(view, task, room));
   }
   if (kept.size > 0) return [...kept.values()];
   const next = tasks.some(isWanted) ? tasks.findLast(awaitsNode) : imagineGlobalTask(service, slot, tasks);
@@ -58,9 +71,14 @@ export function mayReturnTo(view: ClusterView, task: Task, { nodeId, taskId }: K
   return (waitOf(task)?.nodeId ?? nodeId) === nodeId && constraintsMatch(task.spec.Placement?.Constraints, node);
 }
 
-function requestKeptRoom(task: Task, { nodeId, taskId, endpoint, reservations }: KeptRoom): RoomRequest {
+function requestKeptRoom(
+  view: ClusterView,
+  task: Task,
+  { nodeId, taskId, endpoint, reservations }: KeptRoom,
+): RoomRequest {
   const spec = { ...task.spec, Resources: defined({ Reservations: reservations }) };
-  return { nodeId, reason: 'kept', task: { ...task, id: `room of ${taskId}`, spec, endpoint } };
+  const leftAt = view.get('task', taskId)?.status.timestamp ?? task.meta.createdAt;
+  return { nodeId, reason: 'kept', leftAt, task: { ...task, id: `room of ${taskId}`, spec, endpoint } };
 }
 
 /** A task that lacks addresses or another service may never start, so no room stays idle for it. */

@@ -91,7 +91,7 @@ function listSpares(fresh: Task, wanted: readonly Task[]): readonly Task[] {
   const moved = wanted.find(({ id }) => id === fresh.replaces);
   if (fresh.handover !== 'start-first' || fresh.moveBegunAt === undefined || moved === undefined || isServing(moved))
     return [];
-  return wanted.filter((task) => task !== fresh && task !== moved && task.specVersion === moved.specVersion);
+  return wanted.filter((task) => task !== fresh && task !== moved && task.specVersion <= moved.specVersion);
 }
 
 function findStandby(tasks: readonly Task[], old: Task | undefined, context: Nodes): Task | undefined {
