@@ -178,53 +178,54 @@ describe('with three managers', () => {
 
 const lastWithoutVerdicts = releases[6];
 
-describe.runIf(isAll && hasPreviousCommit(lastWithoutVerdicts))('with a node of 0.5.0', () => {
-  afterEach(() => hosts?.down());
+if (isAll)
+  describe.skipIf(!hasPreviousCommit(lastWithoutVerdicts))('with a node of 0.5.0', () => {
+    afterEach(() => hosts?.down());
 
-  /** Host 1 leads, and host 2 has the task. */
-  async function startUnhealthyTask(olderIndex: number): Promise<TaskRow> {
-    await startHosts(2);
-    const older = hosts.host(olderIndex);
-    await older.startEngine(process.execPath, [
-      await previousProgram(lastWithoutVerdicts),
-      'daemon',
-      ...older.daemonFlags,
-    ]);
-    await formCluster(hosts, 1);
-    await hosts.host(1).ok(beCalm);
-    await deploy('mixed', { web: makeService('==n2') });
-    const [task] = await running(hosts.host(1), 'mixed_web');
-    await runIn(task, 'rm /tmp/up');
-    await awaitSignal(task);
-    return task;
-  }
+    /** Host 1 leads, and host 2 has the task. */
+    async function startUnhealthyTask(olderIndex: number): Promise<TaskRow> {
+      await startHosts(2);
+      const older = hosts.host(olderIndex);
+      await older.startEngine(process.execPath, [
+        await previousProgram(lastWithoutVerdicts),
+        'daemon',
+        ...older.daemonFlags,
+      ]);
+      await formCluster(hosts, 1);
+      await hosts.host(1).ok(beCalm);
+      await deploy('mixed', { web: makeService('==n2') });
+      const [task] = await running(hosts.host(1), 'mixed_web');
+      await runIn(task, 'rm /tmp/up');
+      await awaitSignal(task);
+      return task;
+    }
 
-  test.each([
-    ['leader', 1],
-    ['worker', 2],
-  ])('as the %s, an unhealthy task is replaced, a good release passes, and a bad one fails', async (_, index) => {
-    const sick = await startUnhealthyTask(index);
-    await finish(sick);
-    const successor = await awaitSuccessor(sick);
-    const release = (command: string, monitor: string) => ({
-      web: makeService('==n2', { command, init: true, healthcheck: undefined }, { update_config: { monitor } }),
+    test.each([
+      ['leader', 1],
+      ['worker', 2],
+    ])('as the %s, an unhealthy task is replaced, a good release passes, and a bad one fails', async (_, index) => {
+      const sick = await startUnhealthyTask(index);
+      await finish(sick);
+      const successor = await awaitSuccessor(sick);
+      const release = (command: string, monitor: string) => ({
+        web: makeService('==n2', { command, init: true, healthcheck: undefined }, { update_config: { monitor } }),
+      });
+      await Promise.all([
+        deploy('mixed', release('sleep 1d', '1s')),
+        awaitSignal(successor).then(() => finish(successor)),
+      ]);
+      expect(await tryDeploy('mixed', release('false', '1m'))).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('non-zero exit (1)'),
+      });
     });
-    await Promise.all([
-      deploy('mixed', release('sleep 1d', '1s')),
-      awaitSignal(successor).then(() => finish(successor)),
-    ]);
-    expect(await tryDeploy('mixed', release('false', '1m'))).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('non-zero exit (1)'),
+
+    test('as the leader, it learns of a verdict by its upgrade', async () => {
+      const sick = await startUnhealthyTask(1);
+      await hosts.host(1).stop();
+      await hosts.host(1).start();
+      await waitFor('the verdict', async () => (await inspect(sick)).Health.Status === 'unhealthy');
+      await finish(sick);
+      expect(await awaitSuccessor(sick)).toMatchObject({ node: 'n2' });
     });
   });
-
-  test('as the leader, it learns of a verdict by its upgrade', async () => {
-    const sick = await startUnhealthyTask(1);
-    await hosts.host(1).stop();
-    await hosts.host(1).start();
-    await waitFor('the verdict', async () => (await inspect(sick)).Health.Status === 'unhealthy');
-    await finish(sick);
-    expect(await awaitSuccessor(sick)).toMatchObject({ node: 'n2' });
-  });
-});
