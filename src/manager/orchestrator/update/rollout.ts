@@ -169,7 +169,9 @@ export class Rollout {
     for (const [slot, assessment] of this.#underway) {
       if (this.#failed.has(slot)) continue;
       busy += 1;
-      wakeAt = Math.min(wakeAt, this.#overdueAt(assessment));
+      // A completed update judges no deadline, so one that has passed would wake it without end.
+      const overdueAt = this.#overdueAt(assessment);
+      if (overdueAt > now) wakeAt = Math.min(wakeAt, overdueAt);
     }
     for (const [slot, since] of this.#cooling) {
       if (since + delayMs <= now) this.#cooling.delete(slot);
