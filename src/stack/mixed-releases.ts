@@ -11,13 +11,13 @@ export interface Destination {
   readonly before?: number;
 }
 
-/** Revisions without the number of their deploy count as one deploy's if they are this close. */
+/** Revisions without the number of their deploy can be one deploy's if they are this close. */
 const sameDeployMs = 5_000;
 
 /** The others have worked in the later release, so only the user knows whether they may stay. */
 export function warnOfMixedReleases(services: readonly Destination[]): readonly string[] {
   const isAhead = (one: Destination, other: Destination): boolean =>
-    one !== other && listMissed(other).some((missed) => isOfOneDeploy(missed, getOrigin(one)));
+    one !== other && listMissed(other).some((missed) => isOfItsDeploy(one, missed, other));
   const ahead = services.filter((one) => services.some((other) => isAhead(one, other))).map(({ name }) => name);
   const behind = services.filter((other) => services.some((one) => isAhead(one, other))).map(({ name }) => name);
   if (ahead.length === 0) return [];
@@ -37,7 +37,17 @@ function listMissed(service: Destination): readonly ApiRevision[] {
   return history.filter(({ Revision, Origin }) => Origin === undefined && Revision > first && Revision <= before);
 }
 
-function isOfOneDeploy(one: ApiRevision, other: ApiRevision): boolean {
-  if (one.Deploy !== undefined && other.Deploy !== undefined) return one.Deploy === other.Deploy;
-  return Math.abs(Date.parse(one.Since) - Date.parse(other.Since)) < sameDeployMs;
+/** Whether `missed`, a revision of `other`, came with the deploy whose code `service` will run. */
+function isOfItsDeploy(service: Destination, missed: ApiRevision, other: Destination): boolean {
+  const origin = getOrigin(service);
+  if (origin.Deploy !== undefined && missed.Deploy !== undefined) return origin.Deploy === missed.Deploy;
+  const gapMs = measureGapMs(origin, missed);
+  // Two deploys can be seconds apart, so neither revision may have a closer partner.
+  const hasCloser = (revision: ApiRevision, { history }: Destination): boolean =>
+    history.some((partner) => partner.Origin === undefined && measureGapMs(revision, partner) < gapMs);
+  return gapMs < sameDeployMs && !hasCloser(origin, other) && !hasCloser(missed, service);
+}
+
+function measureGapMs(one: ApiRevision, other: ApiRevision): number {
+  return Math.abs(Date.parse(one.Since) - Date.parse(other.Since));
 }
