@@ -1,6 +1,6 @@
 /** The time that a user has granted a task for stopping. No deadline counts it. Pure. */
 import { stopGraceMs } from '../model/defaults.ts';
-import type { Task } from '../model/objects.ts';
+import type { Node, Task } from '../model/objects.ts';
 import { drainLimitMs } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import { isWanted } from './task.ts';
@@ -13,9 +13,12 @@ export function getStopLimitMs({ spec, serviceLabels }: Pick<Task, 'spec' | 'ser
   return drainLimitMs(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
 }
 
-/** Returns the task's stop deadline, counted from now if its stop has not been requested yet. */
-export function getStopDeadline(task: Task, now: number): number {
-  return (task.stopAskedAt ?? now) + getStopLimitMs(task);
+/**
+ * Returns the task's stop deadline, counted from now if its stop has not been requested yet. A node
+ * that was away hears the request only when it is back, and the grace period begins then.
+ */
+export function getStopDeadline(task: Task, node: Node | undefined, now: number): number {
+  return Math.max(task.stopAskedAt ?? now, node?.status.since ?? 0) + getStopLimitMs(task);
 }
 
 /** Returns the id of the task whose end this one waits for. An older leader ends no such record. */

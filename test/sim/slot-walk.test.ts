@@ -18,12 +18,21 @@ async function findFailure(seeds: string): Promise<string | undefined> {
 }
 
 // The single ones meet rare cases: drains beside a standby or kept room, and nodes that return after a drain or an update.
-test.each(['1..100', '101..200', '201..300', '104437', '209131', '213237', '226808', '244918'])(
-  'the walks %s keep every invariant',
-  async (seeds) => {
-    expect(await findFailure(seeds)).toBeUndefined();
-  },
-);
+test.each([
+  '1..100',
+  '101..200',
+  '201..300',
+  '104437',
+  '200362',
+  '200752',
+  '208049',
+  '209131',
+  '213237',
+  '226808',
+  '244918',
+])('the walks %s keep every invariant', async (seeds) => {
+  expect(await findFailure(seeds)).toBeUndefined();
+});
 
 test.each([
   ['a stop counts towards the deadline', stopping, 'skipStopWait', (since) => since, /a good release fails/],

@@ -84,13 +84,22 @@ function hasOpenWait({ stopWait }: Task): boolean {
   return stopWait?.taskId !== undefined;
 }
 
+function readDeadline(view: ClusterView, task: Task): number {
+  return getStopDeadline(task, view.get('node', task.nodeId), task.meta.updatedAt);
+}
+
+function isRecorded(view: ClusterView, { stopWait }: Task, awaited: Task | undefined): boolean {
+  if (awaited?.id !== stopWait?.taskId) return false;
+  return awaited === undefined || readDeadline(view, awaited) === stopWait?.until;
+}
+
 function writeWait(tx: Transaction, { taskId, awaited }: Change): void {
   const task = tx.get('task', taskId);
   if (task === undefined) return;
   const stopWait =
     awaited === undefined
       ? { until: Math.min(tx.now, task.stopWait?.until ?? tx.now) }
-      : { taskId: awaited.id, until: getStopDeadline(awaited, tx.now) };
+      : { taskId: awaited.id, until: readDeadline(tx, awaited) };
   tx.update('task', { ...task, stopWait });
 }
 
@@ -147,7 +156,7 @@ export class StopWaitsLoop extends CommitLoop {
     const slow: Task[] = [];
     let wakeAt: number | undefined;
     for (const task of this.#waiting.size > 0 ? this.#stopping.values() : []) {
-      const deadline = getStopDeadline(task, task.meta.updatedAt);
+      const deadline = readDeadline(view, task);
       if (deadline <= now || !mayRunOn(task, view.get('node', task.nodeId))) continue;
       const isSlow = (task.stopAskedAt ?? 0) + quickStopMs <= now;
       if (isSlow) slow.push(task);
@@ -158,7 +167,7 @@ export class StopWaitsLoop extends CommitLoop {
     const stops = new SlowStops(view, slow);
     for (const task of [...this.#waiting.values()]) {
       const awaited = stops.findAwaited(task);
-      yield awaited?.id === task.stopWait?.taskId ? undefined : [{ taskId: task.id, awaited }];
+      yield isRecorded(view, task, awaited) ? undefined : [{ taskId: task.id, awaited }];
     }
   }
 }

@@ -7,6 +7,9 @@ import { endedByItself, isOnNode, isPending, isWanted } from '../../../src/tasks
 import type { Hosts } from './hosts.ts';
 import { countPlacesPerNode, monitorMs, type Setting } from './setting.ts';
 
+/** Far more than any walk needs. A timer that is always due would otherwise hang it. */
+const restsMax = 50_000;
+
 function serves(task: Task): boolean {
   return isWanted(task) && task.status.state === TaskState.running && !task.status.unhealthy && !task.status.exited;
 }
@@ -28,7 +31,11 @@ export class Checks {
     this.#hosts = hosts;
     this.#setting = setting;
     hosts.onStart = (task) => this.#checkStart(task);
-    world.checkAtRest = () => this.#checkRoom();
+    let restCount = 0;
+    world.checkAtRest = () => {
+      if (++restCount > restsMax) throw new Error('a loop keeps waking itself');
+      this.#checkRoom();
+    };
     world.store.subscribe(({ events }) => {
       for (const { table, before, after } of events) {
         if (before === undefined || after === undefined) continue;

@@ -26,7 +26,7 @@ import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { keepOldRelease } from './old-release.ts';
-import { mayTakeOver, type Pair, type Roles, wasCreatedByUpdate } from './roles.ts';
+import { mayServeUnseen, mayTakeOver, type Pair, type Roles, wasCreatedByUpdate } from './roles.ts';
 
 /** How long a task that has to leave its node stays although its successor is stuck. In ms. */
 export const drainPatienceMs = 30_000;
@@ -94,7 +94,11 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
 
   // A paused update stops its new tasks that do not serve yet.
   const serves = mayTakeOver(pair, context);
-  if (wasCreatedByUpdate(pair) && !serves && isPaused(service)) return { actions: [stop(fresh, context)] };
+  if (wasCreatedByUpdate(pair) && !serves && isPaused(service)) {
+    if (isServing(old) || !mayServeUnseen(fresh, context)) return { actions: [stop(fresh, context)] };
+    // It stands by until the old release serves again.
+    if (leavingSince(old) === undefined) return { actions: [] };
+  }
 
   // The update was taken back, or only the placement has changed since a move began. No update
   // replaces the new task, because the old one meets the spec, so the move begins again.

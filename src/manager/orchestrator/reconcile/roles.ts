@@ -55,8 +55,8 @@ export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles
   const upToDate = present.filter((task) => isCurrent(task, context));
   const outdated = present.filter((task) => !upToDate.includes(task));
   const [fresh, old] = [pickNearest(upToDate, context), pickNearest(outdated, context)];
-  const replaced = wanted.filter((task) => !present.includes(task));
-  return { old, fresh, standby: findStandby(replaced, old, context), overtaken, isHandover: false };
+  const others = wanted.filter((task) => task !== fresh && task !== old);
+  return { old, fresh, standby: findStandby(others, old, context), overtaken, isHandover: false };
 }
 
 /** Picks the task that is nearest to serving, and the newest among equals. */
@@ -99,7 +99,8 @@ function findStandby(tasks: readonly Task[], old: Task | undefined, context: Nod
   return tasks.findLast((task) => mayServeUnseen(task, context));
 }
 
-function mayServeUnseen(task: Task, { nodeOf }: Nodes): boolean {
+/** Whether the task served when its node fell silent. */
+export function mayServeUnseen(task: Task, { nodeOf }: Nodes): boolean {
   const node = nodeOf(task.nodeId);
   return node !== undefined && isLost(task, node) && isServing(task);
 }
