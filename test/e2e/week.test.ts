@@ -25,8 +25,8 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
 
   await guide.follow(blocksIn('README.md', 'Deploy something'));
   await eventually(page).toContain('Built from a folder');
-  expect(await nodesOf('web')).toHaveLength(3);
-  await manager.ok(['service', 'rm', 'web']);
+  expect(await nodesOf('hello')).toHaveLength(3);
+  await manager.ok(['service', 'rm', 'hello']);
 
   await day('An app with an address');
   await day('A changed secret');
