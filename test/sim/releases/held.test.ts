@@ -39,6 +39,13 @@ describe('upkeep under a failed hold', () => {
     await check(rig.run('service scale shop_web=2'), 0, ['web:1']);
   });
 
+  test('runs a failed migration again only if the command names it', async () => {
+    const rig = await openFailed('migrate');
+    await check(rig.run('stack restart shop'), 1, ['pg:1']);
+    await check(rig.run('service restart shop_migrate'), 1, ['bad:2']);
+    await check(rig.update('migrate', '--limit-memory 1G'), 1, ['bad:2']);
+  });
+
   test('moves the old code off a drained node', async () => {
     const rig = await openFailed('migrate');
     const [{ nodeId }] = rig.store.view.tasksOfService(rig.getService('api').id);
@@ -223,6 +230,14 @@ describe('a broken dependency', () => {
     expect(text).not.toContain('service stop');
     rig.services.web.depends_on.mail = { ...healthy, required: false };
     expect(await check(rig.deploy(), 1, ['web:2'])).not.toContain('shop_web: Error');
+  });
+
+  test.each(['pause', 'rollback'])('does not hold an update of its dependant alone (after its %s)', async (action) => {
+    const services = describePair(healthy);
+    services.mail.deploy.update_config = { ...services.mail.deploy.update_config, failure_action: action };
+    const rig = await Rig.open(services);
+    await check(rig.deploy({ mail: 'absent:2', web: 'web:2' }), 1, []);
+    await check(rig.update('web', '--image web:3'), 0, ['web:3']);
   });
 
   test('on a dead host holds a fix until it is stopped, as advised', async () => {
