@@ -11,7 +11,7 @@ export const nodes: Scenarios = {
     await twin.ok('service rm %-other');
     return {
       cli: await cli,
-      update: await twin.readUpdate(),
+      update: (await twin.waitForOutcome()).update,
       _lived: twin.journal.measure('start2', 'end2'),
       _story: twin.journal
         .list()

@@ -77,7 +77,8 @@ export const restarts: Scenarios = {
     return facts;
   },
   async 'restart-finished-then-changes'(twin) {
-    await twin.create('--replicas 3 --restart-condition on-failure', 'nap 1; quit 0');
+    // Without the delay, the speed of starts would decide how many slots begin before the first exit.
+    await twin.create('--replicas 3 --restart-condition on-failure --update-delay 8s', 'nap 1; quit 0');
     await twin.waitFor('end', 3);
     await pause(3);
     await twin.update('--label-add a=b');

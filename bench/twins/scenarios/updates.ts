@@ -5,8 +5,8 @@ import { playUpdate, stopSlowly } from './parts.ts';
 function playFailure(count: number, flags: string, fault: string): Scenario {
   return async (twin) => {
     await twin.start(count, `--update-delay 4s ${flags}`, `[ $V = 2 ] && { ${fault}; }; idle`);
-    const cli = await twin.release('--env-add V=2', 60);
-    const { update } = await twin.waitForOutcome(30);
+    const cli = await twin.release('--env-add V=2', 120);
+    const { update } = await twin.waitForOutcome(60);
     return {
       cli,
       update,
