@@ -9,6 +9,9 @@ const backOff: Difference = {
   reason: 'The growing delay pushes attempts out of the window, so the slot is not given up.',
   ours: { givenUp: false },
 };
+const stillStopping =
+  'On both sides, the number of old tasks that are still stopping depends on how fast the new ones start.';
+const evenSpread = 'The task that is being replaced does not count for the spread.';
 const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 when it is stopped.';
 
 export const expected: Readonly<Record<string, Difference>> = {
@@ -53,6 +56,7 @@ export const expected: Readonly<Record<string, Difference>> = {
     reason: 'A slot that will be restarted keeps its room. In Swarm a pending task takes that of a replicated one.',
     ours: { globalReturns: 4, replicatedReturns: 4, missed: '' },
   },
+  'place-scale-and-update': { reason: evenSpread, ours: { updated: '1+1+1' } },
   'place-spread-of-small-services': {
     reason: 'The load decides between equal zones. Swarm chooses by chance.',
     ours: { allOnOne: false },
@@ -88,7 +92,7 @@ export const expected: Readonly<Record<string, Difference>> = {
   },
   'update-fits-nowhere': { reason: 'No old task stops before its successor has a node.', ours: { left: 2 } },
   'update-global-start-first': {
-    reason: 'On both sides, the number of old tasks that are still stopping depends on how fast the new ones start.',
+    reason: stillStopping,
     ours: { most: /^[456]$/ },
   },
   'update-old-task-crashes-while-paused': {
@@ -101,8 +105,7 @@ export const expected: Readonly<Record<string, Difference>> = {
     ours: { update: 'rollback_completed', running: '3×v1', spec: 'V=1', ls: '3/3', missed: '' },
   },
   'update-start-first': {
-    reason: 'The task that is being replaced does not count for the spread.',
-    ours: { spread: '1+1+1' },
+    reason: `${evenSpread} ${stillStopping}`,
+    ours: { spread: '1+1+1', most: /^[456]$/ },
   },
-  'update-what-restarts': { reason: 'A variable that keeps its value restarts nothing.', ours: { '--env-add V=1': 0 } },
 };

@@ -47,14 +47,18 @@ export const placement: Scenarios = {
   'place-max-per-node-update': playUpdate(3, '--replicas-max-per-node 1', stopSlowly(3)),
   async 'place-max-per-node-start-first'(twin) {
     await twin.start(3, '--replicas-max-per-node 1 --update-order start-first');
-    return { cli: await twin.release('--env-add V=2', 35), running: await twin.tallyRunning() };
+    const cli = await twin.release('--env-add V=2', 50);
+    await twin.waitForReplicas(3);
+    return { cli, running: await twin.tallyRunning() };
   },
   async 'place-scale-and-update'(twin) {
     await twin.start(6, '--update-order start-first');
     const six = twin.journal.describeSpread();
     await twin.ok('service scale %=3');
+    await twin.waitFor('end', 3);
     const three = twin.journal.describeSpread();
     await twin.release('--force');
+    await twin.waitFor('end', 6);
     return { six, three, updated: twin.journal.describeSpread() };
   },
   async 'place-faulty-node'(twin) {

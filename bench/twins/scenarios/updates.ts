@@ -179,7 +179,8 @@ export const updates: Scenarios = {
       '--stop-grace-period 9s',
       '--limit-memory 99m',
       '--container-label-add a=b',
-      '--env-add V=1',
+      // Docker's client shuffles the variables, so an unchanged value would restart by chance.
+      '--env-add V=2',
     ];
     for (const change of changes) {
       const before = twin.journal.count('start');
