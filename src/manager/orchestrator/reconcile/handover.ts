@@ -95,9 +95,9 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   // A paused update stops its new tasks that do not serve yet.
   const serves = mayTakeOver(pair, context);
   if (wasCreatedByUpdate(pair) && !serves && isPaused(service)) {
-    if (isServing(old) || !mayServeUnseen(fresh, context)) return { actions: [stop(fresh, context)] };
-    // It stands by until the old release serves again.
-    if (leavingSince(old) === undefined) return { actions: [] };
+    // One on a silent node stands by until the old release serves again, or has to move.
+    const stopsAt = !isServing(old) && mayServeUnseen(fresh, context) ? givesUpAt(pair, context) : now;
+    return stopsAt > now ? wakeBy({ actions: [] }, stopsAt) : { actions: [stop(fresh, context)] };
   }
 
   // The update was taken back, or only the placement has changed since a move began. No update

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { TaskState } from '../../../model/task-state.ts';
 import { obedient, worldOf } from '../testing/world.ts';
+import { decideHandover } from './handover.ts';
 import { assignRoles } from './roles.ts';
 
 const templateOf = (version) => ({ ContainerSpec: { Image: `web:${version}` } });
@@ -46,6 +47,21 @@ test.each([
   const move = { handover: 'start-first', moveBegunAt: 0, replaces: 'sick', status: { state: TaskState.starting } };
   const kept = [makeTask('spare', 3, condition), sick, { ...makeTask('new', 3), ...move }];
   expect(assignRoles(kept, { service, nodeOf })).toMatchObject(roles);
+});
+
+test.each([
+  [1_000, []],
+  [3_600_000, [{ taskId: 'new' }]],
+])('a drain gives no slot to a paused release on a silent node (after %i ms)', async (now, actions) => {
+  const old = { ...makeTask('old', 1), status: { state: TaskState.starting }, leave: { reason: 'drain', since: 0 } };
+  const fresh = { ...makeTask('new', 3, 'is silent'), handover: 'start-first', updateBegunAt: 0, replaces: 'old' };
+  const context = {
+    now,
+    view: (await worldOf(1)).store.view,
+    service: { ...service, updateStatus: { state: 'paused' } },
+    nodeOf: (id) => ({ ...nodeOf(id), spec: { Availability: id === 'ready' ? 'drain' : 'active' } }),
+  };
+  expect(decideHandover([old, fresh], assignRoles([old, fresh], context), context)).toMatchObject({ actions });
 });
 
 test('a rollback that completes while the only node is silent keeps the task that serves there', async () => {
