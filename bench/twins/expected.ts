@@ -9,8 +9,7 @@ const backOff: Difference = {
   reason: 'The growing delay pushes attempts out of the window, so the slot is not given up.',
   ours: { givenUp: false },
 };
-const stillStopping =
-  'On both sides, the number of old tasks that are still stopping depends on how fast the new ones start.';
+const stillStopping = 'Each batch waits for its monitor period, so fewer old tasks may be stopping at once.';
 const evenSpread = 'The task that is being replaced does not count for the spread.';
 const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 when it is stopped.';
 
@@ -78,7 +77,7 @@ export const expected: Readonly<Record<string, Difference>> = {
   'stop-rm-and-create-volume': noSecondWriter,
   'stop-scale-0-and-back-volume': noSecondWriter,
   'update-crash-in-delay': {
-    reason: 'A crash within the update delay keeps the update from the next slot.',
+    reason: 'A crash within the update delay keeps the update from the next slot, and the third one fails it.',
     ours: { cli: 0, update: 'rollback_completed', oldStopped: 1, oldAlive: 2, missed: '' },
   },
   'update-daily-restart': {
