@@ -1,6 +1,6 @@
 /** The README's "On this machine", and the two pages that it leads to, on a bare Debian 12. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { expectNoWarning, pids } from './checks.ts';
+import { pids } from './checks.ts';
 import { Guest } from './guest.ts';
 import { Reader, stepsOf } from './guide.ts';
 
@@ -22,7 +22,10 @@ test('each command works at its first try, and the last one shows the page', asy
   for (const line of lines) printed = await type(line);
   expect(printed).toContain('Welcome to nginx!');
   expect(await pids(guest)).toHaveLength(3);
-  await expectNoWarning(guest);
+  // The README opens no port, which only further nodes need.
+  expect((await guest.cli(['node', 'ls'])).stderr.trim().split('\n')).toEqual(
+    ['tcp/2377', 'udp/4789'].map((port) => expect.stringContaining(`ufw blocks ${port}`)),
+  );
 });
 
 test("the tutorial's stack runs there", async () => {
