@@ -15,6 +15,10 @@ const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 wh
 
 export const expected: Readonly<Record<string, Difference>> = {
   'health-check-hangs': { reason: unhealthyFails, ours: { states: 'failed' } },
+  'health-never-in-start-first': {
+    reason: 'With start-first, no old task stops for a new one that never got healthy. In some runs Swarm stops them.',
+    ours: { oldStopped: 0 },
+  },
   'health-sick-in-monitor-slow-stop': {
     reason: 'A task has worked until its unhealthy verdict. Swarm counts its slow stop, too.',
     ours: { update: 'rollback_completed' },
