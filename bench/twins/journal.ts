@@ -72,10 +72,10 @@ export class Journal {
     return Math.round((end - begin) * 10) / 10;
   }
 
-  /** Gives the number of living processes after each line. */
-  traceAlive(): readonly number[] {
+  /** Gives, after each line, how many processes have started and not yet noted `last`. */
+  traceAlive(last: 'TERM' | 'end' = 'end'): readonly number[] {
     let count = 0;
-    return this.list().map(({ what }) => (count += Number(what === 'start') - Number(what === 'end')));
+    return this.list().map(({ what }) => (count += Number(what === 'start') - Number(what === last)));
   }
 
   countMostAlive(): number {

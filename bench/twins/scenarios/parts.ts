@@ -34,7 +34,9 @@ export function playUpdate(count: number, flags: string, script: string): Scenar
       cli,
       ...(await twin.waitForOutcome()),
       most: twin.journal.countMostAlive(),
-      fewest: Math.min(...twin.journal.traceAlive().slice(count)),
+      // By the signals, because a quick successor can start between the ends of one batch.
+      fewest: Math.min(...twin.journal.traceAlive('TERM').slice(count)),
+      _story: twin.journal.tell(),
       starts: twin.journal.count('start'),
       spread: twin.journal.describeSpread(),
     };
