@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { TaskState } from '../../../model/task-state.ts';
+import { isWanted } from '../../../tasks/task.ts';
 import { obedient, worldOf } from '../testing/world.ts';
 import { decideHandover } from './handover.ts';
 import { assignRoles } from './roles.ts';
@@ -80,4 +81,36 @@ test('a rollback that completes while the only node is silent keeps the task tha
   world.agent = obedient;
   await world.advance(10_000);
   expect(listImages()).toEqual(['web:1']);
+});
+
+test.each([
+  ['returns', 'the first change'],
+  ['returns', 'part of an update'],
+  ['stays away', 'the first change'],
+])('a silent node that %s keeps its task until another serves, if its exclusion is %s', async (fate, change) => {
+  const world = await worldOf(3);
+  const deploy = (excluded) =>
+    world.spec('web', {
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: { ...templateOf(1), Placement: { Constraints: excluded.map((id) => `node.id!=${id}`) } },
+      UpdateConfig: { Parallelism: 0, Order: 'start-first' },
+    });
+  await deploy([]);
+  const [silent, other] = world.running('web');
+  const listWanted = () => world.tasks('web').filter((task) => task.slot === silent.slot && isWanted(task));
+  world.agent = (task) =>
+    task.slot === silent.slot && task.desired === TaskState.running ? TaskState.starting : obedient(task);
+  await world.node(silent.nodeId, { state: 'down' });
+  await world.advance(10_000);
+  const excluded = change === 'the first change' ? [silent.nodeId] : [silent.nodeId, other.nodeId];
+  await deploy(excluded);
+  await world.advance(10_000);
+  if (fate === 'returns') await world.node(silent.nodeId, { state: 'ready' });
+  await world.advance(10_000);
+  expect(listWanted()).toMatchObject([{ id: silent.id }, { status: { state: TaskState.starting } }]);
+
+  world.agent = obedient;
+  await world.advance(30_000);
+  expect(listWanted()).toMatchObject([{ status: { state: TaskState.running } }]);
+  expect(excluded).not.toContain(listWanted()[0].nodeId);
 });

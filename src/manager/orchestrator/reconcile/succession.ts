@@ -9,6 +9,7 @@ import { leavingSince } from '../../../tasks/leave.ts';
 import { workedSince } from '../../../tasks/proof.ts';
 import { findRenewal } from '../../../tasks/renewal.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
+import { isServing } from '../../../tasks/serving.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isLost, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
@@ -26,10 +27,19 @@ export function mayReturn(task: Task, { service, view, nodeOf }: SlotContext, ne
   const node = nodeOf(task.nodeId);
   if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
   if (leavingSince(task) !== undefined) return false;
-  if (!isOutdated(task, service, node) || ownsVolume(view, service.spec)) return true;
+  if (!isOutdated(task, service, node) || ownsVolume(view, service.spec) || coversFor(task, next, service)) return true;
   // The update has not got past this slot, and lets both releases run together.
   const awaitsUpdate = isOutdated(next, service, nodeOf(next.nodeId)) && !isUpdated(service);
   return awaitsUpdate && updateConfigOf(service).order === 'start-first';
+}
+
+/**
+ * Whether `task` serves while its replacement of the same release does not, under start-first. A
+ * constraint that has ruled out its node meanwhile is then no reason to stop it at once.
+ */
+export function coversFor(task: Task, next: Task, service: Service): boolean {
+  if (task.specVersion !== next.specVersion || !isServing(task) || isServing(next)) return false;
+  return updateConfigOf(service).order === 'start-first';
 }
 
 export function successorAfterStop(last: Task, context: SlotContext): Creation {
