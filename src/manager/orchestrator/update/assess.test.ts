@@ -34,3 +34,10 @@ test('a stand-in that meets the new placement does not end the update of its slo
   const standIn = { ...fresh, id: 'stand-in', specVersion: 1, updateBegunAt: undefined, isStandIn: true };
   expect(assess([fresh, standIn], context)).toMatchObject({ stage: 'underway', taskId: 'fresh' });
 });
+
+test('a task that returns and meets the new placement ends the update once the unplaced one is withdrawn', () => {
+  const returned = ended({ id: 'old', specVersion: 1, updateBegunAt: undefined, status: { state: TaskState.running } });
+  const unplaced = ended({ id: 'new', status: { state: TaskState.pending, err: '' } });
+  expect(assess([returned, unplaced], context)).toMatchObject({ stage: 'underway', taskId: 'new' });
+  expect(assess([returned, { ...unplaced, desired: TaskState.remove }], context).stage).toBe('updated');
+});

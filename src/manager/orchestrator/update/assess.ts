@@ -11,7 +11,7 @@ import { endOf } from '../../../tasks/restarts.ts';
 import { isEnding, isServing } from '../../../tasks/serving.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { getStopLimitMs, skipStopWait } from '../../../tasks/stopping.ts';
-import { awaitsMove, isKept, isLiveOn, isLost, waitOf } from '../../../tasks/task.ts';
+import { awaitsMove, isKept, isLiveOn, isLost, isPending, isWanted, waitOf } from '../../../tasks/task.ts';
 import { measureRunMs, measureWorkMs } from '../../../tasks/worked.ts';
 import { assignRoles } from '../reconcile/roles.ts';
 
@@ -81,7 +81,9 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   if (done !== undefined) return { ...common, isOverlapping, ...done };
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
     return { ...common, isOverlapping, ...progressOfMissing(current, context) };
-  if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current, context) };
+  // A task that returns with its node may meet a new placement. The reconciler has yet to choose.
+  const unplaced = kept.find((task) => isWanted(task) && isPending(task) && isUntried(task, context));
+  if (current !== undefined) return { ...common, isOverlapping, ...progressOf(unplaced ?? current, context) };
   if (fresh !== undefined && isUntried(fresh, context))
     return { ...common, isOverlapping, ...progressOf(fresh, context) };
   if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
