@@ -21,7 +21,7 @@ const never = Number.POSITIVE_INFINITY;
 const newsMs = 1_000;
 /** The news is stored first, maybe on a slow disk, and a start may be under way by then. */
 const startMs = 1_200;
-/** A stop waits up to ten seconds for routes, then for the drain delay and a prompt container. */
+/** A stop waits up to ten seconds for routes, then for the drain delay and the container. */
 const stopMs = 15_000;
 /** How long a host waits for a manager after its boot, before it counts as cut off. */
 const bootWaitMs = 10_000;
@@ -236,7 +236,7 @@ export class Files {
     for (const use of this.#uses) {
       const history = this.#access(use, this.#since(use));
       if (history === undefined) continue;
-      if (this.#getInformedMs(use, history) > stopMs + use.host.programs.getSlowStopMs(use.task))
+      if (this.#getInformedMs(use, history) > stopMs)
         this.#world.violate({ invariant: 'lingers', text: `${nameOf(use)} on "${use.volume}"` });
       this.#expireConsents(use, history);
     }

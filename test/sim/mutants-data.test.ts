@@ -6,7 +6,6 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { seededRandom } from '../../src/lib/random.ts';
 import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as handover from '../../src/manager/orchestrator/reconcile/handover.ts';
-import * as defaults from '../../src/model/defaults.ts';
 import * as update from '../../src/model/update.ts';
 import * as problems from '../../src/problems/services.ts';
 import { isOnNode } from '../../src/tasks/task.ts';
@@ -22,7 +21,6 @@ import { Overlaps } from './operator/overlaps.ts';
 import { Remedies } from './operator/remedies.ts';
 import { ServiceCommands } from './operator/services.ts';
 import { Terminal } from './operator/terminal.ts';
-import { shapes } from './shapes.ts';
 import type { PoorAdvice } from './violations.ts';
 import type { WorldOptions } from './world.ts';
 
@@ -137,26 +135,6 @@ const mutants: readonly Mutant[] = [
     async scenario(run) {
       run.world.network.heal('a1');
       await run.until('it has stopped', () => run.at() === undefined);
-    },
-    complaint: /^lingers: /,
-  },
-  {
-    name: 'a slow stop on the replaced copy that is never ended',
-    async prepare(run) {
-      const { id, meta, spec } = run.view.serviceByName('db');
-      await run.call('service.update', { id, version: meta.version, spec: shapes['slow stop'](spec) });
-      await run.until('it is updated', () => run.view.get('service', id).updateStatus?.state === 'completed');
-      await run.replaceCopy();
-      run.world.run(run.services.act('stop', run.view.serviceByName('db')));
-      await run.world.pass(4_000);
-    },
-    mutate(run) {
-      vi.spyOn(run.host('a1').executor, 'exit').mockReturnValue(false);
-      vi.spyOn(defaults, 'stopGraceMs').mockReturnValue(3_600_000);
-    },
-    async scenario(run) {
-      run.world.network.heal('a1');
-      await run.world.pass(30_000);
     },
     complaint: /^lingers: /,
   },

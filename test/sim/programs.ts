@@ -56,11 +56,6 @@ export class Programs {
     else this.#clock.timer(habitMs, () => this.#executor.failCheck(id));
   }
 
-  /** Returns how long a `slow-stop` takes over the stop signal that it has got. Otherwise 0. */
-  getSlowStopMs({ id, spec }: AssignedTask): number {
-    return spec.ContainerSpec.Labels?.[habitLabel] === 'slow-stop' && this.#executor.signals(id) > 0 ? habitMs : 0;
-  }
-
   /** Lists the tasks that run, and do not listen. */
   listSilent(): readonly AssignedTask[] {
     const running = this.#executor.running().flatMap((id) => this.starts.get(id) ?? []);
