@@ -1,10 +1,19 @@
-/** What a command says when it gives up a copy whose node cannot be told. Pure. */
+/** Tasks on a copy that was given up while its node could not be told. Pure. */
 
 import { listed } from '../lib/listed.ts';
 import { isExclusive } from '../model/lease.ts';
+import type { Task } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, parseSlot } from '../tasks/name.ts';
-import type { VolumeCopy } from './claims.ts';
+import { listLastingVolumes } from '../tasks/volumes.ts';
+import { findReplacement, getCopy, type VolumeCopy } from './claims.ts';
+
+/** Whether the task mounts files whose place a copy on another node has taken. */
+export function usesReplacedCopy(view: ClusterView, task: Task): boolean {
+  const node = view.get('node', task.nodeId);
+  if (node === undefined) return false;
+  return listLastingVolumes(view, task).some((volume) => findReplacement(view, getCopy(view, node, volume)));
+}
 
 /**
  * Warns that tasks may still run on those copies whose node is down, since such a node may only be

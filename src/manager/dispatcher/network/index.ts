@@ -16,11 +16,12 @@ import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
+import { usesReplacedCopy } from '../../../volumes/given-up.ts';
 import type { NetworkAck } from '../session.ts';
 import { NetworkFeed } from './feed.ts';
 import { OpenRequests } from './open-requests.ts';
 import { Outbox } from './outbox.ts';
-import { type DelayStart, StopGate } from './stop-gate.ts';
+import { type DelayStart, StopGate, withdrawalLimitMs } from './stop-gate.ts';
 
 export interface NetworksOptions {
   readonly view: ClusterView;
@@ -156,7 +157,20 @@ export class Networks {
     this.outbox.forget(nodeId);
     const sets = this.#feed.register(nodeId);
     this.#gate.registered(nodeId);
+    this.#releaseOnReplacedCopies(nodeId);
     return sets;
+  }
+
+  /**
+   * Lets a returning node stop its tasks on given-up files, if the other nodes have had their time.
+   * A request that still reaches such a task had better fail than write to those files.
+   */
+  #releaseOnReplacedCopies(nodeId: string): void {
+    const { view, clock } = this.#options;
+    for (const task of view.tasksOfNode(nodeId)) {
+      const isOverdue = (task.stopAskedAt ?? Infinity) + withdrawalLimitMs <= clock.now();
+      if (isOverdue && this.#gate.delays(task.id) && usesReplacedCopy(view, task)) this.#gate.release(task.id);
+    }
   }
 
   /** The session of the node has ended. */

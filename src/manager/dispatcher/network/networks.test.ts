@@ -506,6 +506,30 @@ describe('a task that is to stop', () => {
     await later.hello();
     expect(sentState(later)).toBe(TaskState.shutdown);
   });
+
+  test.each([
+    { claimant: 'n2', agoMs: 10_000, sent: 'shutdown' },
+    { claimant: 'n2', agoMs: 0, sent: 'running' },
+    { claimant: 'n1', agoMs: 10_000, sent: 'running' },
+  ] as const)('since $agoMs ms is sent as $sent to a returning n1 if $claimant has its volume', async (given) => {
+    const cluster = await twoTasks({
+      spec: { ContainerSpec: { Image: 'nginx:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } },
+    });
+    await cluster.change((tx) => {
+      const stamp = { lineage: 'main', generation: 1 };
+      const claim = { volume: 'data', state: 'bound', slots: ['web.1'], stamp: { ...stamp, generation: 2 } } as const;
+      for (const node of [...tx.list('node')]) {
+        const claims = node.id === given.claimant ? [claim] : [];
+        tx.update('node', { ...node, claims, volumes: node.id === 'n1' ? [{ name: 'data', stamp }] : [] });
+      }
+      const task = tx.get('task', 'web');
+      if (task) tx.update('task', { ...task, desired: TaskState.shutdown, stopAskedAt: tx.now - given.agoMs });
+    });
+    await cluster.elect('m2:2377', { clean: true });
+    const n1 = rawSession(cluster, 'n1');
+    await n1.hello();
+    expect(sentState(n1)).toBe(TaskState[given.sent]);
+  });
 });
 
 describe('acknowledgements', () => {

@@ -14,7 +14,7 @@ import type { Withdrawal } from './feed.ts';
  * hung node loses its session sooner. A busy one may take seconds, and routes to the task until
  * then.
  */
-const withdrawalLimitMs = 10_000;
+export const withdrawalLimitMs = 10_000;
 /**
  * Withdrawals of one node without an acknowledgement. Beyond it, the oldest count as acknowledged.
  */
