@@ -61,6 +61,7 @@ async function network({ stage, step, show }: Narration): Promise<void> {
       const visitor = ['--name', 'visitor', '--network', 'shop', '--publish', '8089:80', ...conf, 'nginx'];
       await first.ok(['service', 'create', '-d', ...visitor]);
     }
+    await until('two replicas of front', async () => ((await running(first, 'front')).length === 2 ? true : undefined));
     show(await reachable(stage, stage.hosts));
     show(await first.ok(['service', 'ls']));
   });
