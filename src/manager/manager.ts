@@ -32,7 +32,7 @@ import { Certificates } from './certificates/loop.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
 import { DataPathLoop } from './data-path/loop.ts';
-import { trialOf } from './dispatcher/assignments.ts';
+import { describeTryout } from './dispatcher/assignments.ts';
 import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
 import { GroupDiscovery } from './group.ts';
@@ -282,7 +282,7 @@ export class Manager {
       log: log.part('mover'),
       confirmLead,
       open: (id) => this.#streams.open(id),
-      trialOf: (task) => trialOf(store.view, task, this.#images?.copyOf(task.spec.ContainerSpec.Image)),
+      describeTryout: (task) => describeTryout(store.view, task, this.#images?.copyOf(task.spec.ContainerSpec.Image)),
       ask: (id, request) => this.#streams.request(id, request),
     });
   }

@@ -8,16 +8,16 @@ export interface LeaveRule {
   /** A request replaces one of lower priority. */
   readonly priority: number;
   /**
-   * `trial`: a successor gets one attempt beside it, and it stays if that fails. `handover`: it
+   * `tentative`: a successor gets one attempt beside it, and it stays if that fails. `handover`: it
    * waits for its turn, and runs until its successor is ready, is stuck, or has missed the progress
    * deadline. `at-once`: it stops, and its slot then gets a new task.
    */
-  readonly order: 'trial' | 'handover' | 'at-once';
+  readonly order: 'tentative' | 'handover' | 'at-once';
 }
 
 export const leaveRules: Readonly<Record<Leave['reason'], LeaveRule>> = {
   // Nothing is wrong with its node, so the move must not cost a replica.
-  rebalance: { priority: 1, order: 'trial' },
+  rebalance: { priority: 1, order: 'tentative' },
   // The user wants the node empty, but has asked for no outage.
   drain: { priority: 2, order: 'handover' },
   // Above a drain, because it still holds when that is cancelled.
@@ -32,7 +32,7 @@ export function leaveRuleOf({ leave }: Task): LeaveRule | undefined {
 
 /** Since when the task has to leave. Undefined: it may stay. */
 export function leavingSince(task: Task): number | undefined {
-  return leaveRuleOf(task)?.order === 'trial' ? undefined : task.leave?.since;
+  return leaveRuleOf(task)?.order === 'tentative' ? undefined : task.leave?.since;
 }
 
 /** Whether a request for this reason would change anything. */

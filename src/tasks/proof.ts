@@ -40,6 +40,6 @@ export function listOwedPorts(task: Task): readonly number[] {
 /** When it began to serve on the awaited ports, by the leader's clock. Undefined: it never has. */
 export function workedSince(task: Task): number | undefined {
   const { acceptingSince, awaitedPorts, runningSince } = task;
-  // A leader of an earlier release does not record `acceptingSince`.
+  // An older leader does not record `acceptingSince`.
   return acceptingSince ?? (awaitedPorts === undefined || isServing(task, awaitedPorts) ? runningSince : undefined);
 }

@@ -15,7 +15,7 @@ import type {
   AssignedTask,
   AssignmentSet,
 } from '../../model/messages/assignment.ts';
-import type { TaskTrial } from '../../model/messages/node-stream.ts';
+import type { TaskTryout } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { registryAuthFor } from '../../model/registry-auth.ts';
 import type { TaskSpec } from '../../model/spec.ts';
@@ -175,7 +175,7 @@ export class Assignments {
   }
 }
 
-export function trialOf(view: ClusterView, task: Task, imageCopy: ImageCopy | undefined): TaskTrial {
+export function describeTryout(view: ClusterView, task: Task, imageCopy: ImageCopy | undefined): TaskTryout {
   return {
     kind: 'tryTask',
     task: { ...assignedTask(task, false), ...defined({ imageCopy }) },

@@ -6,7 +6,7 @@ import { ClusterError, isKind, messageOf, toClusterError } from '../../lib/error
 import { unlessStalled } from '../../lib/stall.ts';
 import { claimsKind } from '../../model/claim.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
-import type { FromNode, MoveStep, NodeStream, Pass, TaskTrial } from '../../model/messages/node-stream.ts';
+import type { FromNode, MoveStep, NodeStream, Pass, TaskTryout } from '../../model/messages/node-stream.ts';
 import type { Move, MoveProgress } from '../../model/move.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -19,7 +19,7 @@ export interface PhaseRunnerOptions {
   readonly clock: Clock;
   readonly open: (nodeId: string) => Promise<NodeStream>;
   /** What a node needs to try the task. */
-  readonly trialOf: (task: Task) => TaskTrial;
+  readonly describeTryout: (task: Task) => TaskTryout;
   /** Rejects unless this manager still leads, and its store is current. */
   readonly confirmLead: () => Promise<void>;
 }
@@ -98,12 +98,12 @@ export class PhaseRunner {
    * pull.
    */
   async #tryTasks(): Promise<void> {
-    const { view, clock, trialOf } = this.#options;
+    const { view, clock, describeTryout } = this.#options;
     const { to } = this.move;
     if (!kindsReadBy(view.get('node', to) ?? {}).includes(claimsKind)) return;
     for (const task of listArrivals(view, this.move)) {
       const stream = await this.#open(to);
-      stream.send(trialOf({ ...task, nodeId: to }));
+      stream.send(describeTryout({ ...task, nodeId: to }));
       const late = () =>
         new ClusterError(
           'failed_precondition',

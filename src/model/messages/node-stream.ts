@@ -82,7 +82,7 @@ export interface Pass {
 }
 
 /** Asks whether the node could run the task, before its volumes move there. `exit` says yes. */
-export interface TaskTrial {
+export interface TaskTryout {
   readonly kind: 'tryTask';
   readonly task: AssignedTask;
   /** For its registry. Empty: none. */
@@ -204,7 +204,7 @@ export type ToNode =
   | ArchiveRequest
   | SaveRequest
   | MoveStep
-  | TaskTrial
+  | TaskTryout
   /** After `claimed`. `volume`: what the source said of it. */
   | { readonly kind: 'proceed'; readonly volume?: VolumeFacts; readonly pass?: Pass }
   /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */

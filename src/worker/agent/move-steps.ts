@@ -3,7 +3,7 @@ import { channels } from '../../lib/byte-stream.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, refused, toClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import type { ManagerStream, MoveStep, Pass, TaskTrial } from '../../model/messages/node-stream.ts';
+import type { ManagerStream, MoveStep, Pass, TaskTryout } from '../../model/messages/node-stream.ts';
 import { isLocalVolume, type VolumeFacts } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
@@ -64,7 +64,7 @@ interface TrialOptions extends Pick<Dependencies, 'fromManagers'> {
 
 export async function serveTrial(
   stream: ManagerStream,
-  { task, auth }: TaskTrial,
+  { task, auth }: TaskTryout,
   { executor, fromManagers }: TrialOptions,
 ): Promise<void> {
   const dependencies = { secret: () => undefined, config: () => undefined, registryAuth: () => auth, fromManagers };

@@ -22,7 +22,7 @@ export function decideLeave(wanted: readonly Task[], context: SlotContext, next?
   const actions = wanted.flatMap((task) => {
     const order = leaveRuleOf(task)?.order;
     if (order === 'at-once') return next === undefined ? stopAtOnce(task, wanted) : interrupt(task);
-    return order === 'trial' ? beginRebalancing(task, wanted, context) : [];
+    return order === 'tentative' ? beginRebalancing(task, wanted, context) : [];
   });
   return next === undefined ? actions : [...actions, next];
 }
