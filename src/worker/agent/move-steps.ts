@@ -58,14 +58,14 @@ export class MoveSteps {
   }
 }
 
-interface TrialOptions extends Pick<Dependencies, 'fromManagers'> {
+interface TryoutOptions extends Pick<Dependencies, 'fromManagers'> {
   readonly executor: Pick<Executor, 'tryOut'>;
 }
 
-export async function serveTrial(
+export async function serveTryout(
   stream: ManagerStream,
   { task, auth }: TaskTryout,
-  { executor, fromManagers }: TrialOptions,
+  { executor, fromManagers }: TryoutOptions,
 ): Promise<void> {
   const dependencies = { secret: () => undefined, config: () => undefined, registryAuth: () => auth, fromManagers };
   await executor.tryOut?.(task, dependencies, stream.ended).catch((cause: unknown) => {
