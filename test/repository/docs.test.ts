@@ -4,7 +4,7 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { referencePages } from '../../scripts/docs/reference.ts';
-import { type CommandInfo, commandTree } from '../../src/cli/command-tree.ts';
+import { allCommands, type CommandInfo, commandTree } from '../../src/cli/command-tree.ts';
 import { translate } from '../../src/cli/habits.ts';
 import { firstSteps } from '../../src/cli/root-command.ts';
 import { findDeadLinks } from '../support/links.ts';
@@ -129,4 +129,15 @@ test('the contents link to every other page', () => {
 
 test('the reference is current (npm run docs)', async () => {
   for (const [name, text] of Object.entries(await referencePages())) expect(read(name)).toBe(text);
+});
+
+test("each command's section of the reference names all its flags", () => {
+  const sections = read('docs/reference/commands.md').split(/^#+ /m);
+  const missing = allCommands(tree).flatMap(({ path, flags }) => {
+    const own = sections.find((text) => text.startsWith(`${path.join(' ')}\n`));
+    const text = own.includes('(settings.md#') ? own + read('docs/reference/settings.md') : own;
+    const named = codeIn(text).flatMap((code) => code.split(/[ ,/]/));
+    return flags.flatMap(({ names }) => names.filter((name) => !named.includes(name)).map((name) => [...path, name]));
+  });
+  expect(missing).toEqual([]);
 });
