@@ -130,11 +130,11 @@ function stackFiles(): readonly string[] {
       rows.some(([name]) => name === code(key)),
       `the schema has no key ${key}`,
     );
-  const isPlain = ([name = '', , support]: Row): boolean => support === 'yes' && !/[`.]x-[\w-]+`$/.test(name);
+  const isPlain = ([name = '', , support]: Row): boolean => support === 'yes' && !name.startsWith('`volumes.*.x-');
   const isIgnored = ([, , support]: Row): boolean => support === 'ignored';
   const special = rows.filter((row) => !isPlain(row) && !isIgnored(row));
   return [
-    "Most keys [work as in Compose or Swarm](#other-supported-keys), and some are [ignored](#ignored-keys). This table has the rest, and tscluster's own `x-` keys.\n`*` stands for a name that you choose, and `[]` for an item of a list. [Routes](routes.md) explains `x-routes`. Other keys that begin with `x-` are free to use.",
+    'Keys [work as in Compose or Swarm](#other-supported-keys), unless they are in this table or [ignored](#ignored-keys). Most `x-` keys set a [label](#service-labels).\n`*` stands for a name that you choose, and `[]` for an item of a list. [Routes](routes.md) explains `x-routes`. Other keys that begin with `x-` are free to use.',
     table(['Key', 'Value', 'Support'], special),
     '## Ignored keys',
     'These cause a warning, unless they are as harmless as `expose`.',
