@@ -181,7 +181,7 @@ function describeCommand(command: CommandInfo, sources: readonly Source[]): read
   const { path, summary, usage, aliases, examples } = command;
   const heading = `${path.length > 2 ? '###' : '##'} ${path.join(' ')}`;
   const forms = `${path.join(' ')} ${usage}`.trim().split(/\n +/);
-  const hasArguments = !['', '[OPTIONS]', 'COMMAND'].includes(usage.toUpperCase());
+  const hasArguments = command.commands.length === 0 && !['', '[OPTIONS]'].includes(usage.toUpperCase());
   return [
     heading,
     `${plain(summary)}.${aliases.length === 0 ? '' : ` Also: ${aliases.map(code).join(', ')}.`}`,
