@@ -109,7 +109,8 @@ if (isAll) {
   // Its own workers still reach it, and must neither hang nor read what is outdated.
   test("nor while the primary's host is cut off", async () => {
     const { site } = postgres;
-    const host = await postgres.findHost((await postgres.members())[0].name);
+    const host = await postgres.findHost('pg-1');
+    await makePrimary(host);
     await prepareDeath();
     site.unreachable.add(host);
     await host.cut();
@@ -118,6 +119,8 @@ if (isAll) {
     await until('a leader', () => site.manager.ok(beCalm));
     await host.heal();
     site.unreachable.delete(host);
+    // The list comes from pg-1, which shows the roles from before the cut until it has caught up.
+    await expect.poll(async () => (await postgres.members())[0].name).not.toBe('pg-1');
     await postgres.expectWhole();
   });
 
