@@ -8,6 +8,7 @@ import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import * as volumeRestore from '../../src/manager/backups/volume-restore.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
+import { TaskState } from '../../src/model/task-state.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
 import * as backups from '../../src/volumes/backups.ts';
@@ -268,15 +269,42 @@ describe('after node rm', () => {
     expect(new Set([1, 2, 3].map((slot) => run.at(`data-${slot}`))).size).toBe(3);
   });
 
-  test('of replicas that were all lost, the one that was saved last returns first', async () => {
+  async function loseReplicas(volumes = ['data-{{.Task.Slot}}']) {
     const run = await empty();
-    await run.put(specOf('db', ['data-{{.Task.Slot}}'], ['node.hostname!=m1'], replicas(2)));
+    await run.put(specOf('db', volumes, ['node.hostname!=m1'], replicas(2)));
     await run.save();
     for (const host of [run.at('data-1'), run.at('data-2')]) await run.remove(host);
+    return run;
+  }
+
+  test('of replicas that were all lost, the one that was saved last returns first', async () => {
+    const run = await loseReplicas();
     const { Lines } = await run.restore('all');
     const restored = Lines.flatMap((line) => /^restored (\S+)/.exec(line)?.[1] ?? []);
     expect(restored).toEqual(volumesOf(run).toReversed());
     expect(restored).toHaveLength(2);
+  });
+
+  test.each([1, 2])('that replica also starts first if its image is slow to come, with %i volumes', async (count) => {
+    const run = await loseReplicas(['data-{{.Task.Slot}}', 'log-{{.Task.Slot}}'].slice(0, count));
+    const [older, newer] = volumesOf(run).filter((name) => name.startsWith('data'));
+    const isPreparing = ({ status }) => status.state === TaskState.preparing;
+    run.world.slowContainers = true;
+    const job = await run.begin({ kind: 'restore', of: 'all' });
+    await run.until('it fetches its image', () => [...run.view.list('task')].some(isPreparing));
+    run.world.slowContainers = false;
+    await run.until('the older replica runs', () => run.at(older));
+    expect(run.at(newer)).toBeDefined();
+    expect(await run.end(job)).toMatchObject({ Warnings: [], Failures: [] });
+  });
+
+  test('if that replica cannot start, the others are restored with a warning', async () => {
+    const run = await loseReplicas();
+    const { Image } = run.view.serviceByName('db').spec.TaskTemplate.ContainerSpec;
+    for (const { executor } of run.world.agents) executor.failImage(Image, new ClusterError('not_found', 'no image'));
+    const { Lines, Warnings } = await run.restore('all');
+    expect(Lines.filter((line) => line.startsWith('restored '))).toHaveLength(2);
+    expect(Warnings).toEqual([expect.stringMatching(/^db\.\d has not started yet/)]);
   });
 
   test('a task does not start on the folder that another replica has left', async () => {

@@ -20,6 +20,7 @@ import { describeMixedMoments } from '../../volumes/stack-backups.ts';
 import { abandonHolds } from '../volumes/holds.ts';
 import { lookUpRun, type Run, type SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
+import { letReplicaStart } from './replica-order.ts';
 import { chooseAll, chooseOne, listMissingVolumes, listTasksInTheWay, resolveTarget } from './restore-plan.ts';
 import { refuseUnfitTarget } from './target-check.ts';
 import { VolumeRestore } from './volume-restore.ts';
@@ -52,7 +53,7 @@ export async function restore(
     request.of === 'all' ? chooseAll(view, runs, request.at) : chooseOne(view, runs, request.of.volume, request.node);
   progress.lines.push(...plan.skipped);
   progress.failures.push(...plan.failures);
-  for (const saved of plan.volumes) {
+  for (const [at, saved] of plan.volumes.entries()) {
     try {
       refuseDuring(listBlockingOperations(view, saved.volume));
       const node = resolveTarget(view, saved, request.node, clock.now());
@@ -72,6 +73,7 @@ export async function restore(
         `restoring ${saved.volume} on node ${hostnameOf(node)}: ${backup}, ${humanSize(saved.bytes)}`,
       );
       await new VolumeRestore(context, saved, node, request.force === true).run();
+      await letReplicaStart(context, saved, node, plan.volumes.slice(at + 1));
     } catch (error) {
       signal.throwIfAborted();
       progress.failures.push(`cannot restore ${saved.volume}: ${messageOf(error)}`);

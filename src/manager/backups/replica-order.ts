@@ -1,0 +1,63 @@
+/**
+ * Lets the replicas of a service start in the order of their restores, for the reason at
+ * `sortNewestFirst`. A node that is slow to fetch the image would otherwise be overtaken.
+ */
+
+import { isJobSpec } from '../../model/job.ts';
+import type { Node, Task } from '../../model/objects.ts';
+import { isStopped } from '../../model/stopped.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hasContainer, isLiveOn } from '../../tasks/task.ts';
+import { listRestoredOwners } from '../../volumes/backups.ts';
+import type { VolumeConsumer } from '../../volumes/consumers.ts';
+import type { SavedVolume } from './catalogue.ts';
+import { type BackupContext, waitUntil } from './context.ts';
+import { listTasksInTheWay } from './restore-plan.ts';
+
+/** A task that has no node by then waits for something else, such as room. */
+const placementLimitMs = 10_000;
+const startLimitMs = 10 * 60_000;
+
+/**
+ * Waits until the replica with this restored volume is starting, if a `later` volume belongs to
+ * another replica. It cannot wait for health, which may need the others.
+ */
+export async function letReplicaStart(
+  context: BackupContext,
+  saved: SavedVolume,
+  node: Node,
+  later: readonly SavedVolume[],
+): Promise<void> {
+  const { view } = context.store;
+  for (const { slot, spec } of listRestoredOwners(view, saved).filter((owner) => goesFirst(view, owner, later))) {
+    const findTask = (): Task | undefined =>
+      listTasksInTheWay(view, { volume: saved.volume, to: node.id }).find(
+        ({ serviceName }) => serviceName === spec.Name,
+      );
+    context.progress.begin(`waiting for ${slot} to start before the replicas with older files`);
+    await waitUntil(context, placementLimitMs, () => findTask() !== undefined);
+    if (!(await waitForContainer(context, findTask())))
+      context.progress.warn(
+        `${slot} has not started yet, so replicas with older files may start first: if they form one database, check afterwards that it has rejoined`,
+      );
+  }
+}
+
+/** Whether the replica can start now, while another one of its service still awaits its files. */
+function goesFirst(view: ClusterView, { spec, own }: VolumeConsumer, later: readonly SavedVolume[]): boolean {
+  const service = view.serviceByName(spec.Name);
+  if (service === undefined || isStopped(service) || isJobSpec(service.spec)) return false;
+  if (later.some(({ volume }) => own.includes(volume))) return false;
+  return later.some((next) => listRestoredOwners(view, next).some((other) => other.spec.Name === spec.Name));
+}
+
+/** Returns whether the task got one. Its failure ends the wait, so a bad image delays nothing. */
+async function waitForContainer(context: BackupContext, placed: Task | undefined): Promise<boolean> {
+  if (placed === undefined) return false;
+  const { view } = context.store;
+  await waitUntil(context, startLimitMs, () => {
+    const task = view.get('task', placed.id);
+    return task === undefined || hasContainer(task) || !isLiveOn(task, view.get('node', task.nodeId));
+  });
+  return hasContainer(view.get('task', placed.id) ?? placed);
+}
