@@ -4,6 +4,7 @@
  * The first guest is a Debian 12 without swap, and the others are Debian 13.
  */
 
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
@@ -159,6 +160,9 @@ test('on the small guest a leak is killed beside a task that spins, the site ans
   const addresses = two.map(({ address }) => address);
   for (const address of addresses)
     await eventually(async () => expect(await askRoute(address, 'small.test')).toMatch(/^200 /));
+  const measure = readFileSync(new URL('protected-share.pl', import.meta.url), 'utf8');
+  for (const file of ['haproxy', 'libssl'])
+    expect.soft(Number(await host1.sh(`perl - $(pidof -s haproxy) ${file}`, measure)), file).toBeGreaterThan(0.5);
   const tasks = async () => (await host1.ok(['node', 'ps', '--quiet', 'host1', 'host2', 'host3'])).split('\n').sort();
   const before = await tasks();
   const since = (await host1.sh('date +%s')).trim();

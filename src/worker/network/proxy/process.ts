@@ -7,6 +7,7 @@ import { findProgram } from '../../system/programs.ts';
 import { run } from '../../system/run.ts';
 import type { SiteCertificate } from './certificates.ts';
 import { configText, mapNames, type ProxySetup, pathsIn } from './config.ts';
+import { dropCachedCode } from './page-cache.ts';
 import type { Plan } from './plan.ts';
 
 export interface Start {
@@ -34,6 +35,7 @@ export async function programIdentity(program: string): Promise<string> {
 export async function startProxy(setup: ProxySetup, start: Start): Promise<void> {
   const { program, replaces } = start;
   const { config, socket } = pathsIn(setup.dir);
+  await dropCachedCode(program);
   const [, major, minor] = /version (\d+)\.(\d+)/.exec(await run(program, ['-v'])) ?? [];
   if (Number(major) * 100 + Number(minor) < 206)
     throw new ClusterError(
