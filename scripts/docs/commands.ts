@@ -34,7 +34,7 @@ export function listCommands(root: CommandInfo): readonly string[] {
       ['Option', 'Meaning'],
       common.flags.map((flag) => flagRow(flag, {})),
     ),
-    'A duration is written like `1m30s`, with the units ns, us, ms, s, m and h. In an `update`, what you leave out stays as it is.',
+    'A duration is written like `1m30s`, with the units ns, us, ms, s, m and h. `--since`, `--until` and `--log-retention` also take days, as in `2d`.\nIn an `update`, what you leave out stays as it is.',
     '## Exit codes',
     table(
       ['Code', 'Meaning'],
@@ -59,6 +59,7 @@ const specDefaults: Readonly<Record<string, Defaults>> = {
   'tscluster service create': {
     ...byFlag('update', defaultUpdateConfig),
     ...byFlag('rollback', defaultUpdateConfig),
+    '--rollback-order': `${defaultUpdateConfig.Order}, or [as in the updates](tasks.md#rollbacks)`,
     ...byFlag('restart', defaultRestartPolicy),
     ...byFlag('health', defaultHealthcheck),
     '--stop-grace-period': defaultStopGrace,

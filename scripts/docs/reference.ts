@@ -134,7 +134,7 @@ function stackFiles(): readonly string[] {
   const isIgnored = ([, , support]: Row): boolean => support === 'ignored';
   const special = rows.filter((row) => !isPlain(row) && !isIgnored(row));
   return [
-    'Keys [work as in Compose or Swarm](#other-supported-keys), unless they are in this table or [ignored](#ignored-keys). Most `x-` keys set a [label](#service-labels).\n`*` stands for a name that you choose, and `[]` for an item of a list. [Routes](routes.md) explains `x-routes`. Other keys that begin with `x-` are free to use.',
+    "Keys [work as in Compose or Swarm](#other-supported-keys), unless they are in this table or [ignored](#ignored-keys). The `x-` keys are tscluster's own, and most set a [label](#service-labels).\n`*` stands for a name that you choose, and `[]` for an item of a list. [Routes](routes.md) explains `x-routes`. Other keys that begin with `x-` are free to use.",
     table(['Key', 'Value', 'Support'], special),
     '## Ignored keys',
     'These cause a warning, unless they are as harmless as `expose`.',

@@ -44,7 +44,7 @@ export const ownLabels = {
     default: undefined,
     flag: '--failover-delay <duration>',
     stackKey: 'x-failover-delay',
-    help: 'Time to wait for a node that is down before its tasks are replaced (unset: none, but no limit for a task with its own volume; any value lets that task start empty)',
+    help: 'Time to wait for a node that is down before its tasks are replaced (a task with its own volume then starts empty; if unset, such a task waits for ever, and others not at all)',
   }),
   // SwarmKit has no limit, so one hanging pull blocks an update.
   progressDeadline: row('tscluster.update.progress-deadline', {
@@ -52,7 +52,7 @@ export const ownLabels = {
     default: 10 * 60_000,
     flag: '--update-progress-deadline <duration>',
     stackKey: 'x-progress-deadline',
-    help: 'Time within which a new task must run, or it has failed (default 10m, 0 = no limit)',
+    help: 'Time within which a new task must be ready, or it has failed (default 10m, 0 = no limit)',
   }),
   drainDelay: row('tscluster.drain-delay', {
     value: duration('60s'),
