@@ -178,15 +178,24 @@ function describeFlags(command: CommandInfo, sources: readonly Source[]): readon
   return [...tables, ...lists, ...(flags === command.flags ? [] : [settings])];
 }
 
+/** Leaves out the command's name, which stands in the heading above. */
+function describeArguments({ path, usage, commands }: CommandInfo): readonly string[] {
+  const forms = usage.split(/\n +/).map((form) =>
+    form
+      .replace(path.join(' '), '')
+      .replace(/\[OPTIONS\] ?/i, '')
+      .trim(),
+  );
+  return commands.length > 0 || forms.join('') === '' ? [] : [`Arguments: ${forms.map(code).join(' or ')}`];
+}
+
 function describeCommand(command: CommandInfo, sources: readonly Source[]): readonly string[] {
-  const { path, summary, usage, aliases, examples } = command;
+  const { path, summary, aliases, examples } = command;
   const heading = `${path.length > 2 ? '###' : '##'} ${path.join(' ')}`;
-  const forms = `${path.join(' ')} ${usage}`.trim().split(/\n +/);
-  const hasArguments = command.commands.length === 0 && !['', '[OPTIONS]'].includes(usage.toUpperCase());
   return [
     heading,
     `${plain(summary)}.${aliases.length === 0 ? '' : ` Also: ${aliases.map(code).join(', ')}.`}`,
-    ...(hasArguments ? forms.map(code) : []),
+    ...describeArguments(command),
     ...describeFlags(command, sources),
     ...(examples.length === 0 ? [] : [['```sh', ...examples, '```'].join('\n')]),
   ];

@@ -151,7 +151,7 @@ const spread = { spread: 'node.labels.a' };
 const resource = { discrete_resource_spec: { kind: 'one', value: 1 } };
 const at = (target: string) => ({ source: 'dev', target });
 
-/** As "Merging files" in docs/reference/swarm.md lists them: key, base, override, result. */
+/** As docs/reference/swarm.md and design/stacks.md list them: key, base, override, result. */
 const differences = [
   ['networks.default.aliases', ['one'], ['two'], ['two']],
   ['ports', ['80:81'], ['80:82'], [{ target: 82 }]],
