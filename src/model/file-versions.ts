@@ -62,6 +62,15 @@ export function listVersions({ ContainerSpec: { Secrets = [], Configs = [] } }: 
   ];
 }
 
+export function usesVersion({ TaskTemplate }: ServiceSpec, id: string): boolean {
+  return listVersions(TaskTemplate).some(({ ID }) => ID === id);
+}
+
+/** Whether both are versions of one secret or config. */
+export function isSameFile(one: FileVersion, other: FileVersion): boolean {
+  return one.Kind === other.Kind && one.Name === other.Name;
+}
+
 export function nameFiles(versions: readonly FileVersion[]): string {
   return listed([...new Set(versions.map(({ Kind, Name }) => `${Kind} ${Name}`))]);
 }
@@ -69,4 +78,9 @@ export function nameFiles(versions: readonly FileVersion[]): string {
 /** Says what a rollback leaves as it is, without a subject. */
 export function describeKeptVersions(versions: readonly FileVersion[]): string {
   return `keeps the updated content of ${nameFiles(versions)}`;
+}
+
+/** Says which updated content a rollback gives up although it takes code back, without a subject. */
+export function describeFailedVersions(versions: readonly FileVersion[]): string {
+  return `returns to the last content of ${nameFiles(versions)} that has served, because tasks have failed with the updated content`;
 }

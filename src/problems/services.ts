@@ -26,7 +26,7 @@ import {
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { findMigrationWait, isMigration, migrationsOf } from '../tasks/releases/migration.ts';
-import { adviseRollback } from '../tasks/releases/rollback-advice.ts';
+import { adviseAfterRollback, adviseRollback } from '../tasks/releases/rollback-advice.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
 import { isHealthyOn } from '../tasks/serving.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
@@ -144,7 +144,7 @@ function* ofRelease(facts: ServiceFacts): Iterable<Found> {
   if (isPaused(service)) {
     const remedy = [
       ...serviceCommands(service, 'logs'),
-      ...(state === 'paused' ? adviseRollback(facts.view, service, facts.now) : []),
+      ...(state === 'paused' ? adviseRollback : adviseAfterRollback)(facts.view, service, now),
     ];
     const code = state === 'paused' ? 'update-paused' : 'rollback-paused';
     yield { code, check: 'services', text: `service ${spec.Name}: ${message}`, remedy };

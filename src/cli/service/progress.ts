@@ -14,7 +14,7 @@ import { Display } from '../output/display.ts';
 import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
 import { CrashLoops } from './crash-loops.ts';
 import { failureReport, taskReport } from './failure-report.ts';
-import { adviseOnHolds } from './held-release.ts';
+import { adviseWaysOut } from './held-release.ts';
 import { acceptsOldCode, Outcome, type Target } from './outcome.ts';
 import { SlowStarts } from './slow-start.ts';
 import { SlowStops } from './slow-stops.ts';
@@ -60,7 +60,7 @@ export async function waitForServices(
   const unreached = all.flatMap(({ verdict, target, service }) =>
     typeof verdict === 'object' || target.isStart ? (service ?? []) : [],
   );
-  if (!isInterrupted) await adviseOnHolds(ctx, unreached, failed);
+  if (!isInterrupted) await adviseWaysOut(ctx, unreached, { failed, isDeploy: options.onFailure !== undefined });
   // The root cause belongs in the last lines. A service that waited for it only says what it runs.
   const blocked = all.filter(({ blocker }) => blocker !== undefined);
   for (const { verdict, name, service, blocker, isExcused } of new Set([

@@ -24,7 +24,7 @@ import { shownImageName } from '../../model/values/image-reference.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isNamedVolume } from '../../model/volume.ts';
-import { judgeTrial } from '../releases/trial.ts';
+import { getFollowed, judgeTrial } from '../releases/trial.ts';
 import { isLive } from '../task.ts';
 import { listFiles, listServiceNeeds, type Need, nameNeeds, ownImageAdvice } from './needs.ts';
 
@@ -84,7 +84,7 @@ export function listWaysBack(
     if (revision.number !== next) continue;
     specs.push(withPresentNetworks(view, id, revision.spec));
     if (judgeTrial(revision.trial, revision.spec, view.tasksOfService(id), now) === undefined) break;
-    next = revision.follows ?? revision.number - 1;
+    next = getFollowed(revision);
   }
   return specs;
 }

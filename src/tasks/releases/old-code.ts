@@ -2,6 +2,7 @@
 import { autoscaleOf } from '../../model/autoscale.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { revisionId } from '../../model/revisions.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isScaled } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -13,6 +14,7 @@ import { listDependencies, mustComplete } from './dependencies.ts';
 import { getHold } from './hold.ts';
 import { hasRun, hasRunBefore, sameCode, sentAt } from './migration.ts';
 import { findReleaseWait } from './order.ts';
+import { listHeldRotations } from './rotation.ts';
 
 /** Finds the task that a stop has ended under a hold, and that the start of its slot copies. */
 export function findStoppedTask(
@@ -22,8 +24,15 @@ export function findStoppedTask(
   now: number,
 ): Task | undefined {
   const last = kept.filter(hasRun).sort((one, other) => endOf(other) - endOf(one))[0];
-  if (last === undefined || endedByItself(last) || getHold(view, service)?.runs === undefined) return undefined;
+  const runs = getHold(view, service)?.runs;
+  if (last === undefined || endedByItself(last) || runs === undefined) return undefined;
   if (runsOnce(view, service) || findReleaseWait(view, service, now) === undefined) return undefined;
+  // A held rotation brings no code, so the task will do unless its own code or files are outdated:
+  // the service may have got a release or a good password since it stopped.
+  if (listHeldRotations(view, service).length > 0) {
+    const before = view.get('revision', revisionId(service.id, runs));
+    return before !== undefined && sameCode(last.spec, before.spec.TaskTemplate) ? last : undefined;
+  }
   // Old code must not meet a schema that has changed since it stopped. A new run may have
   // deleted the task that would show that.
   const hasCompletedSince = (task: Task) => task.status.state === TaskState.complete && endOf(task) > endOf(last);

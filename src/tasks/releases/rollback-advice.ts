@@ -7,9 +7,9 @@ import { stackLabel } from '../../model/service-labels.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isJob } from '../slot.ts';
 import { getHold } from './hold.ts';
-import { isMigration, migrationsOf } from './migration.ts';
-import { listHeldRotations } from './rotation.ts';
-import { findSkip } from './trial.ts';
+import { isMigration, migrationsOf, sameCode } from './migration.ts';
+import { listHeldRotations, sameRelease } from './rotation.ts';
+import { findSkip, judgeRevisions } from './trial.ts';
 
 /** What a deploy has brought goes back with its stack, or the services would mix two releases. */
 export function adviseRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
@@ -21,6 +21,27 @@ export function adviseRollback(view: ClusterView, service: Service, now: number)
   return service.previousSpec === undefined || isHeldJob
     ? []
     : [{ run: `tscluster service rollback ${service.spec.Name}` }];
+}
+
+/**
+ * Names the last revision that has served, for a rollback that has ended on one which never has.
+ * That can be code that the service got while it was stopped, or a kept password with a typo.
+ */
+export function adviseAfterRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
+  const revisions = judgeRevisions(view, service, now);
+  const failed = revisions.filter(({ trial }) => trial !== undefined);
+  const target = revisions.findLast(({ number, spec }) =>
+    failed.every((one) => one.number < number || !sameCode(one.spec.TaskTemplate, spec.TaskTemplate)),
+  );
+  if (target === undefined || target === revisions.at(-1)) return [];
+  // Old code must not meet data that newer code has changed.
+  const isRisky = failed.some(
+    ({ number, spec, trial }) =>
+      number > target.number &&
+      trial?.mayHaveWritten === true &&
+      !sameRelease(service, spec.TaskTemplate, target.spec.TaskTemplate),
+  );
+  return isRisky ? [] : [{ run: `tscluster service rollback --to ${target.number} ${service.spec.Name}` }];
 }
 
 function goesBackWithStack(view: ClusterView, service: Service, now: number): boolean {

@@ -9,6 +9,7 @@ const failures = {
   migrate: { migrate: 'bad:2', api: 'api:2', web: 'web:2' },
   api: { api: 'absent:2', web: 'web:2' },
 };
+const limit = 'service update --no-resolve-image --limit-memory 1G';
 const nowhere = { constraints: ['node.labels.ssd==1'] };
 
 async function openFailed(at: keyof typeof failures, services = describeShop()): Promise<Rig> {
@@ -25,25 +26,38 @@ async function check(command: Promise<Result>, code: number, started: readonly s
 }
 
 describe('upkeep under a failed hold', () => {
+  const unreached =
+    /does not reach the tasks of shop_web: .*Deploy a fix, or roll back with "tscluster stack rollback shop"/;
+
   test('reaches the other services, and names the held one with both ways out', async () => {
     const rig = await openFailed('api');
-    const unreached =
-      /does not reach the tasks of shop_web: .*Deploy a fix, or roll back with "tscluster stack rollback shop"/;
     const text = await check(rig.run('stack restart shop'), 1, ['api:1', 'pg:1']);
     expect(text.split('progress')[0]).toMatch(unreached);
     expect(text).toContain('shop_web stays held. Deploy a fix, or roll back with "tscluster stack rollback shop"');
-    expect(await check(rig.run('secret update shop_pw -', 'second'), 1, ['api:1'])).toMatch(unreached);
-    expect(await check(rig.update('web', '--limit-memory 1G'), 1, [])).toMatch(unreached);
-    expect(await check(rig.run('service restart -d shop_web'), 0, [])).toMatch(unreached);
-    await check(rig.update('api', '--limit-memory 1G'), 0, ['api:1']);
-    await check(rig.run('service scale shop_web=2'), 0, ['web:1']);
   });
 
-  test('runs a failed migration again only if the command names it', async () => {
-    const rig = await openFailed('migrate');
-    await check(rig.run('stack restart shop'), 1, ['pg:1']);
-    await check(rig.run('service restart shop_migrate'), 1, ['bad:2']);
-    await check(rig.update('migrate', '--limit-memory 1G'), 1, ['bad:2']);
+  test.each([
+    ['secret update shop_pw -', 1, ['api:1']],
+    [`${limit} shop_web`, 1, []],
+    ['service restart -d shop_web', 0, []],
+  ])('by "%s" says that it does not reach the held service', async (line, code, started) => {
+    const rig = await openFailed('api');
+    expect(await check(rig.run(line, 'second'), code, started)).toMatch(unreached);
+  });
+
+  test.each([
+    [`${limit} shop_api`, ['api:1']],
+    ['service scale shop_web=2', ['web:1']],
+  ])('by "%s" starts only old code', async (line, started) => {
+    await check((await openFailed('api')).run(line), 0, started);
+  });
+
+  test.each([
+    ['stack restart shop', ['pg:1']],
+    ['service restart shop_migrate', ['bad:2']],
+    [`${limit} shop_migrate`, ['bad:2']],
+  ])('runs a failed migration again only if the command names it: %s', async (line, started) => {
+    await check((await openFailed('migrate')).run(line), 1, started);
   });
 
   test('moves the old code off a drained node', async () => {
@@ -61,13 +75,17 @@ describe('upkeep under a failed hold', () => {
     await check(rig.update('web', '--image web:2'), 0, ['web:2']);
   });
 
-  test.each([false, true])('runs no held migration (as a job: %s)', async (isJob) => {
-    const rig = await openFailed('db', describeShop({}, isJob));
-    await check(rig.run('service rollback shop_db'), 0, []);
-    await check(rig.run('service restart shop_db'), 0, ['pg:1']);
-    await check(rig.update('migrate', '--limit-memory 1G'), 1, []);
-    await rig.run('stack stop shop');
-    await check(rig.run('stack start shop'), 0, firstRelease);
+  describe.each([false, true])('runs no held migration (as a job: %s)', (isJob) => {
+    test.each([
+      ['service restart shop_db', 0, ['pg:1']],
+      [`${limit} shop_migrate`, 1, []],
+      ['stack start shop', 0, firstRelease],
+    ])('by "%s"', async (line, code, started) => {
+      const rig = await openFailed('db', describeShop({}, isJob));
+      await check(rig.run('service rollback shop_db'), 0, []);
+      if (line.includes(' start ')) await rig.run('stack stop shop');
+      await check(rig.run(line), code, started);
+    });
   });
 
   test.each([
@@ -90,12 +108,16 @@ describe('upkeep under a failed hold', () => {
     await check(rig.run('service start shop_api'), 1, []);
   });
 
-  test.each(['api', 'migrate'] as const)('does not take the end of the failed %s for a success', async (at) => {
+  test.each(
+    (['api', 'migrate'] as const).flatMap((at) =>
+      [`scale shop_${at}=0`, `stop shop_${at}`, `rm shop_${at}`].map((line) => [line, at] as const),
+    ),
+  )('does not take "service %s" for the success of that service', async (line, at) => {
     const rig = await openFailed(at, describeShop({}));
-    for (const line of [`scale shop_${at}=0`, `stop shop_${at}`, `rm shop_${at}`])
-      await check(rig.run(`service ${line}`), 0, []);
+    await check(rig.run(`service ${line}`), 0, []);
     await rig.world.pass(35_000);
     expect(rig.listRunning('web')).toEqual(['web:1']);
+    if (line.startsWith('stop')) await rig.run(`service start -d shop_${at}`);
     expect((await rig.deploy({ migrate: 'once:2', api: 'api:2' })).code).toBe(0);
     expect(rig.listRunning()).toEqual(['api:2', 'pg:1', 'web:2']);
   });
@@ -163,6 +185,14 @@ describe('the way back', () => {
     expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:2');
   });
 
+  test('is found for a paused release that a second deploy has asked for again, and that is now held', async () => {
+    const rig = await Rig.open(describeShop({ order: 'start-first' }));
+    await rig.deploy({ api: 'bad:2' });
+    await rig.deploy({ db: 'absent:3' });
+    await check(rig.run('stack rollback shop'), 0, []);
+    expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:1');
+  });
+
   test('outlasts more tries than the history keeps', async () => {
     const rig = await openFailed('migrate');
     for (let tag = 3; tag < 16; tag++) await rig.update('api', `-d --image api:${tag}`);
@@ -206,6 +236,14 @@ describe('a deploy', () => {
     expect((await rig.run('service restart shop_web')).code).toBe(1);
     expect(rig.listRunning('web')).toEqual(['web:1']);
     expect((await rig.update('web', '--image web:3')).code).toBe(0);
+  });
+
+  test('that mends only the placement of the dependency ships the held code', async () => {
+    const rig = await Rig.open(describeShop());
+    rig.services.api.deploy.placement = nowhere;
+    await check(rig.deploy({ web: 'web:2' }), 1, []);
+    rig.services.api.deploy.placement = undefined;
+    await check(rig.deploy(), 0, ['web:2']);
   });
 
   test('to a stopped stack starts only the new code', async () => {
@@ -284,6 +322,18 @@ describe('after a leader of 0.5.0', () => {
     await rig.world.pass(200);
     await rig.changeLeader();
   }
+
+  test('a job that has completed is not taken for held code after a rotation', async () => {
+    const services = describeShop({}, true);
+    services.migrate.secrets = ['pw'];
+    const rig = await Rig.open(services);
+    await rig.run('secret update shop_pw -', 'second');
+    await rig.changeLeader();
+    await rig.update('db', '--limit-memory 1G');
+    await rig.run('service rollback shop_db');
+    expect((await rig.run('service ls')).text).not.toContain('comes first');
+    await check(rig.update('migrate', '--limit-memory 1G'), 0, ['once:1']);
+  });
 
   test.each([false, true])('code stays held, and keeps its way back (stopped: %s)', async (isStopped) => {
     const rig = await openFailed('api');

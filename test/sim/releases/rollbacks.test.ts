@@ -20,11 +20,8 @@ function listAdvised({ store, world }: Rig): readonly string[] {
   return [...new Set(steps.map(({ run }) => run).filter((run) => run.includes(' rollback ')))];
 }
 
-function listPasswords({ store, world }: Rig): readonly string[] {
-  return world.agents
-    .flatMap(({ executor, programs }) => executor.running().map((id) => programs.starts.get(id).task))
-    .flatMap(({ spec }) => spec.ContainerSpec.Secrets ?? [])
-    .map(({ SecretID }) => atob(store.view.get('secret', SecretID).spec.Data));
+function listPasswords(rig: Rig): readonly string[] {
+  return rig.listSpecs().flatMap((spec) => rig.readParts(spec).slice(1));
 }
 
 describe('after two failed tries', () => {
@@ -69,18 +66,24 @@ describe('after two failed tries', () => {
   });
 });
 
-test('every command advises the rollback of code that a retried migration holds', async () => {
+test.each([
+  ['service restart -d shop_api', 'has failed so far'],
+  ['secret update -d shop_pw -', 'has failed so far'],
+  ['stack start shop', 'stays held'],
+])('"%s" advises the rollback of code that a retried migration holds', async (line, told) => {
   const services = describeShop({}, true);
   services.migrate.restart = undefined;
   const rig = await Rig.open(services);
   const waysOut = `Deploy a fix, or roll back with "tscluster ${rollback}"`;
   expect((await rig.deploy({ migrate: 'bad:2', api: 'api:2' })).text).toContain(`shop_api stays held. ${waysOut}`);
   expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
-  for (const line of ['service restart -d shop_api', 'secret update -d shop_pw -'])
-    expect((await rig.run(line, 'second')).text).toContain(`has failed so far. ${waysOut}`);
-  await rig.run('stack stop shop');
-  expect(await rig.run('stack start shop')).toMatchObject({ code: 0, text: expect.stringContaining('stays held') });
+  if (line.includes(' start ')) await rig.run('stack stop shop');
+  expect(await rig.run(line, 'second')).toMatchObject({
+    code: 0,
+    text: expect.stringContaining(`${told}. ${waysOut}`),
+  });
   expect((await rig.run(rollback)).code).toBe(0);
+  await rig.settle(3_000);
   expect(rig.listRunning()).toEqual(firstRelease);
 });
 
@@ -91,9 +94,16 @@ test('a change by hand that fails is advised its own rollback', async () => {
   expect(listAdvised(rig)).toEqual(['tscluster service rollback shop_web']);
 });
 
-test.each(['pause', 'rollback'])(
-  'a job that a failed API (%s) has held runs only with a later deploy',
-  async (failure_action) => {
+test.each([
+  ['pause', 'stack start shop', ['api:1']],
+  ['rollback', 'stack start shop', ['api:1']],
+  ['pause', 'service update --no-resolve-image --image api:3 shop_api', ['api:3']],
+  ['rollback', 'service update --no-resolve-image --image api:3 shop_api', ['api:3']],
+  ['pause', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', []],
+  ['rollback', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', []],
+])(
+  'a job that a failed API (%s) has held runs with a later deploy, and not with "%s"',
+  async (failure_action, line, started) => {
     const rig = await Rig.open({ api: describeServer('api:1', {}, { failure_action }), cleanup: cleanup() });
     expect((await rig.deploy({ api: 'absent:2', cleanup: 'once:2' })).text).toContain(rollback);
     expect(await rig.run(rollback)).toEqual({
@@ -101,11 +111,9 @@ test.each(['pause', 'rollback'])(
       started: [],
       text: expect.stringContaining('Taking back job shop_cleanup'),
     });
-    await rig.run('stack stop shop');
-    expect(await rig.run('stack start shop')).toMatchObject({ code: 0, started: ['api:1'] });
-    expect(await rig.update('api', '--image api:3')).toMatchObject({ code: 0, started: ['api:3'] });
-    expect(await rig.update('cleanup', '--limit-memory 1G')).toMatchObject({ code: 0, started: [] });
-    expect(await rig.deploy({ api: 'api:3' })).toMatchObject({ code: 0, started: ['once:2'] });
+    if (line.includes(' start ')) await rig.run('stack stop shop');
+    expect(await rig.run(line)).toMatchObject({ code: 0, started });
+    expect(await rig.deploy({ api: 'api:4' })).toMatchObject({ code: 0, started: ['api:4', 'once:2'] });
   },
 );
 
@@ -138,7 +146,7 @@ test.each([
 
 test('a wrong password that has failed in a dependency reaches no dependant', async () => {
   const rig = await Rig.open(describeShop());
-  rig.observer = { noteStart: () => (rig.exits.api = rig.getService('api').rollbackRevision ? undefined : [1, 1]) };
+  rig.refuse('wrong', 'api');
   expect(await rig.run('secret update shop_pw -', 'wrong')).toMatchObject({ code: 1, started: ['api:1'] });
   expect(listPasswords(rig)).toEqual(['first', 'first']);
 });
@@ -146,14 +154,18 @@ test('a wrong password that has failed in a dependency reaches no dependant', as
 describe('--rollback-on-failure', () => {
   const flag = '--rollback-on-failure';
 
-  test('takes a deploy back whose new service crashes until its deadline, but not if it only waits', async () => {
+  test('takes a deploy back whose new service crashes until its deadline', async () => {
     const rig = await Rig.open({ web: describeServer('web:1') });
     rig.services.worker = describeServer('bad:2');
     expect(await rig.deploy({ web: 'web:2' }, flag)).toMatchObject({ code: 1 });
     expect(rig.listRunning('web')).toEqual(['web:1']);
-    await rig.run('service rm shop_worker');
+  });
+
+  test('leaves a deploy whose new service only waits', async () => {
+    const rig = await Rig.open({ web: describeServer('web:1') });
+    rig.services.worker = describeServer('worker:2');
     rig.services.worker.deploy.placement = { constraints: ['node.labels.a==b'] };
-    expect((await rig.deploy({}, flag)).text).toContain('Not rolling back');
+    expect((await rig.deploy({ web: 'web:2' }, flag)).text).toContain('Not rolling back');
     expect(rig.listRunning('web')).toEqual(['web:2']);
   });
 
