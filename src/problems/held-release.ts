@@ -1,16 +1,19 @@
-/** The problems of a release that a failed migration or dependency holds. Pure. */
+/** The problems of a release that has failed, or that a failed migration or dependency holds. Pure. */
 
 import { type Task } from '../model/objects.ts';
+import type { Problem } from '../model/problem.ts';
 import { isStopped } from '../model/stopped.ts';
+import { isPaused } from '../model/update.ts';
 import { type ClusterView } from '../model/view.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
 import { getHold } from '../tasks/releases/hold.ts';
 import { isMigration, isRetried, isSetAside, listDependants, migrationsOf } from '../tasks/releases/migration.ts';
 import { findReleaseWait } from '../tasks/releases/order.ts';
 import { adviseRollback } from '../tasks/releases/rollback-advice.ts';
+import { judgeCurrentRevision } from '../tasks/releases/trial.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
-/** The codes under which a migration's own failure appears. */
+/** The codes under which a service's own failure appears. */
 const failureCodes: readonly Found['code'][] = ['given-up', 'update-paused', 'restarting', 'crash-loop'];
 
 export function* findHeldRelease(facts: ServiceFacts): Iterable<Found> {
@@ -56,7 +59,6 @@ function findFailedRun(view: ClusterView, names: readonly string[]): Task | unde
 /** Marks a migration's failure as the cause of its problems. Once taken back, it calls nobody. */
 export function judgeAsMigration({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
   const { Name } = service.spec;
-  const isFailure = ({ code }: Found): boolean => failureCodes.includes(code);
   if (!isStopped(service) && isSetAside(view, service)) {
     const text = `the ${isMigration(view, service) ? 'migration' : 'job'} ${Name} has not succeeded, and does not run until a deploy brings its release again`;
     const note = {
@@ -72,8 +74,25 @@ export function judgeAsMigration({ view, now, service }: ServiceFacts, found: re
   // While it is retried, its dependants have no problem of their own that names their way back.
   const held = isRetried(view, service) ? listDependants(view, service).filter((one) => getHold(view, one)) : [];
   const back = held.flatMap((one) => adviseRollback(view, one, now));
-  return found.map((one) => {
-    const steps = new Map([...(one.remedy ?? []), ...back].map((step) => [step.run, step]));
-    return isFailure(one) ? { ...one, cause: Name, remedy: [...steps.values()] } : one;
-  });
+  return found.map((one) => (isFailure(one) ? { ...addSteps(one, back), cause: Name } : one));
+}
+
+/**
+ * Adds the way back to the failures of a spec that has never served, and that a start has tried.
+ * No update judges a start, so there is no paused one that would advise it.
+ */
+export function adviseOnFailedStart({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
+  const isStart = !isPaused(service) && service.startVersion === service.specVersion;
+  if (!isStart || !found.some(isFailure) || judgeCurrentRevision(view, service, now).trial === undefined) return found;
+  const back = adviseRollback(view, service, now);
+  return found.map((one) => (isFailure(one) ? addSteps(one, back) : one));
+}
+
+function isFailure({ code }: Found): boolean {
+  return failureCodes.includes(code);
+}
+
+function addSteps(problem: Found, more: Problem['remedy']): Found {
+  const steps = new Map([...(problem.remedy ?? []), ...more].map((step) => [step.run, step]));
+  return { ...problem, remedy: [...steps.values()] };
 }

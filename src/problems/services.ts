@@ -40,7 +40,7 @@ import { uncoveredProblems } from './backups.ts';
 import type { ServiceFacts } from './facts.ts';
 import { about, type Found, on, serviceCommands, start } from './facts.ts';
 import { findFailingChecks } from './health.ts';
-import { findHeldRelease, judgeAsMigration } from './held-release.ts';
+import { adviseOnFailedStart, findHeldRelease, judgeAsMigration } from './held-release.ts';
 import { endsEverywhere, outageOf } from './outage.ts';
 import { routeProblems } from './routes.ts';
 import { notRestartedText, taskProblems } from './tasks.ts';
@@ -87,10 +87,8 @@ function findProblems(facts: ServiceFacts): readonly Found[] {
         ofUpgrade,
         uncoveredProblems,
       ];
-  return judgeAsMigration(
-    facts,
-    finders.flatMap((find) => [...find(facts)]),
-  );
+  const found = finders.flatMap((find) => [...find(facts)]);
+  return judgeAsMigration(facts, adviseOnFailedStart(facts, found));
 }
 
 /** A service that is down has a critical problem, also where no cause of its own is one. */

@@ -6,7 +6,7 @@ import { sameStack } from '../../tasks/releases/change.ts';
 import { listRequiredMigrations } from '../../tasks/releases/dependencies.ts';
 import { getHold } from '../../tasks/releases/hold.ts';
 import { isRetried, isSetAside } from '../../tasks/releases/migration.ts';
-import { findReleaseWait } from '../../tasks/releases/order.ts';
+import { findReleaseWait, isInterrupted } from '../../tasks/releases/order.ts';
 import { adviseRollback } from '../../tasks/releases/rollback-advice.ts';
 import type { Transaction } from '../store/port.ts';
 
@@ -44,7 +44,7 @@ function describeChange(before: ClusterView, earlier: Service, tx: Transaction, 
   // The user has named the new image.
   if (hold === undefined || earlier.spec.TaskTemplate.ContainerSpec.Image !== Image) return undefined;
   const waited = findReleaseWait(before, earlier, tx.now);
-  const wasStuck = isStopped(earlier) ? hold.runs !== undefined : waited?.hasFailed === true;
+  const wasStuck = isStopped(earlier) ? isInterrupted(before, earlier) : waited?.hasFailed === true;
   if (wait === undefined) return wasStuck || waited !== undefined ? `this releases ${code}` : undefined;
   return wasStuck ? `this releases ${code}, but ${wait.text}` : undefined;
 }

@@ -36,6 +36,7 @@ import {
   waitForHold,
   warnOfDataLeftBehind,
 } from '../../scheduler/index.ts';
+import { isHealthy, isServing } from '../../tasks/serving.ts';
 import { isOnNode, isPending } from '../../tasks/task.ts';
 import { hasNamedVolume } from '../../tasks/volumes.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
@@ -360,9 +361,11 @@ class PlacementLoop extends CommitLoop {
 }
 
 /** A service changed, or a task reached another state. */
-function affectsStartOrder(event: ChangeEvent): boolean {
-  if (event.table === 'task') return event.before?.status.state !== event.after?.status.state;
-  return event.table === 'service';
+/** Whether a dependency may be met now. A task can begin to serve while its state stays `running`. */
+function affectsStartOrder({ table, before, after }: ChangeEvent): boolean {
+  if (table !== 'task') return table === 'service';
+  if (before === undefined || after === undefined || before.status.state !== after.status.state) return true;
+  return isHealthy(before) !== isHealthy(after) || isServing(before) !== isServing(after);
 }
 
 function changesSpec({ table, before, after }: ChangeEvent): boolean {

@@ -96,6 +96,40 @@ describe('the code of a good deploy starts', () => {
   });
 });
 
+test.each([
+  ['crashes', 'bad:2'],
+  ['cannot be pulled', 'absent:2'],
+])('a start of code that %s advises a rollback that works', async (_, image) => {
+  const rig = await Rig.open({ web: describeServer('web:1') });
+  await rig.run('service stop shop_web');
+  await rig.update('web', `--image ${image}`);
+  const { code, text } = await rig.run('service start shop_web');
+  expect([code, text]).toEqual([1, expect.stringContaining('run "tscluster service rollback shop_web"')]);
+  await rig.run('service rollback shop_web');
+  expect(rig.listServing('web')).toEqual(['web:1']);
+});
+
+test('a rollback to code that has never run, and that a later migration holds, advises one that works', async () => {
+  const rig = await Rig.open(describeShop());
+  await rig.run('service stop shop_api');
+  await rig.deploy({ migrate: 'once:2', api: 'api:2' });
+  await rig.deploy({ migrate: 'bad:3', api: 'api:3' });
+  await rig.run('service start shop_api');
+  const { code, text } = await rig.run('stack rollback shop');
+  expect([code, text]).toEqual([1, expect.stringContaining('"tscluster service rollback shop_api"')]);
+  expect((await rig.run('service rollback shop_api')).code).toBe(0);
+  expect(rig.listServing('api')).toEqual(['api:1 first']);
+});
+
+test('a start goes on as soon as the task of its dependency is back from a reboot', async () => {
+  const db = describeServer('pg:1');
+  db.deploy.placement = { constraints: ['node.hostname==a1'] };
+  const rig = await Rig.open({ db, web: describeServer('web:1', { depends_on: { db: healthy } }) });
+  await rig.run('service stop shop_web');
+  for (const isOn of [false, true]) await rig.setPower(rig.world.agents[0], isOn);
+  expect(await start(rig, 'web')).toEqual(['web:1']);
+});
+
 describe('code stays held', () => {
   test('whose dependency has failed in the same deploy, until the advised rollback', async () => {
     const rig = await Rig.open(describeShop());
