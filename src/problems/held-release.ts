@@ -10,7 +10,7 @@ import { getHold } from '../tasks/releases/hold.ts';
 import { isMigration, isRetried, isSetAside, listDependants, migrationsOf } from '../tasks/releases/migration.ts';
 import { findReleaseWait } from '../tasks/releases/order.ts';
 import { adviseRollback } from '../tasks/releases/rollback-advice.ts';
-import { judgeCurrentRevision } from '../tasks/releases/trial.ts';
+import { isStartOnTrial, judgeCurrentRevision } from '../tasks/releases/trial.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
 /** The codes under which a service's own failure appears. */
@@ -82,8 +82,8 @@ export function judgeAsMigration({ view, now, service }: ServiceFacts, found: re
  * No update judges a start, so there is no paused one that would advise it.
  */
 export function adviseOnFailedStart({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
-  const isStart = !isPaused(service) && service.startVersion === service.specVersion;
-  if (!isStart || !found.some(isFailure) || judgeCurrentRevision(view, service, now).trial === undefined) return found;
+  if (!isStartOnTrial(service) || isPaused(service) || !found.some(isFailure)) return found;
+  if (judgeCurrentRevision(view, service, now).trial === undefined) return found;
   const back = adviseRollback(view, service, now);
   return found.map((one) => (isFailure(one) ? addSteps(one, back) : one));
 }

@@ -1,6 +1,5 @@
 /** `stack rollback` after failed deploys, judged by the containers that start. */
 import { describe, expect, test } from 'vitest';
-import { serviceProblems } from '../../../src/problems/services.ts';
 import { completed, describeServer, describeShop, healthy, Rig } from './rig.ts';
 
 const rollback = 'stack rollback shop';
@@ -12,13 +11,6 @@ const cleanup = () => ({
   depends_on: { api: healthy },
   deploy: { mode: 'replicated-job' },
 });
-
-/** Lists the rollbacks that the list of problems advises. */
-function listAdvised({ store, world }: Rig): readonly string[] {
-  const problems = [...store.view.list('service')].flatMap(serviceProblems(store.view, world.clock.now()));
-  const steps = problems.flatMap(({ remedy }) => remedy);
-  return [...new Set(steps.map(({ run }) => run).filter((run) => run.includes(' rollback ')))];
-}
 
 function listPasswords(rig: Rig): readonly string[] {
   return rig.listSpecs().flatMap((spec) => rig.readParts(spec).slice(1));
@@ -36,7 +28,7 @@ describe('after two failed tries', () => {
     for (const images of [first, second]) {
       const { code, text } = await rig.deploy(images);
       expect([code, ...new Set(text.match(/\w+ rollback shop\w*/g))], text).toEqual([1, rollback]);
-      expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
+      expect(rig.listAdvised()).toEqual([`tscluster ${rollback}`]);
     }
     expect(await rig.run(rollback)).toEqual({ code: 0, started: [], text: expect.not.stringContaining(mixed) });
     expect(await rig.run('stack restart shop')).toMatchObject({ code: 0, started: firstRelease });
@@ -76,7 +68,7 @@ test.each([
   const rig = await Rig.open(services);
   const waysOut = `Deploy a fix, or roll back with "tscluster ${rollback}"`;
   expect((await rig.deploy({ migrate: 'bad:2', api: 'api:2' })).text).toContain(`shop_api stays held. ${waysOut}`);
-  expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
+  expect(rig.listAdvised()).toEqual([`tscluster ${rollback}`]);
   if (line.includes(' start ')) await rig.run('stack stop shop');
   expect(await rig.run(line, 'second')).toMatchObject({
     code: 0,
@@ -91,7 +83,7 @@ test('a change by hand that fails is advised its own rollback', async () => {
   const rig = await Rig.open({ web: describeServer('web:1') });
   await rig.deploy({ web: 'web:2' });
   await rig.update('web', '--image bad:3');
-  expect(listAdvised(rig)).toEqual(['tscluster service rollback shop_web']);
+  expect(rig.listAdvised()).toEqual(['tscluster service rollback shop_web']);
 });
 
 test.each([
@@ -135,7 +127,7 @@ test.each([
   const rig = await Rig.open({ ...describeShop(), worker });
   await rig.deploy(images);
   await rig.run('secret update shop_pw -', 'second');
-  expect(listAdvised(rig)).toEqual([`tscluster ${rollback}`]);
+  expect(rig.listAdvised()).toEqual([`tscluster ${rollback}`]);
   const { code, text, started } = await rig.run(rollback);
   expect([code, started.filter((image) => !image.endsWith(':1'))], text).toEqual([0, []]);
   expect(text).toContain('shop_api keeps the updated content of secret shop_pw');

@@ -109,6 +109,15 @@ test.each([
   expect(rig.listServing('web')).toEqual(['web:1']);
 });
 
+test('stack rollback takes back a release that was deployed twice, and whose pause a stop has ended', async () => {
+  const rig = await Rig.open(describeShop({}));
+  for (const web of ['web:2', 'web:3']) await rig.deploy({ api: 'absent:2', web });
+  await rig.run('service stop shop_api');
+  expect((await rig.run('service start shop_api')).text).toContain('"tscluster stack rollback shop"');
+  expect((await rig.run('stack rollback shop')).code).toBe(0);
+  expect(rig.listRunning()).toEqual(['api:1', 'pg:1', 'web:1']);
+});
+
 test('a rollback to code that has never run, and that a later migration holds, advises one that works', async () => {
   const rig = await Rig.open(describeShop());
   await rig.run('service stop shop_api');
