@@ -54,6 +54,7 @@ import { createRoles } from './roles/loop.ts';
 import { attributed } from './store/attributed.ts';
 import type { LeaderLoop, Store } from './store/port.ts';
 import { settleStamps } from './store/stamps.ts';
+import { Tenure } from './tenure.ts';
 
 export interface ManagerOptions {
   readonly nodeId: string;
@@ -349,7 +350,9 @@ export class Manager {
     const newToken = (caPem: string) => newJoinToken(caPem, random);
     const hasSession = (id: string) => dispatcher.hasSession(id);
     const [autoscaler, backups] = [this.#autoscaler(), this.#backupLoop(confirmLead)];
+    const tenure = new Tenure(store, clock);
     const loops = [
+      tenure,
       new GroupDiscovery({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
       leases,
       dispatcher,
@@ -362,6 +365,7 @@ export class Manager {
         clock,
         random,
         log: log.part('orchestrator'),
+        tenure,
       }),
       autoscaler,
       this.#mover(confirmLead),

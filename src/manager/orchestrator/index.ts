@@ -10,7 +10,7 @@ import type { LeaderLoop } from '../store/port.ts';
 import { createDependantsLoop } from './dependants.ts';
 import { followersLoop } from './followers.ts';
 import { NodesLoop } from './nodes.ts';
-import type { OrchestratorOptions } from './options.ts';
+import type { DeadlineOptions } from './options.ts';
 import { OutputsLoop } from './outputs.ts';
 import { ReaperLoop } from './reaper.ts';
 import { RebalanceLoop } from './rebalance.ts';
@@ -23,7 +23,7 @@ import { UpdateLoop } from './update/loop.ts';
 export { AutoscaleLoop } from './autoscale/loop.ts';
 export type { OrchestratorOptions } from './options.ts';
 
-export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] {
+export function createOrchestrators(options: DeadlineOptions): LeaderLoop[] {
   return [
     new ReconcileLoop(options),
     new UpdateLoop(options),

@@ -9,3 +9,9 @@ export interface OrchestratorOptions {
   readonly random: Random;
   readonly log: Log;
 }
+
+/** For the loops that read stop deadlines. */
+export interface DeadlineOptions extends OrchestratorOptions {
+  /** Since when this manager has led without a break. */
+  readonly tenure: { readonly since: number };
+}

@@ -13,7 +13,7 @@ import { getStopDeadline } from '../../tasks/stopping.ts';
 import { isOnNode, isWanted, mayRunOn, waitOf } from '../../tasks/task.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import type { Transaction } from '../store/port.ts';
-import type { OrchestratorOptions } from './options.ts';
+import type { DeadlineOptions } from './options.ts';
 
 /** Most stops are over within this time, and cause no write. */
 const quickStopMs = 1_000;
@@ -84,41 +84,45 @@ function hasOpenWait({ stopWait }: Task): boolean {
   return stopWait?.taskId !== undefined;
 }
 
-function readDeadline(view: ClusterView, task: Task): number {
-  return getStopDeadline(task, view.get('node', task.nodeId), task.meta.updatedAt);
+function readDeadline(view: ClusterView, task: Task, ledSince: number): number {
+  return getStopDeadline(task, view.get('node', task.nodeId), { now: task.meta.updatedAt, ledSince });
 }
 
-function isRecorded(view: ClusterView, { stopWait }: Task, awaited: Task | undefined): boolean {
+function isRecorded(view: ClusterView, { stopWait }: Task, awaited: Task | undefined, ledSince: number): boolean {
   if (awaited?.id !== stopWait?.taskId) return false;
-  return awaited === undefined || readDeadline(view, awaited) === stopWait?.until;
+  return awaited === undefined || readDeadline(view, awaited, ledSince) === stopWait?.until;
 }
 
-function writeWait(tx: Transaction, { taskId, awaited }: Change): void {
+function writeWait(tx: Transaction, { taskId, awaited }: Change, ledSince: number): void {
   const task = tx.get('task', taskId);
   if (task === undefined) return;
   const stopWait =
     awaited === undefined
       ? { until: Math.min(tx.now, task.stopWait?.until ?? tx.now) }
-      : { taskId: awaited.id, until: readDeadline(tx, awaited) };
+      : { taskId: awaited.id, until: readDeadline(tx, awaited, ledSince) };
   tx.update('task', { ...task, stopWait });
 }
 
 export class StopWaitsLoop extends CommitLoop {
-  readonly #options: OrchestratorOptions;
+  readonly #options: DeadlineOptions;
   /** By id: the tasks that were asked to stop, and have not ended. */
   readonly #stopping = new Map<string, Task>();
   /** By id: the tasks that wait for anything, or whose record says so. */
   readonly #waiting = new Map<string, Task>();
   #isLookDue = false;
 
-  constructor(options: OrchestratorOptions) {
+  constructor(options: DeadlineOptions) {
     super({
       ...options,
       name: 'stop-waits',
       doing: 'noting which tasks wait for a stop',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
-      run: () => this.work(this.#steps(), { write: writeWait, again: () => {} }),
+      run: () =>
+        this.work(this.#steps(), {
+          write: (tx, change) => writeWait(tx, change, options.tenure.since),
+          again: () => {},
+        }),
     });
     this.#options = options;
   }
@@ -153,10 +157,11 @@ export class StopWaitsLoop extends CommitLoop {
   *#steps(): Generator<Step<Change>, void> {
     const { view } = this.#options.store;
     const now = this.#options.clock.now();
+    const ledSince = this.#options.tenure.since;
     const slow: Task[] = [];
     let wakeAt: number | undefined;
     for (const task of this.#waiting.size > 0 ? this.#stopping.values() : []) {
-      const deadline = readDeadline(view, task);
+      const deadline = readDeadline(view, task, ledSince);
       if (deadline <= now || !mayRunOn(task, view.get('node', task.nodeId))) continue;
       const isSlow = (task.stopAskedAt ?? 0) + quickStopMs <= now;
       if (isSlow) slow.push(task);
@@ -167,7 +172,7 @@ export class StopWaitsLoop extends CommitLoop {
     const stops = new SlowStops(view, slow);
     for (const task of [...this.#waiting.values()]) {
       const awaited = stops.findAwaited(task);
-      yield isRecorded(view, task, awaited) ? undefined : [{ taskId: task.id, awaited }];
+      yield isRecorded(view, task, awaited, ledSince) ? undefined : [{ taskId: task.id, awaited }];
     }
   }
 }

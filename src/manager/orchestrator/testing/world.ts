@@ -114,7 +114,7 @@ export class World {
       createAllocator({ store, clock, log: silentLog }),
       createPlacement({ store, clock, log: silentLog }),
       createClaimsLoop({ store, clock, log: silentLog }),
-      ...createOrchestrators({ store, clock, random, log: silentLog }),
+      ...createOrchestrators({ store, clock, random, log: silentLog, tenure: { since: clock.time } }),
     ];
     for (const loop of this.#loops) loop.start();
     await this.settle();

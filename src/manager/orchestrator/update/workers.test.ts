@@ -67,6 +67,18 @@ describe('while an old task finishes its job', () => {
     expect(stateOf(world)).toBe('paused');
   });
 
+  test('a new leader gives it the whole time again, and the deadline does not count that', async () => {
+    const world = await withJobs();
+    await world.spec('w', release('new'));
+    await world.advance(25 * minute);
+    await world.stop();
+    await world.start();
+    await world.advance(31 * minute);
+    expect([stateOf(world), findNew(world)]).toEqual(['updating', undefined]);
+    await world.advance(minute);
+    expect(findNew(world)).toBeDefined();
+  });
+
   test('a release that fits no node anyway fails at its deadline', async () => {
     const world = await withJobs();
     await world.spec('w', release('new'));
