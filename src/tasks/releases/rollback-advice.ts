@@ -7,7 +7,7 @@ import { stackLabel } from '../../model/service-labels.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isJob } from '../slot.ts';
 import { getHold } from './hold.ts';
-import { isMigration, migrationsOf, sameCode } from './migration.ts';
+import { isMigration, isRolledBack, migrationsOf, sameCode } from './migration.ts';
 import { listHeldRotations, sameRelease } from './rotation.ts';
 import { findSkip, judgeRevisions } from './trial.ts';
 
@@ -16,6 +16,9 @@ export function adviseRollback(view: ClusterView, service: Service, now: number)
   const stack = service.spec.Labels[stackLabel];
   if (stack !== undefined && goesBackWithStack(view, service, now))
     return [{ run: `tscluster stack rollback ${stack}` }];
+  // The same rollback again would end on the same code.
+  const further = isRolledBack(service) && !keepsItsSpec(view, service) ? adviseAfterRollback(view, service, now) : [];
+  if (further.length > 0) return further;
   // The rollback of a held job would run its earlier version.
   const isHeldJob = keepsItsSpec(view, service) && service.updateStatus === undefined;
   return service.previousSpec === undefined || isHeldJob

@@ -185,9 +185,13 @@ describe('the way back', () => {
     expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:2');
   });
 
-  test('is found for a paused release that a second deploy has asked for again, and that is now held', async () => {
+  test.each([
+    ['crashed', 'bad:2', undefined],
+    ['found no node', 'api:2', nowhere],
+  ])('is found for a release that has %s, and that a second deploy has left held', async (_, api, placement) => {
     const rig = await Rig.open(describeShop({ order: 'start-first' }));
-    await rig.deploy({ api: 'bad:2' });
+    rig.services.api.deploy.placement = placement;
+    await rig.deploy({ api });
     await rig.deploy({ db: 'absent:3' });
     await check(rig.run('stack rollback shop'), 0, []);
     expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:1');

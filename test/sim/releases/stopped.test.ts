@@ -125,8 +125,8 @@ test('a rollback to code that has never run, and that a later migration holds, a
   await rig.deploy({ migrate: 'bad:3', api: 'api:3' });
   await rig.run('service start shop_api');
   const { code, text } = await rig.run('stack rollback shop');
-  expect([code, text]).toEqual([1, expect.stringContaining('"tscluster service rollback shop_api"')]);
-  expect((await rig.run('service rollback shop_api')).code).toBe(0);
+  expect([code, text]).toEqual([1, expect.stringContaining('"tscluster service rollback --to 1 shop_api"')]);
+  expect((await rig.run('service rollback --to 1 shop_api')).code).toBe(0);
   expect(rig.listServing('api')).toEqual(['api:1 first']);
 });
 
