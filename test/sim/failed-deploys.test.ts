@@ -45,21 +45,23 @@ async function withShop(base: Record<string, object>, top = {}) {
   return { run, shell, deploy, fail, service, images };
 }
 
-test.each(['pause', 'rollback'])(
-  'an update that fails with %s takes the others back, each time',
-  async (failure_action) => {
-    const { fail, images, service } = await withShop({
-      web: {},
-      api: { deploy: { update_config: { failure_action } } },
-    });
-    for (const flags of ['--rollback-on-failure', '-d --rollback-on-failure']) {
-      const said = await fail({ web: 'v2', api: 'bad' }, flags);
-      expect(said).toMatch(/No such image.*has rolled back .*shop_web/s);
-      expect(said).not.toContain(command);
-      expect([images(), service('web').updateStatus.state]).toEqual(['v1 v1', 'rollback_completed']);
-    }
-  },
-);
+test.each([
+  ['pause', '--rollback-on-failure'],
+  ['pause', '-d --rollback-on-failure'],
+  ['rollback', '--rollback-on-failure'],
+  ['rollback', '-d --rollback-on-failure'],
+])('an update that fails with %s takes the others back, each time (%s)', async (failure_action, flags) => {
+  const { fail, images, service } = await withShop({
+    web: {},
+    api: { deploy: { update_config: { failure_action } } },
+  });
+  for (let round = 0; round < 2; round++) {
+    const said = await fail({ web: 'v2', api: 'bad' }, flags);
+    expect(said).toMatch(/No such image.*has rolled back .*shop_web/s);
+    expect(said).not.toContain(command);
+    expect([images(), service('web').updateStatus.state]).toEqual(['v1 v1', 'rollback_completed']);
+  }
+});
 
 test('a failed migration takes back the services, and its earlier version does not run', async () => {
   const { fail, images, service } = await withShop({ web: {}, api: {} });
@@ -78,13 +80,21 @@ test('an earlier deploy stays, also if this run tries it again', async () => {
   expect(images()).toBe('v2 bad v1');
 });
 
-test('a time-out, Ctrl-C and lost managers take nothing back', async () => {
-  const { run, deploy, fail, images, service } = await withShop({ web: {}, api: {}, worker: {} });
+test('a time-out takes nothing back', async () => {
+  const { fail, images } = await withShop({ web: {}, api: {}, worker: {} });
   expect(await fail({ web: 'v2', api: unplaceable }, '--rollback-on-failure --timeout 3s')).toContain(command);
   expect(images()).toBe('v2 v2 v1');
+});
+
+test('Ctrl-C takes nothing back', async () => {
+  const { run, deploy, images } = await withShop({ web: {}, api: {}, worker: {} });
   const onInterrupt = (interrupt: () => void) => run.world.clock.timer(8_000, interrupt);
   const { code, stderr } = await deploy({ web: 'v3', api: unplaceable, worker: 'bad' }, undefined, { onInterrupt });
   expect([code === 0, stderr.includes('update paused'), images()]).toEqual([false, true, 'v3 v2 bad']);
+});
+
+test('the loss of the managers takes nothing back', async () => {
+  const { run, fail, images, service } = await withShop({ web: {}, api: {}, worker: {} });
   const followers = run.world.managers.filter((one) => one !== run.world.leader());
   run.world.clock.timer(8_000, () => followers.map((one) => one.crash()));
   expect(await fail({ web: 'v4', api: unplaceable, worker: 'bad' })).toContain('no manager answers');
@@ -102,22 +112,32 @@ test("somebody else's later deploy stays", async () => {
   expect(images()).toBe('v2 bad v1');
 });
 
-test('a service with data stays and is named, and as a dependency it leaves only the command', async () => {
+test('a service with data stays and is named', async () => {
   const { shell, fail, images } = await withShop({ web: {}, api: {}, files: { volumes: ['data:/files'] } });
   expect(await fail({ web: 'v2', api: 'bad', files: 'v2' })).toContain('Not undone: shop_files has a writable volume');
   expect(images()).toBe('v1 v1 v2');
   await shell.ok('stack rollback shop');
   expect(images()).toBe('v1 v1 v1');
+});
+
+test('a dependency with data leaves only the command', async () => {
+  const { fail, images } = await withShop({ web: {}, api: {}, files: { volumes: ['data:/files'] } });
   expect(await fail({ web: { image: 'v3', depends_on: ['files'] }, api: 'bad', files: 'v3' })).toContain(command);
   expect(images()).toBe('v3 bad v3');
 });
 
-test('a route keeps its new password and its new allow', async () => {
-  const top = { secrets: { login: { file: 'password' } } };
-  const { run, shell, fail, images } = await withShop({ web: route({ auth: 'login' }), api: {} }, top);
+const withLogin = () =>
+  withShop({ web: route({ auth: 'login' }), api: {} }, { secrets: { login: { file: 'password' } } });
+
+test('a route keeps its new password', async () => {
+  const { run, shell, fail, images } = await withLogin();
   writeFileSync(join(shell.dir, 'password'), 'user:new');
   expect(await fail({ web: 'v2', api: 'bad' })).toContain('shop_login keeps its new content');
   expect([images(), atob(run.view.secretByName('shop_login').spec.Data)]).toEqual(['v1 v1', 'user:new']);
+});
+
+test('a route keeps its new allow', async () => {
+  const { fail, images } = await withLogin();
   const web = { image: 'v2', ...route({ auth: 'login', allow: ['10.0.0.0/8'] }) };
   expect(await fail({ web, api: 'bad' })).toContain('Not undone: shop_web would take back');
   expect(images()).toBe('v2 v1');

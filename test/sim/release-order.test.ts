@@ -77,18 +77,21 @@ async function openShop(migration: object = { restart: 'no' }) {
 }
 
 describe.each(modes)('with a migration that is a %s', (_, mode) => {
-  test('a deploy, a restart and a start keep the order', async () => {
-    const { services, environment, deploy, run, expectOrder, findStart } = await openShop(mode);
+  test('a deploy keeps the order', async () => {
+    const { services, environment, deploy, expectOrder, findStart } = await openShop(mode);
     services.db.deploy.update_config.monitor = '6s';
     environment.WORD = 'two';
     await deploy();
     expectOrder();
     expect([findStart('worker').dbState, findStart('migrate').dbState]).toEqual(['updating', 'completed']);
-    for (const verbs of [['restart'], ['stop', 'start']]) {
-      for (const verb of verbs) await run(`stack ${verb} shop`);
-      expectOrder();
-      expect(findStart('migrate')).toBeUndefined();
-    }
+  });
+
+  test.each(['restart', 'start'])('a %s keeps the order, and runs no migration', async (verb) => {
+    const { run, expectOrder, findStart } = await openShop(mode);
+    if (verb === 'start') await run('stack stop shop');
+    await run(`stack ${verb} shop`);
+    expectOrder();
+    expect(findStart('migrate')).toBeUndefined();
   });
 
   test.each(['pause', 'rollback'])(
@@ -257,17 +260,19 @@ test('an update waits for a dependency that the deploy adds', async () => {
   expect(findStart('web').healthy).toEqual(['cache']);
 });
 
-test('a dependency that stays down delays a start and a restart only for a while', async () => {
+test.each(['start', 'restart'])('a dependency that stays down delays a %s only for a while', async (verb) => {
   const { scene, run, listStarted } = await openShop();
   await run('stack stop shop');
   await scene.update('shop_db', '--constraint-add node.labels.ssd==1');
-  for (const verb of ['start', 'restart']) {
-    await run(`stack ${verb} -d shop`);
-    await scene.world.pass(100_000);
-    expect(listStarted(), verb).toEqual([]);
-    await scene.world.pass(40_000);
-    expect(listStarted(), verb).toEqual(['api', 'web', 'worker']);
+  if (verb === 'restart') {
+    await run('stack start -d shop');
+    await scene.world.pass(140_000);
   }
+  await run(`stack ${verb} -d shop`);
+  await scene.world.pass(100_000);
+  expect(listStarted()).toEqual([]);
+  await scene.world.pass(40_000);
+  expect(listStarted()).toEqual(['api', 'web', 'worker']);
 });
 
 test('a stop ends dependants first, and the same command finishes it', async () => {
