@@ -80,7 +80,7 @@ export function describeKeptVersions(versions: readonly FileVersion[]): string {
   return `keeps the updated content of ${nameFiles(versions)}`;
 }
 
-/** Says which updated content a rollback gives up although it takes code back, without a subject. */
+/** Says which updated content a rollback of code gives up, without a subject. */
 export function describeFailedVersions(versions: readonly FileVersion[]): string {
   return `returns to the last content of ${nameFiles(versions)} that has served, because tasks have failed with the updated content`;
 }

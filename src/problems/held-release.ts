@@ -1,4 +1,4 @@
-/** The problems of a release that has failed, or that a failed migration or dependency holds. Pure. */
+/** The problems of a release that has failed, or that another service's failure holds. Pure. */
 
 import { type Task } from '../model/objects.ts';
 import type { Problem } from '../model/problem.ts';

@@ -138,6 +138,22 @@ test('a limited access removes a secret and rolls back while another stack waits
   }
 });
 
+test("a limited access changes a service on which another stack's stopped service depends", async () => {
+  const { world, view, call, release, rollBack, listRunning } = await openCluster();
+  const limit = { stacks: ['shop'], grants: [] };
+  await world.store.transact((tx) => tx.create('access', { id: 'ci', name: 'ci', limit }));
+  await release({ Image: 'good' }, { Labels: { 'com.docker.stack.namespace': 'shop' } }, 'shop_api');
+  await release({ Image: 'good' }, { Labels: { 'tscluster.depends-on': 'shop_api=service_healthy' } });
+  await call('service.act', { verb: 'stop', of: 'service', id: 'web' });
+  await release({ Image: 'better' }, {}, 'shop_api');
+  await release({ Image: 'better' });
+  expect(view.get('service', 'web').hold).toBeDefined();
+  await rollBack({ to: 1, limitedTo: 'ci' }, 'shop_api');
+  await call('service.act', { verb: 'start', of: 'service', id: 'web' });
+  await world.advance(10_000);
+  expect([listRunning('shop_api'), listRunning()]).toEqual([['good'], ['better']]);
+});
+
 describe.each(fileKinds)('a %s', (kind) => {
   const Kind = kind === 'secret' ? 'Secret' : 'Config';
 

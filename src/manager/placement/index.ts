@@ -361,7 +361,7 @@ class PlacementLoop extends CommitLoop {
 }
 
 /** A service changed, or a task reached another state. */
-/** Whether a dependency may be met now. A task can begin to serve while its state stays `running`. */
+/** Whether a dependency may be met now. A task can begin to serve without a change of state. */
 function affectsStartOrder({ table, before, after }: ChangeEvent): boolean {
   if (table !== 'task') return table === 'service';
   if (before === undefined || after === undefined || before.status.state !== after.status.state) return true;

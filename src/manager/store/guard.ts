@@ -20,6 +20,7 @@ import {
 } from '../../tasks/access/needs.ts';
 import { type Caller, describeRefusal, findRemedy, formatRemedy } from '../../tasks/access/remedies.ts';
 import { usersByDigest } from '../../tasks/cluster-images.ts';
+import { isOutlived } from '../../tasks/releases/stopped-hold.ts';
 import { isLive } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';
 import type { Draft, Store, Transaction } from './port.ts';
@@ -107,14 +108,22 @@ function guardTransaction(tx: Transaction, accessId: string): Transaction {
 
 /**
  * Whether the write only tells the hold of another stack's service what has become of the access's
- * own services. Full access has made it depend on them, and that must not block their deploys.
+ * own services, or ends a hold that only a stop has kept. Full access has made that service depend
+ * on them, and that must not block their deploys.
  */
-function isNoteInForeignHold({ view, access: { limit } }: Caller, after: Draft<'service'>): boolean {
+function isNoteInForeignHold({ view, now, access: { limit } }: Caller, after: Draft<'service'>): boolean {
   const before = view.get('service', after.id);
-  if (before?.hold === undefined || after.hold === undefined || owns(limit, before.spec)) return false;
+  if (before?.hold === undefined || owns(limit, before.spec)) return false;
+  if (after.hold === undefined)
+    return isOutlived(view, before, now) && JSON.stringify({ ...before, hold: undefined }) === JSON.stringify(after);
+  // A hold that ends leaves a note in those of its dependants.
+  const mayNote = (name: string): boolean => {
+    const service = view.serviceByName(name);
+    return ownsName(limit, name) || (service !== undefined && isOutlived(view, service, now));
+  };
   const omitNotes = ({ ignored, undone, turnedOff = [], ...rest }: Hold) => [
     rest,
-    [ignored, undone, turnedOff].map((names) => names.filter((name) => !ownsName(limit, name))),
+    [ignored, undone, turnedOff].map((names) => names.filter((name) => !mayNote(name))),
   ];
   const present = JSON.stringify({ ...before, hold: omitNotes(before.hold) });
   return present === JSON.stringify({ ...after, hold: omitNotes(after.hold) });
