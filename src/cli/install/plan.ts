@@ -1,7 +1,9 @@
 /** What keeps `install` from beginning, and what each new host becomes. Pure. */
+
 import { type Address, formatAddress } from '../../client/address.ts';
 import type { ApiInfo, ApiNode } from '../../client/index.ts';
 import { shellWord } from '../../client/ssh-login.ts';
+import { listAdvertisable, preferIpv4 } from '../../model/advertised-address.ts';
 import type { DataPathMode } from '../../model/data-path.ts';
 import { findVxlanObstacle } from '../../model/foreign-vxlan.ts';
 import { defaultClusterNetwork } from '../../model/network.ts';
@@ -78,20 +80,19 @@ function numberOf(version: string): string {
   return version.replace(/[+-].*/, '');
 }
 
-/** Bridges for local containers and guests lead to no other host. */
-const localLink = /^(lo|docker\w+|br-[0-9a-f]{12}|(podman|virbr|lxcbr|lxdbr|cni)\d+)$/;
-
 /** The address to advertise. Empty: the host's settings have one. Undefined: the user must say. */
 export function addressOf({ addresses, ownAddress }: Facts, advertise: readonly string[]): string | undefined {
   if (ownAddress !== '') return '';
-  const fitting = addresses.filter(({ name, address }) => {
-    if (advertise.length === 0) return !localLink.test(name);
-    const blocks = advertise.flatMap((text) => parseBlock(text) ?? []);
-    return advertise.includes(name) || advertise.includes(address) || blocks.some((one) => contains(one, address));
-  });
-  const ipv4 = fitting.filter(({ address }) => !address.includes(':'));
-  const [first, ...others] = ipv4.length > 0 ? ipv4 : fitting;
-  return others.length === 0 || advertise.length > 0 ? first?.address : undefined;
+  if (advertise.length === 0) {
+    const [only, ...others] = listAdvertisable(addresses);
+    return others.length === 0 ? only?.address : undefined;
+  }
+  const blocks = advertise.flatMap((text) => parseBlock(text) ?? []);
+  const fitting = addresses.filter(
+    ({ name, address }) =>
+      advertise.includes(name) || advertise.includes(address) || blocks.some((one) => contains(one, address)),
+  );
+  return preferIpv4(fitting)[0]?.address;
 }
 
 /** Why these hosts cannot found a cluster. Tailscale drops its addresses in our tunnel. */

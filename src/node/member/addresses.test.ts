@@ -36,6 +36,38 @@ describe('the addresses of a node', () => {
     expect(() => nodeAddresses(unset, unset, host)).toThrow('multiple addresses (192.168.1.5 on interface eth0 and');
   });
 
+  const chooseAmong = (links: string) => {
+    const own = `lo=127.0.0.1 ${links}`.trim().split(' ');
+    const addresses = own.map((link) => link.split('=')).map(([name, address]) => ({ name, address, cidr: address }));
+    return nodeAddresses(unset, unset, addresses).advertiseAddr;
+  };
+
+  test.each([
+    ['docker0=172.17.0.1 eth0=192.0.2.1', '192.0.2.1:2377'],
+    ['eth0=192.0.2.1 br-0123456789ab=172.18.0.1 virbr0=192.168.122.1 docker_gwbridge=172.19.0.1', '192.0.2.1:2377'],
+    ['br0=192.0.2.1 podman0=10.88.0.1', '192.0.2.1:2377'],
+    ['eth0=192.0.2.1 usb0=169.254.3.1', '192.0.2.1:2377'],
+    ['eth0=2001:db8::5', '[2001:db8::5]:2377'],
+    ['eth0=2001:db8::5 docker0=172.17.0.1 virbr0=192.168.122.1', '[2001:db8::5]:2377'],
+    ['eth0=2001:db8::5 virbr0=192.168.122.1', '192.168.122.1:2377'],
+    ['eth0=169.254.3.1', '169.254.3.1:2377'],
+  ])('a host with %s advertises %s', (links, expected) => {
+    expect(chooseAmong(links)).toBe(expected);
+  });
+
+  test.each([
+    [
+      'eth0=192.0.2.1 docker0=172.17.0.1 wg0=10.0.0.1',
+      'multiple addresses (192.0.2.1 on interface eth0 and 10.0.0.1 on interface wg0) - specify one with --advertise-addr',
+    ],
+    ['eth0=2001:db8::5 eth0=2001:db8::6', '2001:db8::6 on interface eth0) - specify one with --advertise-addr'],
+    [Array.from({ length: 11 }, (_, at) => `eth${at}=10.0.${at}.1`).join(' '), 'eth7 and 3 more) - specify one with'],
+    ['docker0=172.17.0.1 virbr0=192.168.122.1', '--advertise-addr. This host has 172.17.0.1 (docker0), 192.168.122.1'],
+    ['', 'has none that leads to other hosts - specify one with --advertise-addr. This host has no address'],
+  ])('a host with "%s" is asked for the flag', (links, message) => {
+    expect(() => chooseAmong(links)).toThrow(message);
+  });
+
   test('a node that advertises an IPv6 address listens on that family too', () => {
     expect(chosen({ advertiseAddr: 'wg0' }).listenAddr).toBe('[::]:2377');
   });

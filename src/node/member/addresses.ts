@@ -4,6 +4,7 @@
  */
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
+import { listAdvertisable } from '../../model/advertised-address.ts';
 import type { AddressRequest } from '../../model/messages/control.ts';
 import { addressAt, canonicalAddress, contains, parseAddress, parseBlock, rangeOf } from '../../model/values/ip.ts';
 import { type HostAddress, hostOf, isReachable, joinAddress, listenAddress, portOf } from './system.ts';
@@ -50,17 +51,27 @@ function advertiseAddress(advertise: string, listen: string, host: readonly Host
   const port = portOf(advertise) ?? portOf(listen) ?? 2377;
   if (port < 1 || port > 65_535) throw invalid(`the port to advertise must be between 1 and 65535: ${port}`);
   const named = hostOf(advertise) || (isWildcard(hostOf(listen)) ? '' : hostOf(listen));
-  return joinAddress(named === '' ? onlyAddress(host) : resolve('advertise', named, host), port);
+  return joinAddress(named === '' ? chooseAddress(host) : resolve('advertise', named, host), port);
 }
 
-/** Errors: `invalid`, with Docker's messages. */
-function onlyAddress(host: readonly HostAddress[]): string {
-  const candidates = host.filter((one) => isReachable(one) && isIpv4(one));
+/**
+ * Chooses the host's only IPv4 address, on whatever link, and otherwise as `install` does. Errors:
+ * `invalid`, which begins with Docker's words.
+ */
+function chooseAddress(host: readonly HostAddress[]): string {
+  const reachable = host.filter(isReachable);
+  const ipv4 = reachable.filter(isIpv4);
+  const global = reachable.filter(({ address }) => rangeOf(address) !== 'linkLocal');
+  const candidates = ipv4.length === 1 ? ipv4 : listAdvertisable(global);
   const [only, ...others] = candidates;
-  if (only === undefined) throw invalid('could not choose an IP address to advertise since this system has none');
-  if (others.length === 0) return only.address;
-  const list = candidates.map(({ address, name }) => `${address} on interface ${name}`).join(' and ');
-  throw invalid(`could not choose an IP address to advertise since this system has multiple addresses (${list})`);
+  if (only !== undefined && others.length === 0) return only.address;
+  const failure = 'could not choose an IP address to advertise since this system has';
+  if (only === undefined)
+    throw invalid(`${failure} none that leads to other hosts - specify one with ${flags.advertise}. ${listed(host)}`);
+  const shown = candidates.slice(0, listedMax).map(({ address, name }) => `${address} on interface ${name}`);
+  const rest = candidates.length > listedMax ? [`${candidates.length - listedMax} more`] : [];
+  const list = [...shown, ...rest].join(' and ');
+  throw invalid(`${failure} multiple addresses (${list}) - specify one with ${flags.advertise}`);
 }
 
 /** An interface stands for its first IPv4 address, else for its first IPv6 address. */

@@ -1,0 +1,21 @@
+/** Which addresses a host may advertise if the user names none. Pure. */
+
+interface LinkAddress {
+  /** Of the link. */
+  readonly name: string;
+  readonly address: string;
+}
+
+/** Bridges for local containers and guests lead to no other host. */
+const localLink = /^(lo|docker\w+|br-[0-9a-f]{12}|(podman|virbr|lxcbr|lxdbr|cni)\d+)$/;
+
+/** Lists the addresses that may lead to other hosts. Only a single one is chosen unasked. */
+export function listAdvertisable<T extends LinkAddress>(addresses: readonly T[]): readonly T[] {
+  return preferIpv4(addresses.filter(({ name }) => !localLink.test(name)));
+}
+
+/** Keeps the IPv4 addresses, or all if there is none. */
+export function preferIpv4<T extends LinkAddress>(addresses: readonly T[]): readonly T[] {
+  const ipv4 = addresses.filter(({ address }) => !address.includes(':'));
+  return ipv4.length > 0 ? ipv4 : addresses;
+}
