@@ -63,16 +63,26 @@ describe('a host that points elsewhere', () => {
     expect(problem('web')).toBeUndefined();
   });
 
-  test('fails ever more rarely, delays no other host, and need not wait out the back-off', async () => {
+  test('fails every 30 minutes, delays no other host, and need not wait out the back-off', async () => {
     const { deploy, clock, ca, problem, served } = await world();
     ca.elsewhere.add(host);
     await deploy('web', `${host}:80 good.test:80`);
     await clock.until(() => served('good.test') !== undefined, 10_000);
-    await clock.advance(21 * hour);
-    expect(gaps(ca.orders, 15 * minute)).toEqual([1, 1, 2, 4, 8, 16, 24, 24]);
-    expect(problem('web').text).toMatch(/Invalid response from .* \(next attempt at 2026-01-02 02:\d\d UTC\)/);
+    await clock.advance(2 * hour + 20 * minute);
+    expect(gaps(ca.orders, 15 * minute)).toEqual([1, 1, 2, 2, 2]);
+    expect(problem('web').text).toMatch(/Invalid response from .* \(next attempt at 2026-01-01 02:\d\d UTC\)/);
     ca.elsewhere.clear();
     await clock.until(() => served(host) !== undefined, minute);
+  });
+
+  test('only for the CA is ordered within 30 minutes of its correction', async () => {
+    const { deploy, clock, ca, served } = await world();
+    ca.elsewhere.add(host);
+    ca.intercept = ({ url }) => (url.startsWith('http:') ? answer(403, 'router') : undefined);
+    await deploy('web', `${host}:80`);
+    await clock.advance(8 * hour + 10 * minute);
+    ca.elsewhere.clear();
+    expect(await clock.until(() => served(host) !== undefined, day)).toBeLessThanOrEqual(30 * minute);
   });
 
   test('only for the leader is ordered after 15 minutes', async () => {

@@ -15,7 +15,18 @@ import type { Store } from '../store/port.ts';
 import { AcmeClient, AcmeRefusal, type Progress } from './acme.ts';
 import { whyUnreached } from './reach.ts';
 import { type Patch, patch } from './records.ts';
-import { advised, dayMs, firstSchedule, nextRetry, orderBudget, pollMs, retryAfterMs, waitMaxMs } from './timing.ts';
+import {
+  advised,
+  dayMs,
+  firstSchedule,
+  lacksCertificate,
+  listRecentOrders,
+  nextRetry,
+  orderBudget,
+  pollMs,
+  retryAfterMs,
+  waitMaxMs,
+} from './timing.ts';
 
 /** Some networks cannot reach their own address, so a failed check only delays an order. */
 const unreachedDelayMs = 15 * 60_000;
@@ -84,7 +95,7 @@ export class Orders {
     const retry = stored?.settings === settings.key && stored.at <= now + waitMaxMs ? stored : { at: 0, earliest: 0 };
     if (order?.directory === settings.directory)
       return { at: retry.at, take: () => this.#attempt(site, () => this.#advance(site, order)) };
-    if (issued === undefined || record.origin !== settings.directory || issued.notAfter <= now) {
+    if (issued === undefined || lacksCertificate(record, settings.directory, now)) {
       // Once the user has corrected DNS, the back-off has lost its reason.
       const at = record.unreached === undefined ? retry.at : retry.earliest;
       return { at, take: () => this.#checkAndOrder(site, retry.at) };
@@ -181,7 +192,7 @@ export class Orders {
       return this.#write(site, {
         ...(failure.isPassing ? {} : { order: undefined }),
         error: messageOf(error).slice(0, errorCharsMax),
-        retry: nextRetry(site.record, failure, site.settings.key, this.#options.clock.now()),
+        retry: nextRetry(site, failure, this.#options.clock.now()),
       });
     }
   }
@@ -202,7 +213,7 @@ export class Orders {
     const now = this.#options.clock.now();
     let pauseMs = 0;
     await this.#changeAccount((account) => {
-      const recent = (account.orderTimes ?? []).filter((at) => Math.abs(now - at) < orderBudget.periodMs);
+      const recent = listRecentOrders(account, now);
       pauseMs = recent.length < orderBudget.count ? 0 : Math.min(...recent) + orderBudget.periodMs - now;
       return pauseMs > 0 ? account : { ...account, orderTimes: [...recent, now] };
     });

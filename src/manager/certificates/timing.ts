@@ -3,7 +3,7 @@
  * Encrypt (letsencrypt.org/docs/rate-limits). Pure.
  */
 import { between, type Random } from '../../lib/random.ts';
-import type { Certificate, Issued } from '../../model/certificate.ts';
+import type { AcmeAccount, Certificate, Issued } from '../../model/certificate.ts';
 import type { RenewalWindow } from './acme.ts';
 
 const minuteMs = 60_000;
@@ -13,6 +13,10 @@ export const dayMs = 24 * hourMs;
 export const waitMaxMs = 7 * dayMs;
 /** A name may fail five validations in an hour. */
 const failedOrderMs = 15 * minuteMs;
+/** The longest wait of a host without a certificate, whose owner may be mending the cause now. */
+const awaitedMaxMs = 30 * minuteMs;
+/** A week of such waits. After 1,152 failures in a row, the CA blocks a name until its owner acts. */
+const awaitedFailuresMax = (7 * dayMs) / awaitedMaxMs;
 /** An account may have 300 orders in three hours, and one attempt can cost two. */
 export const orderBudget = { count: 150, periodMs: 3 * hourMs };
 
@@ -35,15 +39,38 @@ export interface Failure {
   readonly retryAfter?: string | undefined;
 }
 
-export function nextRetry({ retry }: Certificate, failure: Failure, settings: string, now: number) {
-  const before = retry?.settings === settings ? retry.failures : 0;
-  const [firstMs, lastMs] = failure.isPassing ? [10_000, hourMs] : [failedOrderMs, 6 * hourMs];
+/** Whether the host has no valid certificate from the CA at `directory`. */
+export function lacksCertificate({ issued, origin }: Certificate, directory: string, now: number): boolean {
+  return issued === undefined || origin !== directory || issued.notAfter <= now;
+}
+
+/** Lists the times of the orders that count against `orderBudget`. */
+export function listRecentOrders({ orderTimes = [] }: AcmeAccount, now: number): readonly number[] {
+  return orderTimes.filter((at) => Math.abs(now - at) < orderBudget.periodMs);
+}
+
+interface Attempted {
+  readonly record: Certificate;
+  readonly account: AcmeAccount;
+  readonly settings: { readonly directory: string; readonly key: string };
+}
+
+/**
+ * Returns when to try again after a failure. A host without a certificate waits less, but only while
+ * half the budget of orders is left: many failing hosts must not hold up renewals and new hosts.
+ */
+export function nextRetry({ record, account, settings }: Attempted, failure: Failure, now: number) {
+  const before = record.retry?.settings === settings.key ? record.retry.failures : 0;
+  const isAwaited = lacksCertificate(record, settings.directory, now) && before < awaitedFailuresMax;
+  const hasSpareOrders = listRecentOrders(account, now).length < orderBudget.count / 2;
+  const [firstMs, usualMaxMs] = failure.isPassing ? [10_000, hourMs] : [failedOrderMs, 6 * hourMs];
+  const lastMs = isAwaited && hasSpareOrders ? awaitedMaxMs : usualMaxMs;
   const earliest = now + Math.max(firstMs, retryAfterMs(failure.retryAfter, now));
   return {
     failures: before + 1,
     earliest,
     at: Math.max(earliest, now + Math.min(firstMs * 2 ** before, lastMs)),
-    settings,
+    settings: settings.key,
   };
 }
 
