@@ -17,3 +17,28 @@ test('a route whose server ends before it has answered is not printed as working
     'WARNING: http://git.test does not work yet, since git has ended without answering: see "tscluster service logs git"\n',
   ]);
 });
+
+const earlier = { Issuer: 'staging', ExpiresAt: '2030-01-01T00:00:00Z' };
+
+test.each([
+  [{ Pending: true }, 'git: https://git.test (no certificate yet: see "tscluster route ls")'],
+  [
+    { Pending: true, Certificate: earlier },
+    'git: https://git.test (its new certificate is still to come: see "tscluster route ls")',
+  ],
+  [{ Pending: false, Certificate: earlier }, 'git: https://git.test'],
+  [
+    { Pending: true, AcceptingTasks: 0, ClosedCause: 'nothing listens' },
+    'WARNING: https://git.test does not work yet, since in git, nothing listens (no certificate yet: see "tscluster route ls")',
+  ],
+])('the URL of a route with %j is printed with the state of its certificate', async (facts, line) => {
+  const clock = new VirtualClock();
+  const route = { Service: 'git', URL: 'https://git.test', TLS: 'auto', RunningTasks: 1, AcceptingTasks: 1, ...facts };
+  const list = async () => ({ Routes: [route], Warnings: [] });
+  const lines = [];
+  const stderr = { write: (text) => lines.push(text) };
+  const ctx = { clock, stderr, client: async () => ({ routes: { list } }), onInterrupt: () => () => {} };
+  const spec = { Name: 'git', Labels: { [ownLabels.routes.name]: 'git.test:80' } };
+  await Promise.all([announceRoutes(ctx, [spec], {}, async () => true), clock.advance(100_000)]);
+  expect(lines.at(-1)).toBe(`${line}\n`);
+});

@@ -91,7 +91,10 @@ export async function announceRoutes(
     say(`Ordering from ${Acme.Directory} accepts that CA's terms${Acme.Terms === undefined ? '' : `: ${Acme.Terms}`}`);
   for (const route of Routes.filter(({ URL }) => !closed.some((one) => one.URL === URL)))
     say(`${route.Service}: ${route.URL}${noteOn(route)}`);
-  printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(Routes), ...closed.map(closedText)] });
+  const closedTexts = closed.map(
+    (route) => closedText(route) + noteAwaitedCertificate(Routes.find(({ URL }) => URL === route.URL) ?? route),
+  );
+  printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(Routes), ...closedTexts] });
   if (Proxies.length > 0 && Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending))
     say(`The proxy nodes are ${Proxies.map(({ Name, Addr }) => `${Name} (${Addr})`).join(', ')}`);
 }
@@ -151,9 +154,17 @@ function closedCause({ Service, Port, ClosedCause, RunningTasks }: ApiRoute): st
   return `no task accepts a proxy's connections: check that ${Service} listens on 0.0.0.0:${Port}, and see "tscluster route ls"`;
 }
 
-function noteOn({ TLS, Certificate }: ApiRoute): string {
-  if (TLS === 'internal') return ' (trust the root that "tscluster route ca" prints)';
-  return TLS === 'auto' && Certificate === undefined ? ' (no certificate yet: see "tscluster route ls")' : '';
+function noteOn(route: ApiRoute): string {
+  return route.TLS === 'internal'
+    ? ' (trust the root that "tscluster route ca" prints)'
+    : noteAwaitedCertificate(route);
+}
+
+/** Says if the CA's certificate is still to come. After a change of `tls` or of the CA, another serves. */
+function noteAwaitedCertificate({ TLS, Certificate, Pending }: ApiRoute): string {
+  if (TLS !== 'auto') return '';
+  if (Certificate === undefined) return ' (no certificate yet: see "tscluster route ls")';
+  return Pending ? ' (its new certificate is still to come: see "tscluster route ls")' : '';
 }
 
 type Seen = Partial<ApiRoutes> & Pick<ApiRoutes, 'Routes' | 'Warnings'> & { readonly isUnknown?: true };
