@@ -1,11 +1,25 @@
 import type { Histogram } from '../lib/histogram.ts';
 import type { RaftMemberInfo } from '../model/messages/control.ts';
+import type { NodeRole } from '../model/spec.ts';
 
 /**
  * SwarmKit's wording (manager/controlapi and daemon/cluster/errors.go say it to every Docker
  * client).
  */
 export const noLeaderMessage = `The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online. "tscluster recover" shows which of them answer, and changes nothing.`;
+
+const demotedMessage =
+  'This node is not a swarm manager: it was demoted, and is becoming a worker. Please run this command on a manager node.';
+/** A demoted manager stops within seconds. One that runs longer may lack a majority for that. */
+const demotionMs = 60_000;
+
+/**
+ * Says why a manager knows no leader. A demoted one leaves the group before it stops, while the
+ * others are well. `leaderlessMs` is infinite if it never knew one.
+ */
+export function explainNoLeader(desiredRole: NodeRole | undefined, leaderlessMs: number): string {
+  return desiredRole === 'worker' && leaderlessMs <= demotionMs ? demotedMessage : noLeaderMessage;
+}
 
 /** What is wrong with a manager's own copy of the state. */
 export interface ManagerHealth {

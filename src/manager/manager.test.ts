@@ -245,3 +245,21 @@ test('a node that is demoted while it joins the group is taken out of it, and is
   expect(store.view.get('node', 'm2')?.manager).toBeUndefined();
   await manager.stop();
 });
+
+test.each([
+  ['worker', 'it was demoted, and is becoming a worker. Please run this command on a manager node.'],
+  ['manager', 'The swarm does not have a leader.'],
+])('a manager that is to be a %s, and has just lost its leader, answers: %s', async (Role, message) => {
+  const { manager, store, clock, lead } = setUp();
+  const node = newNode('m1', 'manager', 'active', clock.now());
+  await store.transact((tx) => tx.create('node', { ...node, spec: { ...node.spec, Role } }));
+  lead(other);
+  lead(undefined);
+  const written = manager.backend.call('service.remove', { id: 'web' }).catch((error) => error.message);
+  await clock.advance(6_000);
+  expect(await written).toContain(message);
+  expect(() => manager.backend.assertFresh()).toThrow(message);
+  await clock.advance(60_000);
+  expect(() => manager.backend.assertFresh()).toThrow('"tscluster recover"');
+  await manager.stop();
+});
