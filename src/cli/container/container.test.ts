@@ -32,6 +32,23 @@ test('ps lists containers as Docker does, with their nodes', async () => {
   expect((await daemon.run(['ps', '-q'])).stdout).toBe('0123456789ab\n');
 });
 
+test('ps folds consecutive ports into a range', async () => {
+  const port = (PublicPort, PrivatePort, Type = 'udp', IP = '0.0.0.0') => ({ IP, PublicPort, PrivatePort, Type });
+  const range = Array.from({ length: 1000 }, (_, at) => port(10_999 - at, 5999 - at));
+  const Ports = [
+    ...range,
+    port(11_000, 53),
+    port(81, 81, 'tcp', '::1'),
+    port(80, 80, 'tcp'),
+    port(undefined, 9, 'tcp'),
+  ];
+  daemon.on('GET', '/containers/json', () => [{ ...container, Ports }]);
+  daemon.on('GET', '/nodes', () => []);
+  expect((await daemon.run(['ps', '--format', '{{.Ports}}'])).stdout).toBe(
+    '9/tcp, 0.0.0.0:80->80/tcp, [::1]:81->81/tcp, 0.0.0.0:10000-10999->5000-5999/udp, 0.0.0.0:11000->53/udp\n',
+  );
+});
+
 test('port shows one port, all of them, or that there is none', async () => {
   const Ports = { '80/tcp': [{ HostIp: '0.0.0.0', HostPort: '8080' }], '53/udp': [{ HostIp: '::', HostPort: '53' }] };
   daemon.on('GET', '/containers/web/json', () => ({ NetworkSettings: { Ports } }));

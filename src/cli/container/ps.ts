@@ -5,6 +5,7 @@ import { ellipsis } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp, integer } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
+import { foldPorts } from '../output/services.ts';
 import { type Column, printList } from '../output/table.ts';
 import { nodeName } from '../output/tasks.ts';
 import { shortId } from '../output/text.ts';
@@ -72,7 +73,7 @@ function columns(
     column('Command', 'COMMAND', ({ Command }) => `"${trunc ? ellipsis(Command, commandWidth) : Command}"`),
     column('RunningFor', 'CREATED', (one) => ago(created(one), ctx.clock.now())),
     column('Status', 'STATUS', ({ Status }) => Status),
-    column('Ports', 'PORTS', ({ Ports }) => Ports.map(portText).join(', ')),
+    column('Ports', 'PORTS', ({ Ports }) => describePorts(Ports)),
     column('Names', 'NAMES', ({ Names }) => Names.map((name) => name.replace(/^\//, '')).join(',')),
     column('Node', 'NODE', (one) => nodes.get(nodeOf(one)) ?? nodeOf(one)),
     column('CreatedAt', 'CREATED AT', created, false),
@@ -91,7 +92,12 @@ function columns(
   ];
 }
 
-function portText({ IP, PrivatePort, PublicPort, Type }: ApiContainerPort): string {
-  const to = `${PrivatePort}/${Type}`;
-  return PublicPort === undefined ? to : `${IP.includes(':') ? `[${IP}]` : IP}:${PublicPort}->${to}`;
+function describePorts(ports: readonly ApiContainerPort[]): string {
+  const unpublished = ports.flatMap(({ PublicPort, PrivatePort, Type }) =>
+    PublicPort === undefined ? `${PrivatePort}/${Type}` : [],
+  );
+  const published = ports.flatMap(({ IP, PublicPort, PrivatePort, Type }) =>
+    PublicPort === undefined ? [] : { HostIP: IP, PublishedPort: PublicPort, TargetPort: PrivatePort, Protocol: Type },
+  );
+  return [...unpublished, foldPorts(published)].filter(Boolean).join(', ');
 }

@@ -71,8 +71,12 @@ function replicasText(service: ApiService, now: number): string {
 
 /** Ingress ports. Consecutive ones are joined: `*:80-81->80-81/tcp`. */
 export function portsText(ports: readonly PortConfig[]): string {
+  return foldPorts(ports.filter((port) => port.PublishMode === 'ingress'));
+}
+
+/** Lists published ports by protocol, address and number, with consecutive ones as a range. */
+export function foldPorts(ports: readonly (Omit<PortConfig, 'Protocol'> & { readonly Protocol?: string })[]): string {
   const sorted = ports
-    .filter((port) => port.PublishMode === 'ingress')
     .map(({ HostIP, PublishedPort = 0, TargetPort, Protocol = 'tcp' }) => ({
       head: hostText(HostIP),
       tail: Protocol,
