@@ -1,6 +1,7 @@
 /** Manifests and image configs: Docker's and OCI's media types, read into one shape. */
 import { ClusterError } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
+import type { Healthcheck } from './spec.ts';
 import { canonicalArchitecture } from './values/platform.ts';
 
 export interface Descriptor {
@@ -24,7 +25,7 @@ export type Manifest =
   | { readonly kind: 'index'; readonly entries: readonly IndexEntry[] }
   | { readonly kind: 'image'; readonly config: Descriptor; readonly layers: readonly Descriptor[] };
 
-/** The part of an image's config that running it needs. */
+/** The part of an image's config that running and inspecting it need. */
 export interface ImageConfig {
   readonly os: string;
   readonly architecture: string;
@@ -36,8 +37,11 @@ export interface ImageConfig {
   readonly user: string;
   readonly stopSignal: string;
   readonly volumes: readonly string[];
+  /** `80/tcp`. */
+  readonly exposedPorts: readonly string[];
+  readonly labels: Readonly<Record<string, string>>;
   readonly shell: readonly string[];
-  readonly healthcheck: Readonly<Record<string, unknown>> | undefined;
+  readonly healthcheck: Healthcheck | undefined;
   readonly diffIds: readonly string[];
 }
 
@@ -70,24 +74,56 @@ export function parseManifest(body: Uint8Array, mediaType: string): Manifest {
 
 export function parseImageConfig(body: Uint8Array): ImageConfig {
   const fields = parseObject(body, 'image config');
-  const config = isRecord(fields['config']) ? fields['config'] : {};
-  const rootfs = isRecord(fields['rootfs']) ? fields['rootfs'] : {};
-  const healthcheck = config['Healthcheck'];
-  return {
-    os: text(fields['os']),
-    architecture: text(fields['architecture']),
-    variant: text(fields['variant']),
-    entrypoint: texts(config['Entrypoint']),
-    command: texts(config['Cmd']),
-    env: texts(config['Env']),
-    workingDir: text(config['WorkingDir']),
-    user: text(config['User']),
-    stopSignal: text(config['StopSignal']),
-    volumes: isRecord(config['Volumes']) ? Object.keys(config['Volumes']).sort() : [],
-    shell: texts(config['Shell']),
-    healthcheck: isRecord(healthcheck) ? healthcheck : undefined,
-    diffIds: texts(rootfs['diff_ids']),
+  const config = readField(fields, 'config');
+  const readEntries = (name: string): readonly [string, unknown][] => {
+    const value = readField(config, name);
+    return isRecord(value) ? Object.entries(value) : [];
   };
+  const readKeys = (name: string): string[] => readEntries(name).map(([key]) => key);
+  const labels = readEntries('Labels').filter((entry): entry is [string, string] => typeof entry[1] === 'string');
+  return {
+    os: text(readField(fields, 'os')),
+    architecture: text(readField(fields, 'architecture')),
+    variant: text(readField(fields, 'variant')),
+    entrypoint: texts(readField(config, 'Entrypoint')),
+    command: texts(readField(config, 'Cmd')),
+    env: texts(readField(config, 'Env')),
+    workingDir: text(readField(config, 'WorkingDir')),
+    user: text(readField(config, 'User')),
+    stopSignal: text(readField(config, 'StopSignal')),
+    volumes: readKeys('Volumes').sort(),
+    exposedPorts: readKeys('ExposedPorts'),
+    labels: Object.fromEntries(labels),
+    shell: texts(readField(config, 'Shell')),
+    healthcheck: readHealthcheck(readField(config, 'Healthcheck')),
+    diffIds: texts(readField(readField(fields, 'rootfs'), 'diff_ids')),
+  };
+}
+
+function readHealthcheck(fields: unknown): Healthcheck | undefined {
+  if (!isRecord(fields)) return undefined;
+  const readNumber = (name: string): number => {
+    const value = readField(fields, name);
+    return typeof value === 'number' ? value : 0;
+  };
+  return {
+    Test: texts(readField(fields, 'Test')),
+    Interval: readNumber('Interval'),
+    Timeout: readNumber('Timeout'),
+    StartPeriod: readNumber('StartPeriod'),
+    StartInterval: readNumber('StartInterval'),
+    Retries: readNumber('Retries'),
+  };
+}
+
+/**
+ * Reads the field with exactly this name, or else the last one that differs only in case. Go's
+ * decoder takes any case, so images such as those of `guix pack` run under Docker with `env`.
+ */
+function readField(fields: unknown, name: string): unknown {
+  if (!isRecord(fields)) return undefined;
+  if (Object.hasOwn(fields, name)) return fields[name];
+  return Object.entries(fields).findLast(([key]) => key.toLowerCase() === name.toLowerCase())?.[1];
 }
 
 function descriptor(fields: Record<string, unknown>): Descriptor {

@@ -1,5 +1,6 @@
 /** Images as nodes and managers exchange them. Times are ms since the epoch. */
 
+import type { ImageConfig } from '../manifest.ts';
 import type { ClusterImageRow } from './cluster-images.ts';
 
 export interface StoredImage {
@@ -35,6 +36,11 @@ export interface ImageDetails {
   /** `80/tcp`. */
   readonly exposedPorts: readonly string[];
   readonly diffIds: readonly string[];
+}
+
+export function describeImage(digest: string, config: ImageConfig): ImageDetails {
+  const { shell: _shell, healthcheck: _healthcheck, ...shown } = config;
+  return { ...shown, digest };
 }
 
 export interface ImageInventory {

@@ -25,7 +25,7 @@ const firstProbeMs = 200;
  * fields win over the image's.
  */
 export function healthPlan(own: Healthcheck | undefined, image: ImageConfig): HealthPlan | undefined {
-  const base = fromImage(image.healthcheck);
+  const base = image.healthcheck ?? {};
   const test = own?.Test !== undefined && own.Test.length > 0 ? own.Test : (base.Test ?? []);
   const args = argumentsOf(test, image.shell);
   if (args === undefined) return undefined;
@@ -49,19 +49,6 @@ function argumentsOf(test: readonly string[], shell: readonly string[]): readonl
   if (kind === 'CMD') return rest;
   if (kind === 'CMD-SHELL') return [...(shell.length > 0 ? shell : ['/bin/sh', '-c']), rest.join(' ')];
   return undefined;
-}
-
-function fromImage(fields: Readonly<Record<string, unknown>> | undefined): Healthcheck {
-  const number = (key: string) => (typeof fields?.[key] === 'number' ? fields[key] : 0);
-  const test = fields?.['Test'];
-  return {
-    Test: Array.isArray(test) ? test.filter((part): part is string => typeof part === 'string') : [],
-    Interval: number('Interval'),
-    Timeout: number('Timeout'),
-    StartPeriod: number('StartPeriod'),
-    StartInterval: number('StartInterval'),
-    Retries: number('Retries'),
-  };
 }
 
 export type Health = 'healthy' | 'unhealthy';

@@ -2,8 +2,8 @@
 import { stat, statfs } from 'node:fs/promises';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { isKind } from '../../lib/errors.ts';
-import { isRecord } from '../../lib/record.ts';
 import {
+  describeImage,
   detailsToSend,
   type ImageDetails,
   type ImageInventory,
@@ -144,7 +144,7 @@ export class StoredImages implements NodeImages {
     }
     const parts = new Map([manifest.config, ...manifest.layers].map((blob) => [blob.digest, blob.size]));
     const snapshotter = await this.#context.snapshotter();
-    const details = detailsOf(digest, await read(manifest.config.digest));
+    const details = describeImage(digest, parseImageConfig(await read(manifest.config.digest)));
     for (const key of chainIds(details.diffIds)) {
       try {
         const { size } = await this.#context.containerd.call(SnapshotsService.usage, { snapshotter, key });
@@ -155,15 +155,6 @@ export class StoredImages implements NodeImages {
     }
     return { parts, details };
   }
-}
-
-function detailsOf(digest: string, body: Uint8Array): ImageDetails {
-  const { shell: _shell, healthcheck: _healthcheck, ...forRunning } = parseImageConfig(body);
-  const { config } = JSON.parse(new TextDecoder().decode(body)) as { readonly config?: unknown };
-  const entriesOf = (key: string) => (isRecord(config) && isRecord(config[key]) ? Object.entries(config[key]) : []);
-  const labels = entriesOf('Labels').filter((entry): entry is [string, string] => typeof entry[1] === 'string');
-  const exposedPorts = entriesOf('ExposedPorts').map(([port]) => port);
-  return { ...forRunning, digest, labels: Object.fromEntries(labels), exposedPorts };
 }
 
 function sum(parts: Parts): number {

@@ -76,6 +76,32 @@ describe('documents from registries', () => {
     expect(config).toMatchObject({ env: [], command: ['a'], volumes: [], diffIds: [], user: '' });
   });
 
+  test.each([
+    ['as Docker writes them', (name: string) => name],
+    ['in lower case', (name: string) => name.toLowerCase()],
+    ['in upper case', (name: string) => name.toUpperCase()],
+  ])('the fields of a config are read %s, and the keys of its maps stay', (_how, spell) => {
+    const respell = (fields: object) =>
+      Object.fromEntries(Object.entries(fields).map(([name, value]) => [spell(name), value]));
+    const healthcheck = { Test: ['CMD', 'up'], Interval: 1, Timeout: 2, StartPeriod: 3, StartInterval: 4, Retries: 5 };
+    const config = respell({
+      ...{ Entrypoint: ['init'], Cmd: ['serve'], Env: ['Mode=a'], WorkingDir: '/App', User: '1000', Shell: ['ash'] },
+      ...{ StopSignal: 'SIGINT', Volumes: { '/Data': {} }, ExposedPorts: { '80/tcp': {} }, Labels: { Team: 'A' } },
+      Healthcheck: respell(healthcheck),
+    });
+    const platform = linux('arm', 'v7');
+    expect(parseImageConfig(bytes(respell({ ...platform, config, rootfs: respell({ diff_ids: ['a'] }) })))).toEqual({
+      ...{ entrypoint: ['init'], command: ['serve'], env: ['Mode=a'], workingDir: '/App', user: '1000' },
+      ...{ stopSignal: 'SIGINT', volumes: ['/Data'], exposedPorts: ['80/tcp'], labels: { Team: 'A' } },
+      ...{ ...platform, shell: ['ash'], healthcheck, diffIds: ['a'] },
+    });
+  });
+
+  test('the exact name of a field wins wherever it stands, also without a value', () => {
+    const config = { user: '1', User: '2', USER: '3', Cmd: null, cmd: ['a'], EntryPoint: ['b'], entrypoint: ['c'] };
+    expect(parseImageConfig(bytes({ config }))).toMatchObject({ user: '2', command: [], entrypoint: ['c'] });
+  });
+
   test('chain ids follow the OCI rule', () => {
     expect(chainIds(['a', 'b', 'c'])).toEqual(['a', sha256('a b'), sha256(`${sha256('a b')} c`)]);
     expect(chainIds([])).toEqual([]);
