@@ -21,6 +21,7 @@ import {
 import { fromFirstSource } from '../executor/image-sources.ts';
 import type { Dependencies } from '../executor/port.ts';
 import { credentialsKey, type RegistryAuth } from '../registry/auth.ts';
+import { repeatLookup } from '../registry/lookup-tries.ts';
 import {
   chainIds,
   choosePlatform,
@@ -126,9 +127,14 @@ export class ImageStore {
     }
   }
 
-  /** Public registries count a GET of a manifest as a pull, but not the HEAD for its digest. */
+  /** Looks up the image's digest and platforms at its registry, in up to three tries. */
   async resolve(image: string, auth?: RegistryAuth, signal?: AbortSignal): Promise<ResolvedImage> {
     const reference = parseImageReference(image);
+    return repeatLookup(this.#options, () => this.#lookUp(reference, auth, signal), signal);
+  }
+
+  /** Public registries count a GET of a manifest as a pull, but not the HEAD for its digest. */
+  async #lookUp(reference: ImageReference, auth?: RegistryAuth, signal?: AbortSignal): Promise<ResolvedImage> {
     const { registry } = this.#options;
     const target = await registry.resolve(reference, auth, signal);
     const { digest } = target;

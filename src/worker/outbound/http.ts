@@ -112,7 +112,7 @@ async function* read(clock: Clock, message: IncomingMessage, url: URL): AsyncIte
     }
   } catch (error) {
     const isCut = (error as NodeJS.ErrnoException).code === 'ECONNRESET';
-    throw connectionError(url, isCut ? new Error('the transfer broke off') : error);
+    throw connectionError(url, isCut ? new Error('the transfer broke off', { cause: error }) : error);
   } finally {
     cancel();
   }

@@ -22,6 +22,17 @@ export interface Refusal {
 /** The image may well exist, so this must not read as `No such image`. */
 export class PullLimitError extends ClusterError {}
 
+/** The cause of an error for a 408, 429 or 5xx. */
+export class PassingRefusal extends Error {
+  /** 0 = not said. */
+  readonly retryAfterMs: number;
+
+  constructor({ status, retryAfterMs }: Refusal) {
+    super(`status ${status}`);
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
 const bodyBytesMax = 64 * 1024;
 const reasonCharsMax = 300;
 /** One wrong header must not lock a node out for days. */
@@ -51,6 +62,7 @@ export function pullError(reference: ImageReference, refusal: Refusal): ClusterE
     return new PullLimitError(
       'unavailable',
       `the registry's pull limit is reached (${advice}): ${answerText(refusal, ` for ${name}`)}`,
+      { cause: new PassingRefusal(refusal) },
     );
   }
   if (isDenial(refusal)) {
@@ -59,10 +71,9 @@ export function pullError(reference: ImageReference, refusal: Refusal): ClusterE
     const text = `pull access denied for ${familiarRepository(reference)}, repository does not exist or may require authorization: ${detail}`;
     return new ClusterError('permission_denied', text);
   }
-  return new ClusterError(
-    isPassing(status) ? 'unavailable' : 'failed_precondition',
-    answerText(refusal, ` for ${name}`),
-  );
+  const text = answerText(refusal, ` for ${name}`);
+  if (!isPassing(status)) return new ClusterError('failed_precondition', text);
+  return new ClusterError('unavailable', text, { cause: new PassingRefusal(refusal) });
 }
 
 export function loginError(base: URL, refusal: Refusal): ClusterError {

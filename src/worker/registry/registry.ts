@@ -147,6 +147,7 @@ export class Registry {
   async #ask(reference: ImageReference, ask: Ask): Promise<HttpResponse> {
     const scope = `repository:${reference.repository}:pull`;
     const failures: string[] = [];
+    const causes: unknown[] = [];
     for (const mirror of await this.#endpoints.mirrorsOf(reference.registry)) {
       const { origin } = mirror.base;
       try {
@@ -156,6 +157,7 @@ export class Registry {
       } catch (error) {
         if (!(error instanceof ClusterError) || error.kind === 'cancelled') throw error;
         this.#noteMirror(origin, error);
+        causes.push(error);
         if (error.kind !== 'not_found') failures.push(`; mirror ${mirror.base.host}: ${error.message}`);
       }
     }
@@ -167,7 +169,8 @@ export class Registry {
     } catch (error) {
       if (!(error instanceof ClusterError) || failures.length === 0) throw error;
       const Failure = error instanceof PullLimitError ? PullLimitError : ClusterError;
-      throw new Failure(error.kind, error.message + failures.join(''), { retryable: error.retryable });
+      const cause = new AggregateError([error, ...causes]);
+      throw new Failure(error.kind, error.message + failures.join(''), { retryable: error.retryable, cause });
     }
   }
 
@@ -189,6 +192,7 @@ export class Registry {
   /** Tries HTTPS and, where allowed, plain HTTP. The first answer is final, whatever it says. */
   async #askRegistry(registry: string, ask: Ask, scope: string): Promise<[Endpoint, HttpResponse | Refusal]> {
     const failures: string[] = [];
+    const causes: unknown[] = [];
     for (const endpoint of await this.#endpoints.of(registry)) {
       try {
         const answer = await this.#askEndpoint(endpoint, ask, scope);
@@ -197,12 +201,14 @@ export class Registry {
         return [endpoint, answer];
       } catch (error) {
         if (!isKind(error, 'unavailable')) throw error;
+        causes.push(error);
         if (!isPlainHttpError(error)) failures.push(error.message);
         else if (endpoint.trust.isUnverified !== true)
           failures.push(`${error.message}: to allow that, set --insecure-registry ${registry}`);
       }
     }
-    throw new ClusterError('unavailable', failures.join('; ') || `${registry}: ${plainHttpText}`);
+    const cause = new AggregateError(causes);
+    throw new ClusterError('unavailable', failures.join('; ') || `${registry}: ${plainHttpText}`, { cause });
   }
 
   async #askEndpoint(endpoint: Endpoint, ask: Ask, scope: string): Promise<HttpResponse | Refusal> {
