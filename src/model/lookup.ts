@@ -34,16 +34,23 @@ export function lookup<T extends keyof NamedTables>(view: ClusterView, table: T,
   throw new ClusterError('not_found', `${table} ${reference} not found${hintOf(meant)}`, { details });
 }
 
-/** For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. Empty if none. */
+/**
+ * For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. It does the same for
+ * an alias, which is what `container_name` gives. Empty if none.
+ */
 export function stackHint(view: ClusterView, reference: string): string {
-  return hintOf(namesInStacks(view, reference));
+  return hintOf(namesInStacks(view, reference), matchesMax);
 }
 
 function namesInStacks(view: ClusterView, reference: string): readonly string[] {
-  const [key] = reference.split('.');
-  return [...view.list('service')].flatMap(({ spec: { Name, Labels } }) =>
-    Name === `${Labels[stackLabel]}_${key}` ? `${Labels[stackLabel]}_${reference}` : [],
-  );
+  const [key = ''] = reference.split('.');
+  return [...view.list('service')].flatMap(({ spec: { Name, Labels, TaskTemplate } }) => {
+    const aliases = (TaskTemplate.Networks ?? []).flatMap(({ Aliases = [] }) => Aliases);
+    if (aliases.includes(reference) && Name !== reference) return Name;
+    if (Name === key) return [];
+    const isMeant = Name === `${Labels[stackLabel]}_${key}` || aliases.includes(key);
+    return isMeant ? Name + reference.slice(key.length) : [];
+  });
 }
 
 /** The same for the volume `data`, which a stack has as `app_data`. */
@@ -55,8 +62,8 @@ export function stackVolumeHint(view: ClusterView, name: string): string {
   return hintOf([...new Set(meant)]);
 }
 
-export function hintOf(meant: readonly string[]): string {
-  return meant.length === 0 ? '' : `: did you mean ${meant.slice(0, shownMax).join(' or ')}?`;
+export function hintOf(meant: readonly string[], countMax = shownMax): string {
+  return meant.length === 0 ? '' : `: did you mean ${meant.slice(0, countMax).join(' or ')}?`;
 }
 
 /** Like `lookup`, but returns undefined when nothing is found. */
