@@ -43,7 +43,7 @@ describe.each(dockerClients())('$name', ({ path = '' }) => {
     expect(names.map((name) => name.slice(0, 6)).sort()).toEqual(['web.1.', 'web.2.', 'web.3.']);
     const [id] = (await docker(['ps', '-q'])).stdout.split('\n');
     const state = await docker(['inspect', '-f', '{{.State.Status}} {{.Config.Env}}', id ?? '']);
-    expect(state.stdout).toBe('running [A=1]\n');
+    expect(state.stdout).toMatch(/^running \[A=1 PATH=\S+\]\n$/);
     // What scripts ask of services and tasks has its answer as before.
     expect((await docker(['inspect', '-f', '{{.Spec.Name}}', 'web'])).stdout).toBe('web\n');
     const [task] = await running(host, 'web');

@@ -36,6 +36,12 @@ beforeAll(async () => {
   });
   const Healthcheck = { Test: ['CMD', 'echo', 'fine'], Interval: 1e9 };
   await push('checked', { files: busyboxFiles(), config: { Cmd: ['sleep', '9999'], Healthcheck } });
+  // In lower case, as `guix pack` writes a config.
+  const described = {
+    ...{ entrypoint: ['sleep'], cmd: ['9999'], user: '1000', labels: { vendor: 'x' }, exposedports: { '80/tcp': {} } },
+    healthcheck: { test: ['CMD', 'test', '-e', '/dev/shm/up'], interval: 2e8, retries: 10_000 },
+  };
+  await push('described', { files: busyboxFiles(), config: described });
   await formCluster(hosts, 1);
   await host.ok(beCalm);
   outside = fs.mkdtempSync(join(host.dir, 'outside-'));
@@ -284,5 +290,21 @@ describe('inspect', () => {
       Log: expect.arrayContaining([expect.objectContaining({ Output: 'fine\n' })]),
     });
     expect(await health('box')).toBeUndefined();
+  });
+
+  test("and ps show what the image sets, from the container's start to after its end", async () => {
+    const list = async (state: string) =>
+      (await host.ok(words(`ps -a -f name=described -f health=${state} --format {{.Status}}`))).trim() || undefined;
+    await create('described', words('--no-resolve-image -e A=1 described'));
+    expect(await until('it starts', () => list('starting'))).toMatch(/^Up .* \(health: starting\)$/);
+    expect(await sh('described', 'touch /dev/shm/up; id -u')).toMatch(/^1000\b/);
+    expect(await until('it is healthy', () => list('healthy'))).toMatch(/^Up .* \(healthy\)$/);
+    const inspect = async () => JSON.parse(await host.ok(words('container inspect described.1')))[0];
+    const Env = ['A=1', expect.stringMatching(/^PATH=/)];
+    const Config = { Env, User: '1000', Labels: { vendor: 'x' }, ExposedPorts: { '80/tcp': {} } };
+    expect(await inspect()).toMatchObject({ Path: 'sleep', Args: ['9999'], Config });
+    await host.ok(words('service stop described'));
+    expect(await until('it has ended', () => list('unhealthy'))).toMatch(/^Exited/);
+    expect(await inspect()).toMatchObject({ Path: 'sleep', Config });
   });
 });

@@ -1,4 +1,4 @@
-/** Converts tasks to Docker's container documents, using only the store. Pure. */
+/** Converts tasks to Docker's container documents. Pure. */
 
 import { exitReasonOf } from '../../legacy/reports.ts';
 import { defined } from '../../lib/defined.ts';
@@ -12,11 +12,13 @@ import { expandTemplate } from '../../model/values/template.ts';
 import { TemplateBudget } from '../../model/values/template-budget.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listAllMounts } from '../../tasks/anonymous-volumes.ts';
+import { chooseCommand } from '../../tasks/command.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { containerLabels, getDefaultHostname, hostnameOf, taskName, templateContext } from '../../tasks/name.ts';
 import { time } from '../common.ts';
 import { maskTaskSpec } from '../passwords.ts';
 import { isUnknown } from '../tasks/convert.ts';
+import type { NodeFacts, ShownImage } from './node-facts.ts';
 
 /** Go's zero time, which Docker uses for "not yet". */
 export const never = '0001-01-01T00:00:00Z';
@@ -46,10 +48,10 @@ export function listedContainer(view: ClusterView, task: Task, now: number) {
   };
 }
 
-/** The answer to `docker inspect`. `log`: what the node has said of the health check. */
-export function inspectedContainer(view: ClusterView, task: Task, log?: HealthLog) {
+/** The answer to `docker inspect`, with what the node has said. */
+export function inspectedContainer(view: ClusterView, task: Task, { log, image = {} }: NodeFacts = {}) {
   const { spec, status } = task;
-  const [Path = '', ...Args] = commandOf(task);
+  const [Path = '', ...Args] = commandOf(task, image);
   return {
     Id: containerId(task.id),
     Created: time(task.meta.createdAt),
@@ -61,7 +63,7 @@ export function inspectedContainer(view: ClusterView, task: Task, log?: HealthLo
     RestartCount: 0,
     Platform: 'linux',
     Mounts: listAllMounts(task).map(convertMount),
-    Config: convertConfig(view, task),
+    Config: convertConfig(view, task, image),
     HostConfig: {
       NetworkMode: networkMode(task),
       LogConfig: { Type: spec.LogDriver?.Name || 'json-file', Config: maskTaskSpec(spec).LogDriver?.Options ?? {} },
@@ -133,45 +135,57 @@ function startedAt({ runningSince, status }: Task): number {
   return runningSince ?? status.timestamp;
 }
 
-/** Undefined: it has no health check. Only the node's `log` shows that of the image. */
+/** Undefined: it has no health check. Of an older node, only the `log` may show that of the image. */
 export function healthOf({ spec, status }: Task, log?: HealthLog): 'starting' | 'healthy' | 'unhealthy' | undefined {
   if (status.unhealthy === true) return 'unhealthy';
   const [test = 'NONE'] = spec.ContainerSpec.Healthcheck?.Test ?? [];
-  if (test === 'NONE' && log === undefined) return undefined;
+  if (test === 'NONE' && status.container?.isChecked !== true && log === undefined) return undefined;
   if (isTerminal(status.state)) return 'unhealthy';
   return status.state === TaskState.running ? 'healthy' : 'starting';
 }
 
-/** Empty if the image's default command applies. */
-function commandOf({ spec: { ContainerSpec: container } }: Task): readonly string[] {
-  return [...(container.Command ?? []), ...(container.Args ?? [])];
+/** Without the image, it is empty if the image's default command applies. */
+function commandOf({ spec }: Task, image: ShownImage = {}): readonly string[] {
+  const { entrypoint, command } = chooseCommand(spec.ContainerSpec, { entrypoint: [], command: [], ...image });
+  return [...entrypoint, ...command];
 }
 
 function digestOf(image: string): string {
   return image.split('@')[1] ?? '';
 }
 
-/** Templates are expanded, as in the container itself. */
-function convertConfig(view: ClusterView, task: Task) {
+/** Merges the image's settings under the task's, as Docker does, and expands templates. */
+function convertConfig(view: ClusterView, task: Task, image: ShownImage) {
   const { Image, Hostname, Env, Command, Args, User, Dir, TTY, StopSignal } = task.spec.ContainerSpec;
   const description = view.get('node', task.nodeId)?.description;
   const budget = new TemplateBudget();
   const expand = (text: string, what: string) =>
     description === undefined ? text : expandTemplate(text, templateContext(task, description), what, budget);
+  const { entrypoint, command } = chooseCommand(task.spec.ContainerSpec, { entrypoint: [], command: [], ...image });
+  const ownEnv = (Env ?? []).map((entry) => expand(entry, 'env'));
+  const exposed = [...(image.exposedPorts ?? []), ...Object.keys(portMap(portsOf(view, task)))];
   return {
     Hostname: Hostname ? expand(Hostname, 'hostname') : getDefaultHostname(task.id),
-    User: User ?? '',
+    User: User || (image.user ?? ''),
     Tty: TTY ?? false,
     /** The input of a task is never writable. */
     OpenStdin: false,
-    Env: (Env ?? []).map((entry) => expand(entry, 'env')),
-    Cmd: Args ?? null,
-    Entrypoint: Command ?? null,
+    Env: addImageVariables(ownEnv, image.env ?? []),
+    Cmd: command.length > 0 ? command : (Args ?? null),
+    Entrypoint: entrypoint.length > 0 ? entrypoint : (Command ?? null),
     Image: Image.replace(/@.*/s, ''),
-    WorkingDir: Dir ?? '',
-    Labels: containerLabels(task),
-    ...defined({ StopSignal }),
+    WorkingDir: Dir || (image.workingDir ?? ''),
+    Labels: { ...image.labels, ...containerLabels(task) },
+    ...defined({ StopSignal: StopSignal || image.stopSignal || undefined }),
+    ...(exposed.length > 0 && { ExposedPorts: Object.fromEntries(exposed.map((port) => [port, {}])) }),
   };
+}
+
+/** Appends the image's variables that the task neither sets nor unsets. */
+function addImageVariables(own: readonly string[], ofImage: readonly string[]): readonly string[] {
+  const getName = (entry: string): string => entry.replace(/=.*/s, '');
+  const ownNames = new Set(own.map(getName));
+  return [...own, ...ofImage.filter((entry) => !ownNames.has(getName(entry)))];
 }
 
 /** The container's host-mode ports, and the ingress ports of its service. */

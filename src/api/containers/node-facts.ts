@@ -1,27 +1,41 @@
-/** Results of health checks stay on the node: in the store, each would be a write of Raft. */
+/**
+ * What only a container's node knows: the results of its health checks, and what its image sets. In
+ * the store, each result would be a write of Raft.
+ */
 import { deadline } from '../../lib/clock.ts';
+import type { ImageDetails } from '../../model/messages/image.ts';
 import type { HealthLog } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { answer } from './node.ts';
 
-/** `inspect` must work while a node is away. */
-const healthLimitMs = 2_000;
+export interface NodeFacts {
+  /** Absent: the container has no health check. */
+  readonly log?: HealthLog | undefined;
+  readonly image?: ShownImage | undefined;
+}
 
-/** Undefined: the container has no health check, or its node does not say so in time. */
-export async function healthLogOf(context: ApiContext, task: Task): Promise<HealthLog | undefined> {
+/** What the caller may see of an image. */
+export type ShownImage = Partial<ImageDetails>;
+
+/** `inspect` must work while a node is away. */
+const limitMs = 2_000;
+
+/** Asks the container's node. The result is empty if that does not answer in time. */
+export async function askContainerNode(context: ApiContext, task: Task, withImage = false): Promise<NodeFacts> {
   const backend = manager(context);
   const isOff = task.spec.ContainerSpec.Healthcheck?.Test?.[0] === 'NONE';
-  if (isOff || backend.view.get('node', task.nodeId)?.status.state === 'down') return undefined;
+  if ((isOff && !withImage) || backend.view.get('node', task.nodeId)?.status.state === 'down') return {};
   const opened = backend.openStream(task.nodeId);
   const asked = opened.then((stream) => {
-    stream.send({ kind: 'queryHealth', taskId: task.id });
+    stream.send({ kind: 'queryHealth', taskId: task.id, ...(withImage && { withImage }) });
     return answer(stream, 'health');
   });
   try {
-    return (await deadline(context.clock, healthLimitMs, asked, () => new Error('the node is silent'))).log;
+    const { log, image } = await deadline(context.clock, limitMs, asked, () => new Error('the node is silent'));
+    return { log, image: withImage ? image : undefined };
   } catch {
-    return undefined;
+    return {};
   } finally {
     opened.then((stream) => stream.close()).catch(() => {}); // it may never open
   }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { containerId } from '../../tasks/container-id.ts';
@@ -94,6 +94,33 @@ describe('container ids', () => {
     },
   );
 
+  test.each([
+    ['my_db', ': did you mean blog_db or shop_db?'],
+    ['/my_db', ': did you mean blog_db or shop_db?'],
+    ['my_db.2', ': did you mean blog_db.2 or shop_db.2?'],
+    ['db.shop.test', ': did you mean shop_db?'],
+    ['idle', ''],
+    ['idle.1', ''],
+  ])('the alias %s names no container, but its services', async (reference, hint) => {
+    const { api } = await webApi();
+    const aliases = { blog_db: ['my_db'], shop_db: ['my_db', 'db.shop.test'], idle: ['idle'] };
+    for (const [Name, Aliases] of Object.entries(aliases))
+      await api.service({
+        Name,
+        TaskTemplate: { ContainerSpec: { Image: 'a' }, Networks: [{ Target: 'lan', Aliases }] },
+      });
+    const { status, body } = await api.get(`/containers/${encodeURIComponent(reference)}/json`);
+    expect([status, body]).toEqual([404, { message: `No such container: ${reference}${hint}` }]);
+  });
+
+  test('an alias of many services names each', async () => {
+    const { api } = await webApi();
+    const names = Array.from({ length: 8 }, (_, at) => `pr-${at}_db`);
+    const TaskTemplate = { ContainerSpec: { Image: 'a' }, Networks: [{ Target: 'lan', Aliases: ['my_db'] }] };
+    for (const Name of names) await api.service({ Name, TaskTemplate });
+    expect((await api.get('/containers/my_db/json')).body.message).toContain(names.join(' or '));
+  });
+
   test('a beginning of several ids names none of them', async () => {
     const { api, serviceId } = await webApi();
     await api.node.addTask(first.replace(/t$/, 'u'), serviceId, { slot: 5, ...status(api, TaskState.running) });
@@ -165,6 +192,20 @@ describe('docker ps', () => {
     const { status, body } = await api.get(`/containers/json?filters=${filters(filter)}`);
     expect([status, body['message']]).toEqual([400, expect.stringMatching(/^invalid filter /)]);
   });
+});
+
+test.each([
+  [TaskState.starting, 'starting', 'Up 5 minutes (health: starting)'],
+  [TaskState.running, 'healthy', 'Up 5 minutes (healthy)'],
+])("ps knows an image's health check from the status, and asks no node", async (state, health, Status) => {
+  const { api, serviceId, listed } = await webApi();
+  api.node.openStream = vi.fn();
+  const plain = status(api, state).status;
+  const checked = { ...plain, container: { ...plain.container, isChecked: true } };
+  await api.node.addTask('checked', serviceId, { slot: 4, status: checked });
+  expect((await api.get(`/containers/json?filters=${filters({ health: [health] })}`)).body).toMatchObject([{ Status }]);
+  expect(await listed(`filters=${filters({ health: ['none'] })}`)).toEqual([`2.${second}`, `1.${first}`]);
+  expect(api.node.openStream).not.toHaveBeenCalled();
 });
 
 describe('docker inspect', () => {

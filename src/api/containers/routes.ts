@@ -1,12 +1,13 @@
 /**
  * The containers of the whole cluster. Lists and details come from this manager's copy of the
- * state: nodes are asked only for the ids of their images, and for the results of health checks.
+ * state: nodes are asked only about their images, and for the results of health checks.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { isReadOnly } from '../access/rights.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { parseFilters } from '../filters.ts';
 import { imageIdPattern } from '../images/select.ts';
@@ -16,7 +17,7 @@ import { convertTask } from '../tasks/convert.ts';
 import { unknown } from '../volumes/convert.ts';
 import { inspectedContainer, listedContainer } from './convert.ts';
 import { findContainer, serviceNamed } from './find.ts';
-import { healthLogOf } from './health-log.ts';
+import { askContainerNode, type NodeFacts } from './node-facts.ts';
 import { filterKeys, selectContainers } from './select.ts';
 
 export function containerRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -35,11 +36,20 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
     const view = freshView(context);
     const reference = pathId(request);
     const task = findContainer(view, reference);
-    const log = await healthLogOf(context, task);
-    const container = { ...inspectedContainer(view, task, log), ...sizes(request) };
+    const facts = await readVisibleFacts(context, request, task);
+    const container = { ...inspectedContainer(view, task, facts), ...sizes(request) };
     const object = swarmObject(view, reference);
     return respond.json(reply, object === undefined ? container : { ...object, ...container, Id: object.ID });
   });
+}
+
+/**
+ * Asks the node for what the caller may see. Images may have passwords built in, so as with `image
+ * inspect`, read-only access gets only their labels, and access that is limited to stacks nothing.
+ */
+async function readVisibleFacts(context: ApiContext, request: FastifyRequest, task: Task): Promise<NodeFacts> {
+  const { log, image } = await askContainerNode(context, task, context.limited === undefined);
+  return { log, image: isReadOnly(context, request) ? { labels: image?.labels ?? {} } : image };
 }
 
 /**

@@ -3,7 +3,7 @@ import type { TaskExplanation } from '../../model/messages/explain.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { boundedOutput, outputField, slowStartMs } from '../../tasks/output.ts';
-import { healthLogOf } from '../containers/health-log.ts';
+import { askContainerNode } from '../containers/node-facts.ts';
 import { type ApiContext, freshView } from '../context.ts';
 
 /** Replicas mostly fail alike, and each costs a question to its node. */
@@ -14,7 +14,7 @@ const askedMax = 3;
  */
 export async function addFailedCheck(context: ApiContext, task: Task): Promise<Task> {
   if (!isSlowToStart(task, context.clock.now())) return task;
-  const last = (await healthLogOf(context, task))?.results.at(-1);
+  const last = (await askContainerNode(context, task)).log?.results.at(-1);
   if (last === undefined || last.exitCode === 0) return task;
   const healthCheck = last.output.trim() || `exit code ${last.exitCode}, without output`;
   return { ...task, output: boundedOutput({ log: '', healthCheck }) };

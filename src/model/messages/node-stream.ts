@@ -16,6 +16,7 @@ import type { Labels } from '../spec.ts';
 import type { VolumeFacts } from '../volume.ts';
 import type { AssignedTask } from './assignment.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
+import type { ImageDetails } from './image.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NodeUsage, Throttling, UsageQuery } from './usage.ts';
 
@@ -211,8 +212,8 @@ export type ToNode =
   | { readonly kind: 'readLogs'; readonly reads: readonly LogRead[] }
   /** Answered with `reply`. */
   | { readonly kind: 'request'; readonly request: NodeRequest }
-  /** Answered with `health`. */
-  | { readonly kind: 'queryHealth'; readonly taskId: string }
+  /** Answered with `health`. `withImage` also asks what the container's image sets. */
+  | { readonly kind: 'queryHealth'; readonly taskId: string; readonly withImage?: true }
   /** Answered with `processes`. */
   | { readonly kind: 'top'; readonly taskId: string }
   /** Answered with `usage` each second. Another one replaces the list. */
@@ -254,8 +255,8 @@ export type FromNode =
   | { readonly kind: 'working'; readonly changed?: ChangedFiles }
   | { readonly kind: 'copied'; readonly pausedMs: number }
   | { readonly kind: 'moved'; readonly digest: string }
-  /** Without `log`: the node runs no health check in this container. */
-  | { readonly kind: 'health'; readonly log?: HealthLog }
+  /** Without `log`: the node runs no health check in this container. Without `image`: it cannot tell. */
+  | { readonly kind: 'health'; readonly log?: HealthLog; readonly image?: ImageDetails }
   | { readonly kind: 'processes'; readonly processes: readonly ProcessInfo[] }
   /** By task. Null: its container does not run. */
   | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }

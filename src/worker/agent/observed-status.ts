@@ -85,6 +85,16 @@ export class ObservedStatus {
     });
   }
 
+  /**
+   * Notes that a starting container has a health check, which only its image may tell. Its address
+   * is left out: other nodes route to that, and learn it when the task runs.
+   */
+  async noteCheck(): Promise<void> {
+    const { containerId = '', pid = 0, isChecked } = (await this.#container()) ?? {};
+    if (isChecked === true && this.state === TaskState.starting && this.#current.container === undefined)
+      this.#set({ ...this.#current, container: { containerId, pid, exitCode: 0, isChecked } });
+  }
+
   /** Notes that the container stopped with its host. The state stays until the next step. */
   halt(err: string): void {
     this.#set({

@@ -143,3 +143,24 @@ test.each([
   await clock.advance(600_000);
   expect([manager.status.state, manager.status.mayHaveRun]).toEqual([TaskState.rejected, mayHaveRun]);
 });
+
+test.each([
+  { isChecked: true, reported: { containerId: 't', pid: 7, exitCode: 0, isChecked: true } },
+  { isChecked: undefined, reported: undefined },
+])('a starting task reports a health check, and no address: $isChecked', async ({ isChecked, reported }) => {
+  const clock = new VirtualClock();
+  const task = assignedTask('t');
+  const container = { containerId: 't', pid: 7, exitCode: 0, gateway: '10.248.0.2', isChecked };
+  const manager = new TaskManager({
+    task,
+    status: { ...task.status, state: TaskState.ready },
+    clock,
+    random: seededRandom(1),
+    controller: { start: (signal) => sleep(clock, 60_000, signal), status: async () => container },
+    observed: () => {},
+  });
+  manager.start();
+  await clock.advance(1_000);
+  expect([manager.status.state, manager.status.container]).toEqual([TaskState.starting, reported]);
+  await manager.stop();
+});

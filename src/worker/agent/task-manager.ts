@@ -266,6 +266,7 @@ export class TaskManager {
       `task ${this.task.id} would start again in state ${this.#status.state}`,
     );
     if (this.#status.state < TaskState.starting) this.#status.reach(TaskState.starting, 'starting');
+    await this.#status.noteCheck();
     await this.#startContainer(signal);
   }
 

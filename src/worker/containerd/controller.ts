@@ -191,16 +191,9 @@ export class ContainerController implements Controller {
     const exit = await this.#exited();
     if (exit === undefined) await this.#load();
     const { gateway, anonymousVolumes, health } = this.#record ?? {};
-    const always = { containerId: id, ...defined({ anonymousVolumes }) };
+    const always = { containerId: id, ...defined({ anonymousVolumes, isChecked: health && (true as const) }) };
     if (exit !== undefined) return { ...always, pid: exit.pid, exitCode: exit.exitCode };
-    return (
-      this.#record && {
-        ...always,
-        pid: this.#pid,
-        exitCode: 0,
-        ...defined({ gateway, isChecked: health && (true as const) }),
-      }
-    );
+    return this.#record && { ...always, pid: this.#pid, exitCode: 0, ...defined({ gateway }) };
   }
 
   watchProbes(listener: ProbeListener): void {

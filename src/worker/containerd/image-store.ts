@@ -26,6 +26,7 @@ import {
   chainIds,
   choosePlatform,
   type Descriptor,
+  type ImageConfig,
   type ImagePlatform,
   type Manifest,
   parseImageConfig,
@@ -151,6 +152,11 @@ export class ImageStore {
       this.#resolved.set(digest, resolved);
       return resolved;
     });
+  }
+
+  /** Reads the config of a local image. Undefined: it is gone. */
+  async readConfig(digest: string): Promise<ImageConfig | undefined> {
+    return (await this.#parse(digest, ''))?.config;
   }
 
   /** Deletes the image with this canonical name. A later `ensure` waits, and pulls it again. */

@@ -7,11 +7,11 @@ import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { HostAccess } from '../../model/rules/host.ts';
-import { noEntrypointLabel } from '../../model/service-labels.ts';
 import type { ContainerSpec, GenericResource, Ulimit } from '../../model/spec.ts';
 import { withoutNull } from '../../model/values/parse.ts';
 import { expandTemplate, type TemplateContext } from '../../model/values/template.ts';
 import { TemplateBudget } from '../../model/values/template-budget.ts';
+import { chooseCommand } from '../../tasks/command.ts';
 import type { ImageConfig } from '../registry/manifest.ts';
 import { resolveCapabilities } from './capabilities.ts';
 import { type HostParts, noParts, type OciDeviceRule } from './host-parts.ts';
@@ -154,12 +154,9 @@ export function wantsAppArmor(container: ContainerSpec, access: HostAccess | und
   return !isUnconfined && container.Privileges?.AppArmor?.Mode !== 'disabled';
 }
 
-/** Docker's rules: a new entrypoint drops the image's command, and `[""]` is no entrypoint. */
 export function argumentsOf(container: ContainerSpec, image: ImageConfig): readonly string[] {
-  const { Command: own = [], Args: args = [] } = container;
-  const entrypoint = own.length > 0 || container.Labels?.[noEntrypointLabel] === 'true' ? own : image.entrypoint;
-  const command = own.length > 0 || args.length > 0 ? args : image.command;
-  const given = entrypoint.length === 1 && entrypoint[0] === '' ? command : [...entrypoint, ...command];
+  const { entrypoint, command } = chooseCommand(container, image);
+  const given = [...entrypoint, ...command];
   if (given.length === 0) throw invalid('no command specified');
   return given;
 }

@@ -17,6 +17,8 @@ export interface ContainerRecord {
   readonly snapshotter: string;
   readonly cgroupsPath: string;
   readonly stopSignal: number;
+  /** Of its image, whose tag may move on. Absent: an older agent has prepared it. */
+  readonly imageDigest?: string;
   readonly ports: readonly PortConfig[];
   /** Its address on the node's gateway subnet. */
   readonly gateway?: string;

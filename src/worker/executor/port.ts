@@ -15,7 +15,7 @@ import type {
   LogLine,
   LogQuery,
 } from '../../model/messages/assignment.ts';
-import type { ImageInventory, StoredImage } from '../../model/messages/image.ts';
+import type { ImageDetails, ImageInventory, StoredImage } from '../../model/messages/image.ts';
 import type { ImportTarget } from '../../model/messages/node-request.ts';
 import type {
   CopyRequest,
@@ -329,6 +329,8 @@ export interface Executor {
   readonly copies?: { start(request: CopyRequest, signal: AbortSignal): Promise<Copy> };
   /** By task, for those with a health check. */
   readonly healthLogs?: ReadonlyMap<string, HealthLog>;
+  /** What the image of a task's container sets. Undefined: the image is unknown, or gone. */
+  readImage?(taskId: string): Promise<ImageDetails | undefined>;
   describe(): Promise<NodeDescription>;
   /** Calls `changed` when plugins or devices may have come or gone. The result ends the watch. */
   watchDescription?(changed: () => void): () => void;
