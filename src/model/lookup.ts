@@ -35,8 +35,8 @@ export function lookup<T extends keyof NamedTables>(view: ClusterView, table: T,
 }
 
 /**
- * For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. It does the same for
- * an alias, which is what `container_name` gives. Empty if none.
+ * For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. It does the same
+ * for an alias, which is what `container_name` gives. Empty if none.
  */
 export function stackHint(view: ClusterView, reference: string): string {
   return hintOf(namesInStacks(view, reference), matchesMax);

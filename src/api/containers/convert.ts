@@ -135,7 +135,7 @@ function startedAt({ runningSince, status }: Task): number {
   return runningSince ?? status.timestamp;
 }
 
-/** Undefined: it has no health check. Of an older node, only the `log` may show that of the image. */
+/** Undefined: it has no health check. An older node may tell an image's only by the `log`. */
 export function healthOf({ spec, status }: Task, log?: HealthLog): 'starting' | 'healthy' | 'unhealthy' | undefined {
   if (status.unhealthy === true) return 'unhealthy';
   const [test = 'NONE'] = spec.ContainerSpec.Healthcheck?.Test ?? [];

@@ -160,7 +160,7 @@ function noteOn(route: ApiRoute): string {
     : noteAwaitedCertificate(route);
 }
 
-/** Says if the CA's certificate is still to come. After a change of `tls` or of the CA, another serves. */
+/** Says if the CA's certificate is still to come. One from another issuer may serve meanwhile. */
 function noteAwaitedCertificate({ TLS, Certificate, Pending }: ApiRoute): string {
   if (TLS !== 'auto') return '';
   if (Certificate === undefined) return ' (no certificate yet: see "tscluster route ls")';

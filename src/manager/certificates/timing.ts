@@ -15,7 +15,7 @@ export const waitMaxMs = 7 * dayMs;
 const failedOrderMs = 15 * minuteMs;
 /** The longest wait of a host without a certificate, whose owner may be mending the cause now. */
 const awaitedMaxMs = 30 * minuteMs;
-/** A week of such waits. After 1,152 failures in a row, the CA blocks a name until its owner acts. */
+/** A week of such waits. After 1,152 failures in a row, the CA blocks the name. */
 const awaitedFailuresMax = (7 * dayMs) / awaitedMaxMs;
 /** An account may have 300 orders in three hours, and one attempt can cost two. */
 export const orderBudget = { count: 150, periodMs: 3 * hourMs };
@@ -56,8 +56,8 @@ interface Attempted {
 }
 
 /**
- * Returns when to try again after a failure. A host without a certificate waits less, but only while
- * half the budget of orders is left: many failing hosts must not hold up renewals and new hosts.
+ * Returns when to try again after a failure. A host without a certificate waits less, but only
+ * while half the budget of orders is left, so that many failing hosts hold up no renewal.
  */
 export function nextRetry({ record, account, settings }: Attempted, failure: Failure, now: number) {
   const before = record.retry?.settings === settings.key ? record.retry.failures : 0;

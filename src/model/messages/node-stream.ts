@@ -255,7 +255,7 @@ export type FromNode =
   | { readonly kind: 'working'; readonly changed?: ChangedFiles }
   | { readonly kind: 'copied'; readonly pausedMs: number }
   | { readonly kind: 'moved'; readonly digest: string }
-  /** Without `log`: the node runs no health check in this container. Without `image`: it cannot tell. */
+  /** Without `log`: the container has no health check. Without `image`: the node cannot tell. */
   | { readonly kind: 'health'; readonly log?: HealthLog; readonly image?: ImageDetails }
   | { readonly kind: 'processes'; readonly processes: readonly ProcessInfo[] }
   /** By task. Null: its container does not run. */

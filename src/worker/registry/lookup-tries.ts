@@ -11,7 +11,7 @@ import { PassingRefusal } from './refusal.ts';
 const triesMax = 3;
 /** No try begins later than this after the first, because a user waits. */
 const lastTryMs = 10_000;
-/** With jitter, because a deploy looks up many images at once, and some limits count by the second. */
+/** They get jitter: a deploy looks up many images at once, and some limits count by the second. */
 const pausesMs = { firstMs: 2_000, maxMs: 4_000 } as const;
 /** Timers may fire a little early. */
 const marginMs = 10;
