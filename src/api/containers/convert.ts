@@ -2,6 +2,7 @@
 
 import { exitReasonOf } from '../../legacy/reports.ts';
 import { defined } from '../../lib/defined.ts';
+import type { ImageDetails } from '../../model/messages/image.ts';
 import type { HealthLog } from '../../model/messages/node-stream.ts';
 import type { NetworkAddresses, Task } from '../../model/objects.ts';
 import type { Mount, PortConfig } from '../../model/spec.ts';
@@ -18,7 +19,16 @@ import { containerLabels, getDefaultHostname, hostnameOf, taskName, templateCont
 import { time } from '../common.ts';
 import { maskTaskSpec } from '../passwords.ts';
 import { isUnknown } from '../tasks/convert.ts';
-import type { NodeFacts, ShownImage } from './node-facts.ts';
+
+/** What a container's node has said of it. */
+export interface ContainerFacts {
+  /** Absent: the container has no health check. */
+  readonly log?: HealthLog | undefined;
+  readonly image?: ShownImage | undefined;
+}
+
+/** What the caller may see of an image. */
+type ShownImage = Partial<ImageDetails>;
 
 /** Go's zero time, which Docker uses for "not yet". */
 export const never = '0001-01-01T00:00:00Z';
@@ -49,7 +59,7 @@ export function listedContainer(view: ClusterView, task: Task, now: number) {
 }
 
 /** The answer to `docker inspect`, with what the node has said. */
-export function inspectedContainer(view: ClusterView, task: Task, { log, image = {} }: NodeFacts = {}) {
+export function inspectedContainer(view: ClusterView, task: Task, { log, image = {} }: ContainerFacts = {}) {
   const { spec, status } = task;
   const [Path = '', ...Args] = commandOf(task, image);
   return {

@@ -3,26 +3,16 @@
  * the store, each result would be a write of Raft.
  */
 import { deadline } from '../../lib/clock.ts';
-import type { ImageDetails } from '../../model/messages/image.ts';
-import type { HealthLog } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { type ApiContext, manager } from '../context.ts';
+import type { ContainerFacts } from './convert.ts';
 import { answer } from './node.ts';
-
-export interface NodeFacts {
-  /** Absent: the container has no health check. */
-  readonly log?: HealthLog | undefined;
-  readonly image?: ShownImage | undefined;
-}
-
-/** What the caller may see of an image. */
-export type ShownImage = Partial<ImageDetails>;
 
 /** `inspect` must work while a node is away. */
 const limitMs = 2_000;
 
 /** Asks the container's node. The result is empty if that does not answer in time. */
-export async function askContainerNode(context: ApiContext, task: Task, withImage = false): Promise<NodeFacts> {
+export async function askContainerNode(context: ApiContext, task: Task, withImage = false): Promise<ContainerFacts> {
   const backend = manager(context);
   const isOff = task.spec.ContainerSpec.Healthcheck?.Test?.[0] === 'NONE';
   if ((isOff && !withImage) || backend.view.get('node', task.nodeId)?.status.state === 'down') return {};

@@ -15,9 +15,9 @@ import { flag, param, pathId } from '../query.ts';
 import { convertService } from '../services/convert.ts';
 import { convertTask } from '../tasks/convert.ts';
 import { unknown } from '../volumes/convert.ts';
-import { inspectedContainer, listedContainer } from './convert.ts';
+import { type ContainerFacts, inspectedContainer, listedContainer } from './convert.ts';
 import { findContainer, serviceNamed } from './find.ts';
-import { askContainerNode, type NodeFacts } from './node-facts.ts';
+import { askContainerNode } from './node-facts.ts';
 import { filterKeys, selectContainers } from './select.ts';
 
 export function containerRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -47,7 +47,7 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
  * Asks the node for what the caller may see. Images may have passwords built in, so as with `image
  * inspect`, read-only access gets only their labels, and access that is limited to stacks nothing.
  */
-async function readVisibleFacts(context: ApiContext, request: FastifyRequest, task: Task): Promise<NodeFacts> {
+async function readVisibleFacts(context: ApiContext, request: FastifyRequest, task: Task): Promise<ContainerFacts> {
   const { log, image } = await askContainerNode(context, task, context.limited === undefined);
   return { log, image: isReadOnly(context, request) ? { labels: image?.labels ?? {} } : image };
 }
