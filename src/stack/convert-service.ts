@@ -2,6 +2,7 @@ import { compareStrings } from '../lib/compare.ts';
 import { defined, nonEmpty } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { checkAutoscale } from '../model/autoscale.ts';
+import { sameSpec } from '../model/equal.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { serviceRules } from '../model/rules/service.ts';
 import { checkSchedule } from '../model/schedule.ts';
@@ -28,6 +29,7 @@ import type {
 import { cronText } from '../model/values/calendar.ts';
 import { serviceConstraints } from '../model/values/constraint.ts';
 import { parseDuration } from '../model/values/duration.ts';
+import { findDuplicatePort, portKey } from '../model/values/ports.ts';
 import { attachments, publishedPorts } from './attachments.ts';
 import { imageOf } from './build.ts';
 import { convertMount, convertTmpfs } from './convert-mount.ts';
@@ -142,7 +144,21 @@ function endpoint(entry: ServiceEntry, file: StackFile): EndpointSpec {
     }),
   );
   ports.sort((a, b) => (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0));
+  at(['ports'], () => refuseDuplicatePort(ports));
   return nonEmpty({ Mode: entry.deploy?.endpoint_mode, Ports: ports });
+}
+
+/** Names a port that is published twice. The API has Docker's message, which names none. */
+function refuseDuplicatePort(ports: readonly PortConfig[]): void {
+  const port = findDuplicatePort(ports);
+  if (port === undefined) return;
+  const { Protocol, PublishedPort = 0, TargetPort } = port;
+  // Compose files name a port once for each family of addresses.
+  const isPair = ports.some((other) => other !== port && port.HostIP === undefined && sameSpec(other, port));
+  const advice = isPair
+    ? `Ports are published on IPv4 only, and [::] counts as 0.0.0.0: write "${PublishedPort}:${TargetPort}/${Protocol}" once`
+    : 'Remove one, or give it another number';
+  throw invalid(`duplicate published ports provided: ${portKey(port, PublishedPort)} is there twice. ${advice}`);
 }
 
 function taskSpec(key: string, entry: ServiceEntry, input: ConvertInput): TaskSpec {
@@ -252,10 +268,10 @@ function privileges({ credential_spec: credentials, security_opt: options = [] }
   });
 }
 
-/** `host:ip` → `ip host`. */
+/** `host:ip` or `host:[ip]` → `ip host`. */
 function hostLine(text: string): string {
   const at = text.indexOf(':');
-  return `${text.slice(at + 1)} ${text.slice(0, at)}`;
+  return `${text.slice(at + 1).replace(/^\[(.+)\]$/, '$1')} ${text.slice(0, at)}`;
 }
 
 function ulimits({ ulimits: entries = {} }: ServiceEntry): Ulimit[] {

@@ -72,6 +72,8 @@ describe('a service', () => {
     ],
     ['healthcheck: {disable: true}', { Healthcheck: { Test: ['NONE'] } }],
     ['extra_hosts: ["a:1.2.3.4", "b:::1"]', { Hosts: ['1.2.3.4 a', '::1 b'] }],
+    ['extra_hosts: ["a=[fd00::1]", "b:[::1]", "c=[1.2.3.4]"]', { Hosts: ['fd00::1 a', '::1 b', '1.2.3.4 c'] }],
+    ['extra_hosts: {a: "[fd00::1]"}', { Hosts: ['fd00::1 a'] }],
     ['extra_hosts: {a: 1.2.3.4}', { Hosts: ['1.2.3.4 a'] }],
     [
       'ulimits: {nproc: 5, nofile: {soft: 1, hard: 2}, core: }',

@@ -238,6 +238,26 @@ describe('what people write beyond that', () => {
     );
   });
 
+  test.each([
+    [
+      'ports: ["0.0.0.0:8630:80", "[::]:8630:80"]',
+      /a.ports: duplicate .* tcp\/8630 .* IPv4 only.* "8630:80\/tcp" once/,
+    ],
+    ['ports: ["8000-8002:8000-8002", "127.0.0.1:8001:80"]', /a.ports: duplicate .* tcp\/8001 .* Remove one/],
+    ['ports: ["10000-20000:10000-20000/udp"]', /10001, at most 2768.*network_mode: host/],
+    ['volumes: ["d:/d"]', /size limit .*: remove the option "size"/],
+  ])('the refusal of %s says what to do', async (keys, message) => {
+    const text = `services: { a: { image: x, ${keys} } }\nvolumes: { d: { driver_opts: { size: 1 } } }`;
+    await expect(plan(text)).rejects.toThrow(message);
+  });
+
+  test("a range that is too wide to publish may stay in the file on the host's network", async () => {
+    const { a } = await plan(
+      'services: { a: { image: x, network_mode: host, ports: ["10000-20000:10000-20000/udp"] } }',
+    );
+    expect(a.EndpointSpec).toEqual({});
+  });
+
   test('an extra_hosts entry without an address is skipped with a warning', async () => {
     const { a, warnings } = await plan('services: { a: { image: x, extra_hosts: [nas, "db:10.0.0.1", ""] } }');
     expect(a?.TaskTemplate?.ContainerSpec?.Hosts).toEqual(['10.0.0.1 db']);

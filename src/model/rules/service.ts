@@ -36,7 +36,7 @@ import { parseConstraint } from '../values/constraint.ts';
 import { parseAddress } from '../values/ip.ts';
 import { logLimits } from '../values/log-options.ts';
 import { checkName } from '../values/names.ts';
-import { hostIpOf, publishMode } from '../values/ports.ts';
+import { findDuplicatePort, publishMode } from '../values/ports.ts';
 import { checkTemplateSizes } from '../values/template.ts';
 import { containerRules, notNegative } from './container.ts';
 import { choice, float, integer, labels, list, object, option, string, type Type, unsigned } from './types.ts';
@@ -229,20 +229,14 @@ function checkHostIp(text: string): void {
 
 function checkEndpoint({ Mode: mode, Ports: ports = [] }: EndpointSpec): void {
   if (ports.length > portsMax) {
-    throw invalid(`EndpointSpec: too many published ports: ${ports.length}, at most ${portsMax}`);
+    throw invalid(
+      `EndpointSpec: too many published ports: ${ports.length}, at most ${portsMax}. For a wider range, use the host's network in place of published ports (network_mode: host, or --network host)`,
+    );
   }
   if (mode === 'dnsrr' && ports.some((port) => publishMode(port) === 'ingress')) {
     throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode");
   }
-  const taken = new Set<string>();
-  for (const port of ports) {
-    const key = `${port.Protocol || 'tcp'}/${port.PublishedPort ?? 0}`;
-    const hostIp = hostIpOf(port.HostIP);
-    const keys = [key, `${key}/${hostIp ?? ''}`];
-    const isTaken = hostIp === undefined ? taken.has(key) : taken.has(`${key}/`) || taken.has(keys[1] ?? '');
-    if (port.PublishedPort && isTaken) throw invalid('EndpointSpec: duplicate published ports provided');
-    for (const each of keys) taken.add(each);
-  }
+  if (findDuplicatePort(ports) !== undefined) throw invalid('EndpointSpec: duplicate published ports provided');
 }
 
 function count(what: string): Type<number> {

@@ -38,6 +38,20 @@ export function collide(one: PortConfig, other: PortConfig): boolean {
   return publishMode(one) === 'ingress' || publishMode(other) === 'ingress';
 }
 
+/** Finds the first of a service's ports whose number an earlier one has on the same address. */
+export function findDuplicatePort(ports: readonly PortConfig[]): PortConfig | undefined {
+  const taken = new Set<string>();
+  for (const port of ports) {
+    const key = portKey(port, port.PublishedPort ?? 0);
+    const hostIp = hostIpOf(port.HostIP);
+    const keyOnAddress = `${key}/${hostIp ?? ''}`;
+    const isTaken = hostIp === undefined ? taken.has(key) : taken.has(`${key}/`) || taken.has(keyOnAddress);
+    if (port.PublishedPort && isTaken) return port;
+    taken.add(key).add(keyOnAddress);
+  }
+  return undefined;
+}
+
 /** Uses Docker's error message. */
 export function portInUse(
   published: number,

@@ -54,7 +54,7 @@ export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFile
   if (!hasLocalDriver(volume) || Object.keys(given).length === 0) return undefined;
   const { type = '', device = '', o: options = '', ...others } = given;
   const [other] = Object.keys(others);
-  if (other === 'size') throw unsupported('a size limit of volumes is');
+  if (other === 'size') throw unsupported('a size limit of volumes is', ': remove the option "size"');
   if (other !== undefined) throw invalid(`invalid option: "${other}"`);
   if (type === '') throw invalid('missing required option: "type"');
   if (device === '') throw invalid('missing required option: "device"');
