@@ -69,6 +69,11 @@ export function isSystemPath(path: string): boolean {
   return /^\/((var\/)?run|dev|proc|sys|tmp)(\/|$)|^\/etc\/(localtime|timezone)$|\.sock$/.test(path);
 }
 
+/** Whether images only read at this path of a container: their settings, or their first scripts. */
+export function holdsSettings(target: string): boolean {
+  return /^\/(etc(\/|$)|docker-entrypoint)/.test(target);
+}
+
 /** The settings by which tasks of this spec replace others: a database always stops first. */
 export function safeUpdateConfig(task: TaskSpec, config: UpdateConfig | undefined): EffectiveUpdateConfig {
   const effective = effectiveUpdateConfig(config);

@@ -1,6 +1,6 @@
 /** Finds a database whose files would go with its task, or that anyone can reach. Pure. */
 
-import { databaseAt, findImageFolder } from '../model/data-folders.ts';
+import { databaseAt, findImageFolder, holdsSettings, isSystemPath } from '../model/data-folders.ts';
 import type { PortEntry, ServiceEntry } from './document.ts';
 
 export function databaseWarnings(key: string, entry: ServiceEntry): string[] {
@@ -14,11 +14,26 @@ export function databaseWarnings(key: string, entry: ServiceEntry): string[] {
     ...tmpfs.map((text) => text.replace(/:.*/, '')),
   ];
   const settings = [folder, ...Object.values(environment), ...command];
-  if (!anonymous && chosen.some((target) => databaseAt(target) || settings.some((text) => text?.includes(target))))
-    return [];
+  const mayHaveData = (target: string): boolean =>
+    databaseAt(target) !== undefined ||
+    target.startsWith(`${folder}/`) ||
+    settings.some((text) => text?.includes(target)) ||
+    (isRepackaged(entry) && !holdsSettings(target) && !isSystemPath(target));
+  if (!anonymous && chosen.some(mayHaveData)) return [];
   return [
     `this database has no named volume, so it is empty after each restart or update: write volumes: ["${key}-data:${folder}"], and "${key}-data:" under the top-level volumes`,
   ];
+}
+
+/** The publishers whose images write where `serverFolder` says. */
+const knownPublishers =
+  /^(library|amd64|arm64v8|bitnami\w*|linuxserver|mysql|mariadb|percona|postgis|pgvector|timescale|mssql|elasticsearch|opensearchproject|clickhouse|apache)$/;
+
+/** Whether somebody else has published the image, who may keep its data in any folder. */
+function isRepackaged({ image = '' }: ServiceEntry): boolean {
+  const publisher = image.split('/').at(-2);
+  // A registry's host, directly before the name, is taken for a mirror.
+  return publisher !== undefined && !/[.:]/.test(publisher) && !knownPublishers.test(publisher);
 }
 
 /** Of SQL Server, MySQL, PostgreSQL, Redis and MongoDB. They give away an image of any name. */
@@ -44,6 +59,7 @@ export function serverFolder({ image = '', entrypoint = [], command = [] }: Serv
   );
   const folder = findImageFolder(name);
   if (folder !== undefined && image.includes('bitnami')) return `/bitnami/${name}`;
+  if (folder !== undefined && /(^|\/)linuxserver\//.test(image)) return '/config';
   // From version 18 on, the image refuses a mount at the earlier place.
   return name === 'postgres' && !(Number.parseInt(tag, 10) < 18) ? '/var/lib/postgresql' : folder;
 }

@@ -27,7 +27,6 @@ export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
   'loose-database': 'data',
   'stays-bound': 'data',
   'left-behind': 'data',
-  'source-code': 'data',
   submodule: 'data',
   'has-backup': 'data',
   'earlier-reading': 'data',
@@ -109,7 +108,9 @@ const subjectsMax = 40;
 
 function folded([first, ...rest]: readonly Notice[]): readonly string[] {
   if (first === undefined) return [];
-  const subjects = [...new Set(rest.flatMap(({ subject, services = [] }) => subject ?? services))];
+  const listSubjects = ({ subject, services = [] }: Notice): readonly string[] =>
+    subject === undefined ? services : [subject];
+  const subjects = [...new Set(rest.flatMap(listSubjects))].filter((one) => !listSubjects(first).includes(one));
   if (subjects.length === 0) return [first.text];
   const more = subjects.length > subjectsMax ? ` and ${subjects.length - subjectsMax} more` : '';
   return [`${first.text}. Likewise: ${subjects.slice(0, subjectsMax).join(', ')}${more}`];

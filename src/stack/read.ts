@@ -60,6 +60,8 @@ export interface LoadedStack {
   /** The variables without which `asReleased` would read the same. */
   readonly newlyRead: readonly string[];
   readonly origins: ReadonlyMap<VolumeUse, Origin>;
+  /** The paths of each service's `env_file`, whose values are in its `environment` now. */
+  readonly envFiles: ReadonlyMap<string, readonly string[]>;
   /** The user's, or else `COMPOSE_PROJECT_NAME`, or else `name`. */
   name(): string | undefined;
   /** Adds the file and the line to an error. */
@@ -112,10 +114,15 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
     files,
     newlyRead: [...newlyRead],
     origins: new Map(all.flatMap((part) => [...part.origins])),
+    envFiles: new Map(Object.entries(merged.services).map(([key, entry]) => [key, listEnvFiles(entry)])),
     name,
     located,
     refuse,
   };
+}
+
+function listEnvFiles({ env_file: files = [] }: ServiceEntry): readonly string[] {
+  return files.map((file) => resolve(typeof file === 'string' ? file : file.path));
 }
 
 /** The files, the variables and the name, which all depend on each other. */

@@ -371,7 +371,7 @@ test.each(Object.entries(rows))('the remedy for %s works', async (kind, { provok
   const { stderr } = await project.attempt('--dry-run');
   const message = stderr.split(/^(?=\S)/m).find((one) => says.test(one)) ?? expect.fail(stderr);
   const marks = { data: /^WARNING/, stop: /^WILL FAIL/ };
-  expect(message).toMatch(kind in refusals ? /^Error/ : (marks[warningKinds[kind]] ?? /^in /));
+  expect(message).toMatch(kind in refusals ? /^Error/ : (marks[warningKinds[kind]] ?? /^(in |compose.yaml)/));
   await remedy(project, message);
   const notices = await project.deployed();
   expect(notices).not.toMatch(says);

@@ -206,7 +206,7 @@ describe('what is uploaded', () => {
     symlinkSync('../outer', app.path('link'));
     app.track();
     app.write({ new: 'n' });
-    expect(await app.deploy()).toMatchObject(says(0, /links out.*WARNING.*copies this code.*WARNING.*without cache/s));
+    expect(await app.deploy()).toMatchObject(says(0, /copies this code.*links out.*WARNING.*without cache/s));
     const archive = Buffer.from(app.view().get('secret', app.secret()).spec.Data, 'base64');
     const entries = [];
     for await (const { entry } of readTar(Readable.from([archive]))) entries.push(`${entry.type} ${entry.name}`);
@@ -356,6 +356,67 @@ describe('a deploy says little', () => {
     expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/d is uploaded read-only.*Likewise: .\/e$/));
     app.write(services('y'));
     expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/e is uploaded(?!.*Likewise)/));
+  });
+
+  test('and names no service after its own note', async () => {
+    const restarts = '        condition: service_started\n        restart: true\n';
+    const web = `  web:\n    image: x\n    depends_on:\n      a:\n${restarts}      b:\n${restarts}`;
+    const app = await project({ 'compose.yaml': `services:\n  a: { image: x }\n  b: { image: x }\n${web}` });
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/depends_on.restart has no effect(?!.*Likewise)/));
+  });
+
+  test('and says which services share a volume, and so a node', async () => {
+    const using = (volume: string, replicas = 1) => ({ image: 'x', volumes: [`${volume}:/d`], deploy: { replicas } });
+    const services = { a: using('one'), b: using('one'), c: using('own'), d: using('split'), e: using('split', 2) };
+    const app = await project(file(services, { volumes: { one: {}, own: {}, split: {} } }));
+    expect((await app.deploy()).stdout.match(/(shares|has its own) .*?:/g)).toEqual([
+      'shares the volume app_one with app_b, on one node:',
+      'shares the volume app_one with app_a, on one node:',
+      'has its own volume:',
+      'has its own volume:',
+    ]);
+  });
+
+  test.each<[string, string[], string | undefined]>([
+    ['linuxserver/mariadb', ['d:/config'], undefined],
+    ['lscr.io/linuxserver/mariadb:11', ['d:/config/databases'], undefined],
+    ['linuxserver/mariadb', ['d:/backups'], '/config'],
+    ['yobasystems/mariadb', ['d:/data'], undefined],
+    ['yobasystems/mariadb', ['d:/data:ro', 'd:/etc/mysql', 'd:/docker-entrypoint-initdb.d'], '/var/lib/mysql'],
+    ['mariadb', ['d:/config'], '/var/lib/mysql'],
+    ['docker.io/library/mariadb', ['d:/config'], '/var/lib/mysql'],
+    ['mirror.test:5000/mariadb', ['d:/config'], '/var/lib/mysql'],
+    ['postgis/postgis', ['d:/backups'], '/var/lib/postgresql/data'],
+  ])('and asks of %s with %j for a volume at %s', async (image, volumes, folder) => {
+    const app = await project(file({ a: { image, volumes } }, { volumes: { d: {} } }));
+    expect(/no named volume.*"a-data:(\S+)"\]/.exec((await app.deploy()).stderr)?.[1]).toBe(folder);
+  });
+
+  test('and has for mounted source code a note, and no warning', async () => {
+    const app = await project({ ...file({ a: { image: 'x', build: 'd', volumes: ['./d:/app'] } }), 'd/main': 'text' });
+    app.track();
+    expect((await app.deploy()).stderr).toMatch(/^compose.yaml.*If the Dockerfile copies this code/m);
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/^Not building/));
+  });
+
+  test.each([
+    ['/etc/nginx/conf.d', false],
+    ['/docker-entrypoint-initdb.d', false],
+    ['/etcetera', true],
+  ])('and says of an upload to %s that writes fail: %s', async (target, isSaid) => {
+    const app = await project({ ...mounting(`./d:${target}`), 'd/a': 'text' });
+    app.track();
+    const { code, stderr } = await app.deploy();
+    expect([code, stderr.includes('writes to it fail')]).toEqual([0, isSaid]);
+  });
+
+  test("and does not miss a service's own env_file in its upload", async () => {
+    const a = { image: 'x', env_file: 'd/.env', volumes: ['./d:/d:ro'] };
+    const app = await project({ ...file({ a }), 'd/main': 'text', 'd/.env': 'A=1', '.gitignore': '.env' });
+    app.track();
+    expect(await app.deploy()).toMatchObject({ code: 0, stderr: '' });
+    app.write(file({ a, b: { ...a, env_file: undefined } }));
+    expect(await app.deploy()).toMatchObject(says(0, /^WARNING: .*without .env/));
   });
 
   test('and puts what will stop a service last, with a count', async () => {

@@ -60,15 +60,16 @@ function listAddedVolumes({ operations, checked }: Deploy): readonly AddedVolume
     return tasks.flatMap(({ Name, NodeID }) => {
       const slot = parseSlot(Name).number || 0;
       const before =
-        existing !== undefined && slot <= replicasOf(existing.Spec) ? listVolumeNames(existing.Spec, slot) : [];
-      const names = listVolumeNames(spec, slot).filter((name) => !before.includes(name));
+        existing !== undefined && slot <= replicasOf(existing.Spec) ? listLocalVolumeNames(existing.Spec, slot) : [];
+      const names = listLocalVolumeNames(spec, slot).filter((name) => !before.includes(name));
       return names.map((name) => ({ name, service, starts: NodeID !== '' }));
     });
   });
   return [...new Map(added.map((one) => [one.name, one])).values()];
 }
 
-function listVolumeNames(spec: ServiceSpec, slot: number): readonly string[] {
+/** Lists the local volumes of a slot, by default of the first. */
+export function listLocalVolumeNames(spec: ServiceSpec, slot?: number): readonly string[] {
   const volumes = listTaskVolumes(imaginedTask({ id: '', spec }, slot), undefined);
   return volumes.filter(({ mount }) => !isDefined(mount)).map(({ name }) => name);
 }

@@ -2,8 +2,10 @@
 
 import { problemsIn } from '../../legacy/answers.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
+import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import { shortenCommit } from '../../live/update-text.ts';
+import type { PlanResult } from '../../model/messages/control.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
 import { makeWay, outlineProblem } from '../../model/outline.ts';
 import type { Problem } from '../../model/problem.ts';
@@ -16,6 +18,13 @@ import type { Operation } from '../../stack/operations.ts';
 import { renderWays } from '../output/problems.ts';
 import type { CommitChange } from './commits.ts';
 import type { Deploy } from './plan.ts';
+import { listLocalVolumeNames } from './saved-volumes.ts';
+
+interface SharedVolume {
+  readonly Name: string;
+  /** The names of the other services. */
+  readonly With: readonly string[];
+}
 
 export interface Entry {
   readonly Kind: Operation['kind'];
@@ -29,6 +38,8 @@ export interface Entry {
   readonly Mounts?: readonly PlannedMount[];
   /** From this deploy on, its tasks wait for the node that has their volume. */
   readonly GetsOwnVolume?: boolean;
+  /** Those of its own volumes that other services of the stack mount on the same node. */
+  readonly SharedVolumes?: readonly SharedVolume[];
   readonly Tasks?: Forecast;
   readonly Warnings: readonly string[];
   readonly Problems?: readonly Problem[];
@@ -64,11 +75,33 @@ export function summaryOf(
       }),
       Warnings: result === undefined ? [] : [...result.warnings, ...(warnings?.get(name) ?? [])],
       ...nonEmpty({ Problems: remainingProblems(operation) }),
+      ...nonEmpty({ SharedVolumes: result?.kinds?.includes('tied') ? listSharedVolumes(name, shown, checked) : [] }),
       ...nonEmpty({
         Routes: kind === 'service' && action === 'new' ? routesOf(operation.spec).map(describeRoute) : [],
       }),
     };
   });
+}
+
+/** Lists the local volumes that a service shares with others, unless each node has its own copy. */
+function listSharedVolumes(service: string, operations: readonly Operation[], checked: PlanResult): SharedVolume[] {
+  const split = checked.services?.filter(({ kinds }) => kinds?.includes('split')).map(({ name }) => name) ?? [];
+  const volumes = new Map(
+    operations.flatMap((one) =>
+      one.kind === 'service' && one.action !== 'removed' ? [[one.name, listLocalVolumeNames(one.spec)] as const] : [],
+    ),
+  );
+  return [...new Set(volumes.get(service))].flatMap((Name) => {
+    const users = [...volumes].filter(([, names]) => names.includes(Name)).map(([user]) => user);
+    const With = users.filter((user) => user !== service);
+    return With.length === 0 || users.some((user) => split.includes(user)) ? [] : { Name, With };
+  });
+}
+
+function describeTie(shared: readonly SharedVolume[]): string {
+  if (shared.length === 0) return "has its own volume: its task waits while the volume's node is down, paused or full";
+  const parts = shared.map(({ Name, With }) => `the volume ${Name} with ${listed(With)}`);
+  return `shares ${parts.join(', and ')}, on one node: they all wait while that is down, paused or full`;
 }
 
 function describeRoute(route: Route): string {
@@ -122,7 +155,7 @@ function describeCommits({ Old, New }: CommitChange): string {
 }
 
 function detailLines(
-  { Commit, Changes, Tasks, GetsOwnVolume, Routes = [], Mounts = [], Problems = [] }: Entry,
+  { Commit, Changes, Tasks, GetsOwnVolume, SharedVolumes = [], Routes = [], Mounts = [], Problems = [] }: Entry,
   width?: number,
 ): string[] {
   return [
@@ -130,9 +163,7 @@ function detailLines(
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
     ...Routes.map((route) => `    route: ${route}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
-    ...(GetsOwnVolume
-      ? ["    has its own volume: its task waits while the volume's node is down, paused or full"]
-      : []),
+    ...(GetsOwnVolume ? [`    ${describeTie(SharedVolumes)}`] : []),
     ...(Tasks === undefined ? [] : taskLines(Tasks)),
     ...Problems.flatMap((problem) => renderRemainingProblem(problem, width)),
   ];

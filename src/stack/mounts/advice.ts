@@ -2,7 +2,7 @@
 
 import { listed } from '../../lib/listed.ts';
 import { isRecord } from '../../lib/record.ts';
-import { databaseAt } from '../../model/data-folders.ts';
+import { databaseAt, holdsSettings } from '../../model/data-folders.ts';
 import type { ServiceEntry } from '../document.ts';
 import { cleanTarget } from '../names.ts';
 import type { Notice } from '../notices.ts';
@@ -81,6 +81,7 @@ export function filesAdvice(source: MountSource, content: Content): Advice[] {
   if (!isWritten(source)) return advice === undefined ? [] : [{ kind: 'covers-image', text: `is uploaded. ${advice}` }];
   const start = 'is uploaded read-only, so writes to it fail. Add :ro if the service only reads it';
   if (advice !== undefined) return [{ kind: 'source-code', text: `${start}. ${advice}` }];
+  if (source.uses.every(({ use }) => use.read_only || holdsSettings(use.target))) return [];
   const text = `${start}, or else write ${mountLine(source.uses[0], 'volume')} for a volume without these files`;
   return [{ kind: 'read-only', text }];
 }
@@ -123,9 +124,12 @@ export interface LeftBehind {
 /** `others`: the sources that have mounts of their own. */
 export function leftBehindAdvice(source: MountSource, left: LeftBehind, others: readonly MountSource[]): Advice[] {
   const [{ origin, use }] = source.uses;
+  // A service gets the values of its own `env_file` without the file.
   const isCovered = (name: string) =>
-    source.uses.every((one) =>
-      one.entry.volumes?.some(({ target }) => cleanTarget(target) === cleanTarget(`${one.use.target}/${name}`)),
+    source.uses.every(
+      (one) =>
+        one.envFiles.includes(`${source.path}/${name}`) ||
+        one.entry.volumes?.some(({ target }) => cleanTarget(target) === cleanTarget(`${one.use.target}/${name}`)),
     );
   const ignored = left.ignored.filter(
     (name) => !isCovered(name) && !others.some(({ path }) => path === `${source.path}/${name}`),

@@ -14,6 +14,8 @@ export interface SourceUse {
   readonly entry: ServiceEntry;
   readonly use: VolumeUse;
   readonly origin: Origin;
+  /** The paths of the service's `env_file`. */
+  readonly envFiles: readonly string[];
 }
 
 export interface MountSource {
@@ -29,7 +31,7 @@ export interface MountSource {
   readonly uses: readonly [SourceUse, ...SourceUse[]];
 }
 
-export function sourcesOf(stack: string, { file, origins, directory }: LoadedStack): readonly MountSource[] {
+export function sourcesOf(stack: string, { file, origins, directory, envFiles }: LoadedStack): readonly MountSource[] {
   const byPath = new Map<string, [SourceUse, ...SourceUse[]]>();
   for (const [key, entry] of Object.entries(file.services)) {
     for (const use of entry.volumes ?? []) {
@@ -37,7 +39,7 @@ export function sourcesOf(stack: string, { file, origins, directory }: LoadedSta
       const origin = origins.get(use);
       // Only a node can expand a template.
       if (type !== 'bind' || origin === undefined || !isAbsolute(source) || /\{\{|\0/.test(source)) continue;
-      const one = { key, service: dnsName(stack, key), entry, use, origin };
+      const one = { key, service: dnsName(stack, key), entry, use, origin, envFiles: envFiles.get(key) ?? [] };
       const others = byPath.get(resolve(source));
       if (others === undefined) byPath.set(resolve(source), [one]);
       else others.push(one);
