@@ -3,7 +3,7 @@ import { invalid } from '../lib/errors.ts';
 import { volumeBackupLabel } from '../model/backup-settings.ts';
 import type { Mount } from '../model/spec.ts';
 import { oneNodeLabel } from '../model/volume.ts';
-import type { VolumeUse } from './document.ts';
+import type { VolumeEntry, VolumeUse } from './document.ts';
 import { type ConvertInput, scopedName, stackLabels } from './names.ts';
 import { splitOnce } from './ports.ts';
 import { parseBytes } from './values.ts';
@@ -96,4 +96,10 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
       ...(Object.keys(driver).length > 0 ? { DriverConfig: driver } : {}),
     },
   };
+}
+
+/** Finds the path that a volume's `driver_opts` bind, as it is written. */
+export function findBoundDevice({ driver = '', driver_opts: options = {}, external }: VolumeEntry): string | undefined {
+  const isBind = options['o']?.split(',').some((flag) => flag === 'bind' || flag === 'rbind');
+  return isBind && external !== true && ['', 'local'].includes(driver) ? options['device'] : undefined;
 }

@@ -52,6 +52,8 @@ const cautionKinds = [
   'moved-tag',
   'shared-host',
   'rehearsal',
+  'relative-device',
+  'unreachable-dns',
 ];
 
 /** What a plan does. */

@@ -6,9 +6,11 @@ import { securityOption } from '../model/rules/host-values.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { warnOfAnonymousVolumes } from './anonymous-volumes.ts';
 import { hostNetwork, otherNames, publishedPorts, sharesNamespace } from './attachments.ts';
+import { findBoundDevice } from './convert-mount.ts';
 import { databaseWarnings, warnOfOpenPorts } from './databases.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import type { Finding } from './location.ts';
+import { warnOfLoopbackServers } from './name-servers.ts';
 import { ownNameWarnings } from './own-name.ts';
 import { hasConditions, scheduledDependencies } from './start-order.ts';
 
@@ -20,6 +22,7 @@ export function stackWarnings(file: StackFile): readonly Finding[] {
       path: ['networks', name],
       text: 'a bridge network exists on one host only, so an overlay network is created, without these driver_opts',
     })),
+    ...warnOfRelativeDevices(file),
     ...otherNames(file).findings,
     ...Object.entries(file.services).flatMap(([name, entry]) =>
       Object.entries(serviceWarnings(name, entry, file)).flatMap(([kind, texts]) => {
@@ -28,6 +31,17 @@ export function stackWarnings(file: StackFile): readonly Finding[] {
       }),
     ),
   ];
+}
+
+/** Compose resolves such a path against the project. A node, like one of Swarm, cannot. */
+function warnOfRelativeDevices({ volumes }: StackFile): Finding[] {
+  return Object.entries(volumes).flatMap(([name, entry]) => {
+    const device = findBoundDevice(entry);
+    // A template may give an absolute path.
+    if (!device || /^(\/|\{\{)/.test(device)) return [];
+    const text = `the device ${device} is relative, so each node looks for it in its daemon's working folder, and not in your project: write an absolute path of the nodes`;
+    return { kind: 'relative-device', path: ['volumes', name, 'driver_opts', 'device'], text };
+  });
 }
 
 /** Single-host files name the driver `bridge`, which is their default. */
@@ -42,6 +56,7 @@ const keysOfKinds: Readonly<Record<string, string>> = {
   'anonymous-volume': 'volumes',
   'docker-socket': 'volumes',
   'own-name': 'healthcheck',
+  'unreachable-dns': 'dns',
 };
 
 /** By kind. */
@@ -61,6 +76,7 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
         : [],
     security_opt: ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : [],
     extra_hosts: extraHostWarnings(entry),
+    'unreachable-dns': host === undefined ? warnOfLoopbackServers(entry) : [],
     gpus: gpuWarnings(entry),
     devices: hostWarnings(entry),
     runtime: runtimeWarnings(entry),
@@ -73,6 +89,7 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
     'anonymous-volume': warnOfAnonymousVolumes(name, entry),
     'docker-socket': socketWarnings(
       entry.volumes?.map(({ type, source = '', target }) => ({ Type: type, Source: source, Target: target })),
+      entry.deploy?.mode?.startsWith('global'),
     ),
     'own-name': ownNameWarnings(name, entry, file),
     'x-schedule': scheduleWarnings(entry),

@@ -419,6 +419,62 @@ describe('a deploy says little', () => {
     expect(await app.deploy()).toMatchObject(says(0, /^WARNING: .*without .env/));
   });
 
+  test.each(['global', 'global-job'])(
+    "and advises one replica in place of a %s agent on Docker's socket",
+    async (mode) => {
+      const app = await project(file({ a: { image: 'x', volumes: ['/run/docker.sock:/s'], deploy: { mode } } }));
+      expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/^WILL FAIL.*all nodes.*run one replica/));
+    },
+  );
+
+  test.each([[[node('n1')]], [[node('n1'), node('n2', 'answered', '/etc/timezone')]]])(
+    'and advises TZ in place of /etc/timezone on %j',
+    async (nodes) => {
+      const app = await project(mounting('/etc/timezone:/etc/timezone:ro'));
+      app.nodes = nodes;
+      expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/can start: remove this line.* TZ: [^}]*}$/));
+    },
+  );
+
+  const everywhere = [node('n1', 'answered', '/srv/d')];
+  test.each<[object, string, NodePaths[] | undefined, RegExp[]]>([
+    [{}, '/d', [node('n1')], [/^WILL FAIL.* pg \(a bind of \/srv\/d\) is on no node.*Create \/srv\/d/]],
+    [{ o: 'ro,rbind', device: '/srv/d/' }, '/d', [node('n1')], [/^WILL FAIL/]],
+    [{}, '/d', [...everywhere, node('n2')], [/^compose.yaml.* is missing on n2/]],
+    [{}, '/var/lib/mysql', everywhere, [/^WARNING.*holds a database.*node.hostname==n1/]],
+    [{}, '/d', everywhere, []],
+    [{}, '/d', undefined, []],
+    [{ device: './d' }, '/d', everywhere, [/^WARNING: compose.yaml:1: volumes.pg: .*\.\/d is relative.*absolute/]],
+    [{ device: '~/d' }, '/d', everywhere, [/^WARNING.*is relative/]],
+    [{ device: '/srv/{{.Node.Hostname}}' }, '/d', [node('n1')], []],
+    [{ type: 'ext4', o: 'noatime', device: '/dev/sdb' }, '/d', [node('n1')], []],
+  ])('and has for a bind through driver_opts with %j at %s on %j: %s', async (options, target, nodes, lines) => {
+    const driver_opts = { type: 'none', o: 'bind', device: '/srv/d', ...options };
+    const app = await project(
+      file({ a: { image: 'x', volumes: [`pg:${target}`] } }, { volumes: { pg: { driver_opts } } }),
+    );
+    app.nodes = nodes;
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(...lines));
+    expect(app.mount()).toMatchObject({ Type: 'volume', VolumeOptions: { DriverConfig: { Options: driver_opts } } });
+  });
+
+  test.each<[object, RegExp[]]>([
+    [{ dns: ['127.0.0.1', '192.0.2.53', '::1'] }, [/^WARNING.*127.0.0.1 is never asked/, /^WARNING.*::1 is never/]],
+    [{ dns: '127.0.0.1', network_mode: 'host' }, []],
+    [{ dns: '10.9.0.53' }, [/^WARNING: services.a: dns 10.9.0.53 is in the network app_default/]],
+    [{ dns: '192.168.7.200' }, [/^WARNING.* is in the network lan/]],
+    [{ dns: ['10.9.0.1', '192.168.7.1', '192.168.7.53'] }, []],
+  ])('and has in every deploy for %j: %s', async (keys, lines) => {
+    const networks = { default: { ipam: { config: [{ subnet: '10.9.0.0/24' }] } } };
+    const app = await project(file({ a: { image: 'x', ...keys } }, { networks }));
+    const lan = '-d macvlan -o parent=eth0 --subnet 192.168.7.0/24 --ip-range 192.168.7.192/27';
+    expect(await app.run(`network create ${lan} lan`)).toMatchObject({ code: 0 });
+    for (const _time of [1, 2]) {
+      const { code, stderr } = await app.deploy();
+      expect([code, linesOf(stderr)]).toEqual([0, matching(...lines)]);
+    }
+  });
+
   test('and puts what will stop a service last, with a count', async () => {
     const app = await project(
       file({
@@ -430,7 +486,7 @@ describe('a deploy says little', () => {
       /cpuset/,
       /^WARNING: .*no named volume/,
       /^WILL FAIL \(1 of 2\).*node.role==manager/,
-      /^WILL FAIL \(2 of 2\).*on no node.*create \/\S+\/cfg on a node/,
+      /^WILL FAIL \(2 of 2\).*on no node.*Create \/\S+\/cfg on a node/,
     );
     for (const flags of ['--dry-run app', 'app']) expect(linesOf((await app.deploy(flags)).stderr)).toEqual(lines);
     expect(linesOf((await app.deploy()).stderr)).toEqual(lines.slice(1));

@@ -8,6 +8,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import type { StackPlan } from '../../stack/index.ts';
 import {
   type Advice,
+  adviseOnDevice,
   adviseOnUnreadable,
   appearedAdvice,
   bindAdvice,
@@ -27,7 +28,14 @@ import {
   mountsOfSpec,
 } from '../../stack/mounts/choose.ts';
 import { type Settled, withMounts } from '../../stack/mounts/replace.ts';
-import { contains, isWritten, type MountSource, sourcesOf } from '../../stack/mounts/sources.ts';
+import {
+  type BoundPath,
+  contains,
+  isWritten,
+  listBoundDevices,
+  type MountSource,
+  sourcesOf,
+} from '../../stack/mounts/sources.ts';
 import type { Notice } from '../../stack/notices.ts';
 import { refusals } from '../../stack/refusals.ts';
 import type { Context } from '../context.ts';
@@ -45,7 +53,8 @@ export async function settleMounts(ctx: Context, given: StackSource, notices: No
   if (!Object.values(loaded.file.services).some(({ volumes, tmpfs }) => volumes ?? tmpfs)) return given.plan;
   const client = await ctx.client();
   const sources = sourcesOf(stack, loaded);
-  const cluster = await readCluster(client, given, sources);
+  const devices = listBoundDevices(stack, loaded);
+  const cluster = await readCluster(client, given, sources, devices);
   const files = new ProjectFiles(loaded, ctx.env);
   const settled = new Map<MountSource, Settled>();
   const contents = new Map<MountSource, Content>();
@@ -98,6 +107,7 @@ export async function settleMounts(ctx: Context, given: StackSource, notices: No
   const plan = withMounts(stack, given.plan, [...settled.values()]);
   const { stops, notices: changes } = await compareMounts(client, { ...given, plan }, { cluster, sources, settled });
   notices.push(...changes, ...advice.flatMap(([source, one]) => (stops.has(source) ? [] : noticeOf(source, one))));
+  notices.push(...devices.flatMap((device) => adviseOnDevice(device, cluster).map((one) => noticeOf(device, one))));
   for (const [source, text] of stops) refused.set(source, invalid(about(source, text)));
   for (const error of refused.values()) loaded.refuse(error);
   return plan;
@@ -111,12 +121,12 @@ function nestingAdvice(source: MountSource, hollow: readonly MountSource[], all:
   return outers.flatMap((outer) => nestingProblems(source, outer)).map((text) => ({ kind: 'nested', text }));
 }
 
-function noticeOf(source: MountSource, { kind, text }: Advice): Notice {
+function noticeOf(source: BoundPath, { kind, text }: Advice): Notice {
   const { uses } = source;
   return { kind, text: about(source, text), subject: uses[0].origin.source, services: uses.map(({ key }) => key) };
 }
 
-function about({ uses: [{ key, origin }] }: MountSource, text: string): string {
+function about({ uses: [{ key, origin }] }: BoundPath, text: string): string {
   return `${origin.place}: services.${key}.volumes: ${origin.source} ${text}`;
 }
 
@@ -130,16 +140,20 @@ async function readCluster(
   client: Client,
   { stack, loaded, plan }: StackSource,
   sources: readonly MountSource[],
+  devices: readonly BoundPath[],
 ): Promise<ClusterFacts> {
   const mayBeVolume = sources.some(({ isRelative, path }) => isRelative || contains(loaded.directory, path));
   const services = await client.services.list(stackFilters(stack, undefined));
   const specs = services.map(({ Spec }) => Spec);
   const bound = specs.flatMap(mountsOfSpec).flatMap(({ Type, Source }) => (Type === 'bind' && Source) || []);
-  const paths = [...new Set([...sources.map(({ path }) => path), ...bound.filter((path) => path.startsWith('/'))])];
+  const paths = [
+    ...new Set([...[...sources, ...devices].map(({ path }) => path), ...bound.filter((path) => path.startsWith('/'))]),
+  ];
+  const bindsDatabase = (bound.length > 0 && sources.some(holdsDatabase)) || devices.some(holdsDatabase);
   const [nodes, volumes, hosts] = await Promise.all([
     paths.length === 0 ? [] : findPaths(client, paths),
     mayBeVolume ? allVolumes(client) : [],
-    lastHosts(client, bound.length > 0 && sources.some(holdsDatabase) ? services : []),
+    lastHosts(client, bindsDatabase ? services : []),
   ]);
   const mounted = specs.flatMap(mountsOfSpec).flatMap(({ Source }) => Source ?? []);
   const wanted = new Set(plan.services.map(({ spec }) => spec.Name));

@@ -28,8 +28,9 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy): Chan
 export function leaderNotices({ services }: StackPlan, { checked, operations }: Deploy): readonly Notice[] {
   return services.flatMap(({ key, spec }) => {
     const results = (checked.services ?? []).filter(({ name }) => name === spec.Name);
-    // The file's own warning has the line, and the plan shows a service's own volume.
-    const told = socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts);
+    // The plan shows a service's own volume. Of Docker's socket, the file's warning has the line,
+    // whichever of its two texts the leader sends.
+    const told = [false, true].flatMap((isGlobal) => socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts, isGlobal));
     const warnings = results.flatMap(({ warnings, kinds = [] }) =>
       warnings.flatMap((text, at) => {
         if (told.includes(text) || kinds[at] === 'tied') return [];

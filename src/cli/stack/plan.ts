@@ -14,6 +14,7 @@ import type { PlannedMount } from '../../stack/convert.ts';
 import { imageLabel, type LoadedStack, locatedRefusal, type StackPlan } from '../../stack/index.ts';
 import { isRepeat, madeByHand } from '../../stack/last-deploy.ts';
 import { PathError } from '../../stack/location.ts';
+import { warnOfClusterServers } from '../../stack/name-servers.ts';
 import type { Notice } from '../../stack/notices.ts';
 import {
   networkNames,
@@ -132,7 +133,8 @@ export async function planDeploy(
   const checked = await check(requestOf(operations));
   const past = await compareWithHistories(client, operations, { known, commits, listPushed });
   const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
-  const notices = [...cautions, ...named.notices, ...chosen.flatMap(({ notice }) => notice ?? [])];
+  const servers = warnOfClusterServers(loaded.file, [...known.networks, ...plan.networks]);
+  const notices = [...cautions, ...named.notices, ...servers, ...chosen.flatMap(({ notice }) => notice ?? [])];
   return { operations, checked, mounts, logins, ...past, commits, notices };
 }
 

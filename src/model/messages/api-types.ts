@@ -10,6 +10,7 @@ import type {
   ClusterSpec,
   ConfigSpec,
   EndpointSpec,
+  IpamConfig,
   Labels,
   NodeSpec,
   PortConfig,
@@ -278,6 +279,7 @@ export interface ApiNetwork {
   readonly EnableIPv4?: boolean;
   readonly EnableIPv6?: boolean;
   readonly Internal?: boolean;
+  readonly IPAM?: { readonly Config?: readonly IpamConfig[] };
   readonly Labels?: Labels | null;
 }
 

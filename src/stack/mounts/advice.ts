@@ -9,7 +9,7 @@ import type { Notice } from '../notices.ts';
 import { refusals } from '../refusals.ts';
 import type { Choice, ClusterFacts, Content } from './choose.ts';
 import { holdersOf, holdsDatabase, linesToChoose, mountLine, nodesThatAre } from './choose.ts';
-import type { MountSource } from './sources.ts';
+import type { BoundPath, MountSource } from './sources.ts';
 import { contains, isWritten } from './sources.ts';
 
 export type Advice = Pick<Notice, 'kind' | 'text'>;
@@ -24,30 +24,51 @@ export function bindAdvice(source: MountSource, choice: Choice, cluster: Cluster
     const text = `stays bound to ${boundAt} on the nodes, and nothing of this folder is uploaded. Write one of:\n    - ${bind}  # as it is${choices}`;
     return [{ kind: 'stays-bound', text }];
   }
-  // Nothing is known of such a path, and the refusal of its bind says all.
-  if (cluster.nodes.some(({ Unasked }) => Unasked?.includes(path))) return [];
-  // Docker's socket has a warning of its own, and the daemon stands in for ours.
-  if (/\/(docker|tscluster)\.sock$/.test(path)) return [];
-  const holders = holdersOf(path, cluster);
-  const isCreated = uses.every(({ use }) => use.bind?.create_host_path);
-  if (holders.length > 0 || isCreated) return placeAdvice(source, cluster, isCreated);
   const outdated = nodesThatAre('outdated', cluster);
-  if (outdated.length > 0) {
+  const isPlain = isRelative && !uses.some(({ use }) => use['x-mount'] ?? use.bind);
+  if (isPlain && outdated.length > 0 && holdersOf(path, cluster).length === 0 && !isExempt(path, cluster)) {
     const text = `is bound as ${path}, which the nodes must have. For uploaded files and new volumes, first upgrade tscluster on ${listed(outdated)}`;
-    return !isRelative || uses.some(({ use }) => use['x-mount'] ?? use.bind) ? [] : [{ kind: 'outdated-nodes', text }];
+    return [{ kind: 'outdated-nodes', text }];
   }
-  if (nodesThatAre('answered', cluster).length === 0) return [];
+  return adviseOnNodePath(source, cluster, `write one of:${choices}`);
+}
+
+/** Advises on a volume whose `driver_opts` bind a path of the nodes. Each text follows its name. */
+export function adviseOnDevice(source: BoundPath, cluster: ClusterFacts): Advice[] {
+  const remedy = 'use a new, empty volume in its place, without driver_opts';
+  return adviseOnNodePath(source, cluster, remedy).map((one) => ({
+    ...one,
+    text: `(a bind of ${source.path}) ${one.text}`,
+  }));
+}
+
+function isExempt(path: string, { nodes }: ClusterFacts): boolean {
+  // Nothing is known of a path that was not asked about, and the refusal of its bind says all.
+  // Docker's socket has a warning of its own, and the daemon stands in for ours.
+  return nodes.some(({ Unasked }) => Unasked?.includes(path)) || /\/(docker|tscluster)\.sock$/.test(path);
+}
+
+/** Debian 13 has no `/etc/timezone`, and a volume cannot stand in for either file. */
+const timeZoneFile = /^\/etc\/(timezone|localtime)$/;
+const timeZoneRemedy = 'remove this line, and set the time zone by its name, as in environment: { TZ: Europe/Berlin }';
+
+/** Advises by the nodes that have the path. `remedy`: what else to do if none has it. */
+function adviseOnNodePath(source: BoundPath, cluster: ClusterFacts, remedy: string): Advice[] {
+  const { path, uses } = source;
+  if (isExempt(path, cluster)) return [];
+  const isCreated = uses.every(({ use }) => use.bind?.create_host_path);
+  if (holdersOf(path, cluster).length > 0 || isCreated) return placeAdvice(source, cluster, isCreated);
+  if (nodesThatAre('outdated', cluster).length > 0 || nodesThatAre('answered', cluster).length === 0) return [];
   const silent = nodesThatAre('silent', cluster);
+  const start = `is on no node${silent.length > 0 ? ' that answers' : ''}, so no task can start`;
   // A new volume would hide the data of a node that returns.
-  const text =
-    silent.length > 0
-      ? `is on no node that answers, so no task can start. Start ${listed(silent)}, which may have ${path}, or write one of:${choices}`
-      : `is on no node, so no task can start. Write one of these, or create ${path} on a node:${choices}`;
+  const first = silent.length > 0 ? `Start ${listed(silent)}, which may have ${path}` : `Create ${path} on a node`;
+  const text = timeZoneFile.test(path) ? `${start}: ${timeZoneRemedy}` : `${start}. ${first}, or ${remedy}`;
   return [{ kind: 'missing-path', text }];
 }
 
 /** A bind ties no task to the node that has the files. */
-function placeAdvice({ path, uses }: MountSource, cluster: ClusterFacts, isCreated: boolean): Advice[] {
+function placeAdvice({ path, uses }: BoundPath, cluster: ClusterFacts, isCreated: boolean): Advice[] {
   const holders = holdersOf(path, cluster);
   const answered = nodesThatAre('answered', cluster);
   const constraint = (host = holders[0] ?? answered[0] ?? 'NODE') =>
@@ -60,12 +81,8 @@ function placeAdvice({ path, uses }: MountSource, cluster: ClusterFacts, isCreat
   const lacking = answered.filter((name) => !holders.includes(name));
   if (isCreated || lacking.length === 0 || uses.every(({ entry }) => entry.deploy?.placement?.constraints?.length))
     return [];
-  return [
-    {
-      kind: 'partly-missing',
-      text: `is missing on ${listed(lacking)}, where no task can start: create ${path} there, or ${constraint()}`,
-    },
-  ];
+  const remedy = timeZoneFile.test(path) ? timeZoneRemedy : `create ${path} there, or ${constraint()}`;
+  return [{ kind: 'partly-missing', text: `is missing on ${listed(lacking)}, where no task can start: ${remedy}` }];
 }
 
 /** A role or a platform is no particular node. A label may be one. */

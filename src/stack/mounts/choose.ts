@@ -8,7 +8,7 @@ import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import type { MountKind } from '../document.ts';
 import { mountKinds } from '../document.ts';
 import { refusals } from '../refusals.ts';
-import type { MountSource, SourceUse } from './sources.ts';
+import type { BoundPath, MountSource, SourceUse } from './sources.ts';
 import { contains, isWritten } from './sources.ts';
 
 export interface ClusterFacts {
@@ -70,7 +70,7 @@ export function chooseByContent(source: MountSource, content: Content, cluster: 
   return { kind: 'volume', why: 'new, on one node' };
 }
 
-export function holdsDatabase({ uses }: MountSource): boolean {
+export function holdsDatabase({ uses }: BoundPath): boolean {
   return uses.some(({ use }) => databaseAt(use.target) !== undefined);
 }
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isAbsolute, posix, relative, resolve, sep } from 'node:path';
 import { toFolderWords } from '../../model/folder-names.ts';
+import { findBoundDevice } from '../convert-mount.ts';
 import type { ServiceEntry, VolumeUse } from '../document.ts';
 import { dnsName } from '../names.ts';
 import type { Origin } from '../parse.ts';
@@ -31,21 +32,42 @@ export interface MountSource {
   readonly uses: readonly [SourceUse, ...SourceUse[]];
 }
 
-export function sourcesOf(stack: string, { file, origins, directory, envFiles }: LoadedStack): readonly MountSource[] {
+/** A path of the nodes, with its mounts. */
+export type BoundPath = Pick<MountSource, 'path' | 'uses'>;
+
+/** Groups the mounts by the absolute path that `findPath` gives them, and drops the others. */
+function groupByPath(
+  stack: string,
+  loaded: LoadedStack,
+  findPath: (use: VolumeUse) => string | undefined,
+): BoundPath[] {
   const byPath = new Map<string, [SourceUse, ...SourceUse[]]>();
-  for (const [key, entry] of Object.entries(file.services)) {
+  for (const [key, entry] of Object.entries(loaded.file.services)) {
     for (const use of entry.volumes ?? []) {
-      const { type, source = '' } = use;
-      const origin = origins.get(use);
+      const path = findPath(use) ?? '';
+      const origin = loaded.origins.get(use);
       // Only a node can expand a template.
-      if (type !== 'bind' || origin === undefined || !isAbsolute(source) || /\{\{|\0/.test(source)) continue;
-      const one = { key, service: dnsName(stack, key), entry, use, origin, envFiles: envFiles.get(key) ?? [] };
-      const others = byPath.get(resolve(source));
-      if (others === undefined) byPath.set(resolve(source), [one]);
+      if (origin === undefined || !isAbsolute(path) || /\{\{|\0/.test(path)) continue;
+      const one = { key, service: dnsName(stack, key), entry, use, origin, envFiles: loaded.envFiles.get(key) ?? [] };
+      const others = byPath.get(resolve(path));
+      if (others === undefined) byPath.set(resolve(path), [one]);
       else others.push(one);
     }
   }
-  return [...byPath].map(([path, uses]) => {
+  return [...byPath].map(([path, uses]) => ({ path, uses }));
+}
+
+/** Lists the absolute paths behind `driver_opts`. Unlike the sources of binds, they never change their kind. */
+export function listBoundDevices(stack: string, loaded: LoadedStack): readonly BoundPath[] {
+  return groupByPath(stack, loaded, ({ type, source = '' }) =>
+    type === 'volume' ? findBoundDevice(loaded.file.volumes[source] ?? {}) : undefined,
+  );
+}
+
+export function sourcesOf(stack: string, loaded: LoadedStack): readonly MountSource[] {
+  const { directory } = loaded;
+  const binds = groupByPath(stack, loaded, ({ type, source }) => (type === 'bind' ? source : undefined));
+  return binds.map(({ path, uses }) => {
     const isRelative = uses.some(({ origin }) => !isAbsolute(origin.source) && !/^~(\/|$)/.test(origin.source));
     const inner = relative(directory, path).split(sep).join('/') || '.';
     const name = nameOf(
