@@ -174,7 +174,12 @@ function noticeOf(parts: readonly ParsedSource[], { kind, path, text }: Finding)
 }
 
 /** Loads the files that the stack refers to, and converts the stack to API requests. */
-export async function planStack(stack: string, loaded: LoadedStack, builds = false): Promise<StackPlan> {
+export async function planStack(
+  stack: string,
+  loaded: LoadedStack,
+  builds = false,
+  readFile = readUserFile,
+): Promise<StackPlan> {
   const { environment, refuse } = loaded;
   const file = withoutBuildSecrets(loaded.file, builds);
   const contents = new Map<string, Uint8Array>();
@@ -185,7 +190,7 @@ export async function planStack(stack: string, loaded: LoadedStack, builds = fal
   ] as const) {
     for (const [key, { file: path, external, environment: name = '' }] of Object.entries(file[section])) {
       const fail = (error: unknown) => refuse(namedAt([section, key, 'file'], error));
-      const bytes = path === undefined || external === true ? undefined : await readUserFile(path, kind).catch(fail);
+      const bytes = path === undefined || external === true ? undefined : await readFile(path, kind).catch(fail);
       budget.spend((bytes ?? environment[name])?.length ?? 0);
       if (path !== undefined && bytes !== undefined) contents.set(path, bytes);
     }

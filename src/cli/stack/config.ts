@@ -1,6 +1,13 @@
+import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { renderStack } from '../../stack/index.ts';
+import { messageOf, toClusterError } from '../../lib/errors.ts';
+import { type FileKind, readUserFile } from '../../lib/user-file.ts';
+import { type LoadedStack, planStack, renderStack } from '../../stack/index.ts';
+import type { Refuse } from '../../stack/location.ts';
+import { withObstacles } from '../../stack/obstacles.ts';
+import { checkProxyPorts } from '../../stack/routes.ts';
 import type { Context } from '../context.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { addFileOption, type FileOptions, load } from './load.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -9,7 +16,28 @@ export function define(command: Command, ctx: Context): void {
   command
     .option('--skip-interpolation', 'Skip interpolation and output only merged config')
     .action(async (options: FileOptions & { skipInterpolation?: boolean }) => {
-      const { file } = await load(ctx, options);
-      ctx.stdout.write(renderStack(file, { interpolated: options.skipInterpolation !== true }));
+      const loaded = await load(ctx, options);
+      const interpolated = options.skipInterpolation !== true;
+      ctx.stdout.write(renderStack(loaded.file, { interpolated }));
+      // Scripts also merge parts of a stack, so an obstacle must not change the exit code.
+      if (interpolated)
+        await checkWithoutCluster(loaded).catch((error: unknown) =>
+          printWarnings(ctx, { Warnings: [`a deploy would be refused: ${messageOf(error)}`] }),
+        );
     });
+}
+
+/** Throws the obstacles that a deploy finds before it asks the cluster. */
+function checkWithoutCluster(loaded: LoadedStack): Promise<void> {
+  return withObstacles(async (collect) => {
+    const refuse: Refuse = (error) => collect(toClusterError(loaded.located(error)));
+    const plan = await planStack(loaded.name() ?? 'stack', { ...loaded, refuse }, false, readUnlessPipe);
+    checkProxyPorts(plan.services, [], refuse);
+  });
+}
+
+/** Leaves a pipe or a device to the deploy, because it may block, and gives its content only once. */
+async function readUnlessPipe(path: string, kind: FileKind): Promise<Buffer> {
+  const stats = await stat(path).catch(() => undefined);
+  return stats === undefined || stats.isFile() || stats.isDirectory() ? readUserFile(path, kind) : Buffer.alloc(0);
 }
