@@ -120,7 +120,7 @@ function expanded(written: string, { name, lookUp, wrong, say }: Statement): str
   const unset = (variable: string, isBraced: boolean) =>
     say(`${name} uses ${isBraced ? `${variable}, which` : 'a variable that'} is not set: set it, or, ${dollarAdvice}`);
   try {
-    return interpolate(written, lookUp, [name], unset);
+    return interpolate(written, lookUp, [name], { onUnset: unset });
   } catch (error) {
     if (!(error instanceof InterpolationError)) throw wrong(messageOf(error));
     throw wrong(`the value of ${name} has an invalid \${…}: ${dollarAdvice}`);

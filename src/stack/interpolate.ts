@@ -3,8 +3,13 @@ import { type Path, PathError } from './location.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 export type LookUp = (name: string) => string | undefined;
-/** Hears of a variable that is replaced by nothing, because it is not set and has no default. */
-type OnUnset = (name: string, isBraced: boolean) => void;
+
+interface Listeners {
+  /** Hears of a variable that is replaced by nothing, because it is not set and has no default. */
+  readonly onUnset?: (name: string, isBraced: boolean) => void;
+  /** Hears of a variable whose default is used, and is not what was written, because it has a `$`. */
+  readonly onExpandedDefault?: (name: string) => void;
+}
 
 export function lookUpIn(variables: Variables | LookUp): LookUp {
   if (typeof variables === 'function') return variables;
@@ -37,9 +42,14 @@ const nestingMax = 20;
  * stays as it is: scripts in stack files contain `$?` and `$(date)`. Docker refuses those, or drops
  * the `$` when a variable follows.
  */
-export function interpolate(text: string, variables: Variables | LookUp, path: Path = [], onUnset?: OnUnset): string {
+export function interpolate(
+  text: string,
+  variables: Variables | LookUp,
+  path: Path = [],
+  listeners: Listeners = {},
+): string {
   if (!text.includes('$')) return text;
-  const expansion = { lookUp: lookUpIn(variables), path, onUnset, whole: text };
+  const expansion = { lookUp: lookUpIn(variables), path, listeners, whole: text };
   let result = '';
   let at = 0;
   while (at < text.length) {
@@ -79,29 +89,33 @@ function closingBrace(text: string, open: number): number {
 interface Expansion {
   readonly lookUp: LookUp;
   readonly path: Path;
-  readonly onUnset: OnUnset | undefined;
+  readonly listeners: Listeners;
   readonly whole: string;
 }
 
-function valueOf(name: string, isBraced: boolean, { lookUp, onUnset }: Expansion): string {
+function valueOf(name: string, isBraced: boolean, { lookUp, listeners }: Expansion): string {
   const value = lookUp(name);
-  if (value === undefined) onUnset?.(name, isBraced);
+  if (value === undefined) listeners.onUnset?.(name, isBraced);
   return value ?? '';
 }
 
 function expand(body: string, expansion: Expansion): string {
-  const { lookUp, path, onUnset, whole } = expansion;
+  const { lookUp, path, listeners, whole } = expansion;
   const name = namePattern.exec(body)?.[0] ?? '';
   if (name !== '' && body === name) return valueOf(name, true, expansion);
   const operator = /^(:?[-?+])(.*)$/s.exec(body.slice(name.length));
   if (name === '' || operator === null) throw new InterpolationError(path, whole);
   const value = lookUp(name);
-  const word = () => interpolate(operator[2] ?? '', lookUp, path, onUnset);
+  const word = () => interpolate(operator[2] ?? '', lookUp, path, listeners);
   const kind = operator[1] ?? '';
   const isSet = kind.startsWith(':') ? value !== undefined && value !== '' : value !== undefined;
   switch (kind.at(-1)) {
-    case '-':
-      return isSet ? (value ?? '') : word();
+    case '-': {
+      if (isSet) return value ?? '';
+      const expanded = word();
+      if (expanded !== operator[2]) listeners.onExpandedDefault?.(name);
+      return expanded;
+    }
     case '+':
       return isSet ? word() : '';
     default:

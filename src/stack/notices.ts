@@ -64,20 +64,28 @@ export interface Changes {
   readonly isUpdate: boolean;
   /** It changes a service that another client has deployed. */
   readonly isTakeover: boolean;
+  /** It creates a service on a volume that exists, as a move from Swarm does after its imports. */
+  readonly adoptsVolume: boolean;
 }
 
-export function isDue({ kind, services }: Notice, changes: Changes): boolean {
+/** Whether the notice compares with the way in which other clients read a stack. */
+export function comparesClients({ kind }: Notice): boolean {
+  return ['dotenv', 'env-syntax', 'expanded-default'].includes(kind);
+}
+
+export function isDue(notice: Notice, changes: Changes): boolean {
+  const { kind, services } = notice;
   // A build that was expected is missed most when nothing changes.
   if (kind in warningKinds || cautionKinds.includes(kind) || ['not-built', 'kept-build'].includes(kind)) return true;
-  // These compare with the way in which other clients read a stack.
-  if (kind === 'dotenv') return changes.isTakeover;
-  if (kind === 'env-syntax') return changes.isUpdate;
+  // Our own earlier releases read an `env_file` as Docker's client does.
+  if (comparesClients(notice))
+    return changes.adoptsVolume || (kind === 'env-syntax' ? changes.isUpdate : changes.isTakeover);
   return services === undefined ? changes.services.size > 0 : services.some((key) => changes.services.has(key));
 }
 
 /** Any notice may be the cause of a refusal, apart from a comparison with other clients. */
-export function mayExplainRefusal({ kind }: Notice): boolean {
-  return kind !== 'dotenv' && kind !== 'env-syntax';
+export function mayExplainRefusal(notice: Notice): boolean {
+  return !comparesClients(notice);
 }
 
 /** The notes on what a service needs of its node. `no-node` says that too, and has the remedy. */

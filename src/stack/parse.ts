@@ -62,6 +62,7 @@ export function parseSource(
 ): ParsedSource {
   const { name, budget = new Budget(), refuse = atOnce } = source;
   const unset: Unset[] = [];
+  const expandedDefaults = new Map<string, Path>();
   const incomplete = new Set<string>();
   const yaml = parseText(source);
   const { cleared, warnings, locate } = yaml;
@@ -90,7 +91,7 @@ export function parseSource(
     const raw =
       variables === undefined
         ? yaml.data
-        : interpolateSections(yaml.data, lookUpIn(variables), { budget, unset, note });
+        : interpolateSections(yaml.data, lookUpIn(variables), { budget, unset, expandedDefaults, note });
     const { data, ignored } = checkFile(raw, { raw: variables === undefined, refuse: note });
     const file = normalize(data, paths, budget, note);
     return {
@@ -102,7 +103,11 @@ export function parseSource(
       ignored,
       incomplete,
       origins: originsOf(data, file, place),
-      notices: [...warnings.map((text) => ({ kind: text, text })), ...unsetNotices(unset, place)],
+      notices: [
+        ...warnings.map((text) => ({ kind: text, text })),
+        ...unsetNotices(unset, place),
+        ...describeExpandedDefaults(expandedDefaults, place),
+      ],
       unset,
       locate,
     };
@@ -156,11 +161,19 @@ function originsOf(data: Data, file: StackFile, place: (path: Path) => string): 
   return origins;
 }
 
+interface Interpolation {
+  readonly budget: Budget;
+  readonly unset: Unset[];
+  /** Gets the variables whose default has a `$`, each with the place where it is first used. */
+  readonly expandedDefaults: Map<string, Path>;
+  readonly note: Refuse;
+}
+
 /** Top-level `x-…` sections are not interpolated. */
 function interpolateSections(
   data: Data,
   variables: LookUp,
-  { budget, unset, note }: { budget: Budget; unset: Unset[]; note: Refuse },
+  { budget, unset, expandedDefaults, note }: Interpolation,
 ): Data {
   const lookUp: LookUp = (name) => {
     const value = variables(name);
@@ -170,7 +183,12 @@ function interpolateSections(
   // A spent budget ends the reading.
   const refuse: Refuse = (error) => (error instanceof PathError ? note : atOnce)(error);
   const change = (text: string, path: Path) =>
-    attempt(refuse, () => interpolate(text, lookUp, path, (name) => unset.push({ name, path }))) ?? '';
+    attempt(refuse, () =>
+      interpolate(text, lookUp, path, {
+        onUnset: (name) => unset.push({ name, path }),
+        onExpandedDefault: (name) => expandedDefaults.set(name, expandedDefaults.get(name) ?? path),
+      }),
+    ) ?? '';
   const own = Object.entries(data).filter(([key]) => !key.startsWith('x-'));
   return Object.fromEntries(own.map(([key, value]) => [key, changeTexts(value, [key], change)]));
 }
@@ -183,6 +201,15 @@ function unsetNotices(unset: readonly Unset[], where: (path: Path) => string): N
     kind: 'unset',
     subject: name,
     text: `${where(path)}: the variable ${name} is not set, so it is empty: set it, or write $$ for a plain $`,
+  }));
+}
+
+/** Shows no value, because such a default is often a password's hash. */
+function describeExpandedDefaults(places: ReadonlyMap<string, Path>, where: (path: Path) => string): Notice[] {
+  return [...places].map(([name, path]) => ({
+    kind: 'expanded-default',
+    subject: name,
+    text: `${where(path)}: the default of ${name} is read as docker compose reads it, and docker stack deploy takes it as it is written. To keep that value, double each $ in it`,
   }));
 }
 

@@ -40,6 +40,8 @@ async function project(files: Files) {
     cwd: join(top, 'app'),
     /** Undefined: the daemon is a release. */
     nodes: [node('n1')] as NodePaths[] | undefined,
+    /** Undefined: the API lists them. */
+    volumes: undefined as object[] | undefined,
     view: () => api.node.store.view,
     path: (name: string) => join(self.cwd, name),
     write(more: Files) {
@@ -60,10 +62,13 @@ async function project(files: Files) {
       runCommand(line.trim().split(' '), {
         env,
         cwd: self.cwd,
-        createClient: async (endpoint) =>
-          Object.assign(createClient(endpoint), {
+        async createClient(endpoint) {
+          const client = createClient(endpoint);
+          if (self.volumes !== undefined) client.volumes.list = async () => ({ Volumes: self.volumes });
+          return Object.assign(client, {
             findPaths: async () => self.nodes ?? Promise.reject(new ClusterError('not_found', 'page not found')),
-          }),
+          });
+        },
       }),
     deploy: (rest = 'app') => self.run(`stack deploy -d --resolve-image never ${rest}`),
     task: (name = 'app_a') => self.view().serviceByName(name)?.spec.TaskTemplate ?? expect.fail(`no ${name}`),
@@ -473,6 +478,19 @@ describe('a deploy says little', () => {
       const { code, stderr } = await app.deploy();
       expect([code, linesOf(stderr)]).toEqual([0, matching(...lines)]);
     }
+  });
+
+  test('and compares with docker stack deploy if a new service starts on a volume that a node has', async () => {
+    const environment = { HASH: '${HASH:-pa$$word}', PLAIN: '${PLAIN:-5$}', SET: '${TAG:-a$$b}' };
+    const a = { image: 'x:${TAG:-16}', env_file: 'db.env', environment, volumes: ['data:/d'] };
+    const app = await project({ ...file({ a }, { volumes: { data: {} } }), '.env': 'TAG=17', 'db.env': 'A="q"' });
+    app.volumes = [{ Name: 'other_data', Status: { Nodes: [{}] } }];
+    expect((await app.deploy('--dry-run app')).stderr).toBe('');
+    app.volumes = [{ Name: 'app_data', Status: { Nodes: [{}] } }];
+    const lines = matching(/\.env for TAG/, /another value to A/, /default of HASH .*double each \$ in it$/);
+    for (const flags of ['--dry-run app', 'app']) expect(linesOf((await app.deploy(flags)).stderr)).toEqual(lines);
+    expect(app.task().ContainerSpec).toMatchObject({ Env: ['A=q', 'HASH=pa$word', 'PLAIN=5$', 'SET=17'] });
+    expect((await app.deploy()).stderr).toBe('');
   });
 
   test('and puts what will stop a service last, with a count', async () => {

@@ -12,7 +12,7 @@ import type { StackPlan } from '../../stack/index.ts';
 import type { Changes, Notice } from '../../stack/notices.ts';
 import type { Deploy } from './plan.ts';
 
-export function changesOf({ services }: StackPlan, { operations }: Deploy): Changes {
+export function changesOf({ services }: StackPlan, { operations }: Deploy, adoptsVolume: boolean): Changes {
   const written = operations
     .filter((one) => one.kind === 'service')
     .filter(({ action }) => action === 'new' || action === 'changed');
@@ -22,6 +22,7 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy): Chan
     services: new Set(services.filter(({ spec }) => names.has(spec.Name)).map(({ key }) => key)),
     isUpdate: existing.length > 0,
     isTakeover: existing.some(({ TsCluster }) => TsCluster?.Deployed === undefined),
+    adoptsVolume,
   };
 }
 

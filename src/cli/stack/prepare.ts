@@ -3,7 +3,7 @@
 import { printable, printableLines } from '../../lib/text.ts';
 import { listForeignNames } from '../../model/foreign-names.ts';
 import { stackLabel } from '../../model/service-labels.ts';
-import { isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
+import { comparesClients, isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
 import { networkNames } from '../../stack/operations.ts';
 import { warnOfPrunedRoutes } from '../../stack/pruned-routes.ts';
 import type { Context } from '../context.ts';
@@ -16,7 +16,7 @@ import { warnOfMovedTags } from './moved-tags.ts';
 import { changesOf, leaderNotices } from './notices.ts';
 import { type Deploy, planDeploy, type StackSource } from './plan.ts';
 import { readStack } from './read.ts';
-import { findSavedVolumes } from './saved-volumes.ts';
+import { adoptsVolume, findSavedVolumes } from './saved-volumes.ts';
 import { type Entry, summaryOf } from './summary.ts';
 
 export interface Prepared {
@@ -38,14 +38,15 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
         : { source: read, planned: await planDeploy(ctx, read, options) };
     notices.push(...(planned.notices ?? []), ...(await warnOfAncestors(ctx, source.loaded, planned.commitChanges)));
     const listPushed = cachePushedImages(await ctx.client());
-    const [saved, foreign, anonymous, moved] = await Promise.all([
+    const [saved, foreign, anonymous, moved, isAdopting] = await Promise.all([
       findSavedVolumes(ctx, planned),
       foreignNotices(ctx, source, planned),
       findImageVolumes(ctx, source, planned),
       warnOfMovedTags(source.plan, planned.operations, listPushed),
+      notices.some(comparesClients) && adoptsVolume(ctx, planned),
     ]);
     const backups = [...saved.values()].flat().map((text) => ({ kind: 'has-backup', text }));
-    const changes = changesOf(source.plan, planned);
+    const changes = changesOf(source.plan, planned, isAdopting);
     const all = [
       ...notices,
       ...foreign,

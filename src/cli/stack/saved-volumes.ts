@@ -1,4 +1,7 @@
-/** Tells of the backups of volumes that a deploy makes anew. Only the repository remembers them. */
+/**
+ * Finds what is left of the volumes that a deploy adds: their files, or their backups, which only
+ * the repository remembers.
+ */
 
 import type { Client } from '../../client/index.ts';
 import { deadline } from '../../lib/clock.ts';
@@ -35,11 +38,9 @@ export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<Re
   const added = listAddedVolumes(deploy);
   if (added.length === 0) return new Map();
   const client = await ctx.client();
-  const inTime = <T>(work: Promise<T>) =>
-    deadline(ctx.clock, waitLimitS * 1000, work, () => new Error(`no answer within ${waitLimitS} s`));
-  const absent = await inTime(filterAbsent(client, added)).catch(() => []);
+  const absent = await limitWait(ctx, filterAbsent(client, added)).catch(() => []);
   if (absent.length === 0) return new Map();
-  const runs = await inTime(client.backups.list()).catch((error: unknown) => {
+  const runs = await limitWait(ctx, client.backups.list()).catch((error: unknown) => {
     const names = listed(absent.map(({ name }) => name));
     ctx.stderr.write(
       `WARNING: cannot tell whether the new volume ${names} has a backup (${messageOf(error)}): see "tscluster backups ls"\n`,
@@ -49,6 +50,20 @@ export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<Re
   const warningsOf = (volumes: readonly AddedVolume[]) =>
     volumes.flatMap((one) => warnOfEmptyStart(one, runs, ctx.clock.now()));
   return new Map([...groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]));
+}
+
+/** Whether a new service mounts a local volume that a node has already. It never fails. */
+export async function adoptsVolume(ctx: Context, { operations }: Deploy): Promise<boolean> {
+  const names = operations.flatMap((one) =>
+    one.kind === 'service' && one.action === 'new' ? listLocalVolumeNames(one.spec) : [],
+  );
+  if (names.length === 0) return false;
+  const listing = await limitWait(ctx, (await ctx.client()).volumes.list()).catch(() => undefined);
+  return (listing?.Volumes ?? []).some(({ Name, Status }) => names.includes(Name) && (Status?.Nodes ?? []).length > 0);
+}
+
+function limitWait<T>({ clock }: Context, work: Promise<T>): Promise<T> {
+  return deadline(clock, waitLimitS * 1000, work, () => new Error(`no answer within ${waitLimitS} s`));
 }
 
 /** Lists the local volumes of new tasks that their slots did not have. Most deploys have none. */
