@@ -3,7 +3,7 @@
 import { databaseAt } from '../model/data-folders.ts';
 import { databaseWarnings } from './databases.ts';
 import type { ServiceEntry } from './document.ts';
-import { cleanTarget } from './names.ts';
+import { cleanTarget, scopedName } from './names.ts';
 
 /** Folders that must follow the image, or whose files nobody misses. */
 const disposable = /\/(node_modules|vendor|\.?venv|\.next|\.?cache|tmp|run|logs?|configdb)(\/|$)/;
@@ -16,27 +16,31 @@ export function warnOfAnonymousVolumes(key: string, { volumes = [] }: ServiceEnt
     .filter((use) => use.type === 'volume' && !use.source && !use.read_only)
     .map(({ target }) => cleanTarget(target))
     .filter((target) => !databaseAt(target) && !binds.some((bind) => target.startsWith(`${bind}/`)))
-    .flatMap((target) => warn(key, target));
+    .filter((target) => !disposable.test(target))
+    .map((target) => describeLoss(key, target));
 }
 
-/** Warns of those of the image's `targets` at or below which the file mounts nothing. */
-export function warnOfImageVolumes(key: string, entry: ServiceEntry, targets: readonly string[]): string[] {
+/** Whether the files of an image's volume at `target` matter, and the file mounts nothing at or below it. */
+export function losesImageVolume(key: string, entry: ServiceEntry, target: string): boolean {
   const { image = '', volumes = [], tmpfs = [] } = entry;
-  if (cacheImages.test(image) || databaseWarnings(key, entry).length > 0) return [];
-  const written = [...volumes.map(({ target }) => target), ...tmpfs.map((text) => text.replace(/:.*/, ''))];
+  if (cacheImages.test(image) || disposable.test(target) || databaseWarnings(key, entry).length > 0) return false;
   // Backups and migrations run a database's image with another program.
-  const isTool = entry.command !== undefined || entry.entrypoint !== undefined;
-  return targets
-    .map(cleanTarget)
-    .filter((target) => !written.some((one) => `${cleanTarget(one)}/`.startsWith(`${target}/`)))
-    .filter((target) => !(isTool && databaseAt(target)))
-    .flatMap((target) => warn(key, target));
+  if ((entry.command !== undefined || entry.entrypoint !== undefined) && databaseAt(target)) return false;
+  const written = [...volumes.map((use) => use.target), ...tmpfs.map((text) => text.replace(/:.*/, ''))];
+  return !written.some((one) => `${cleanTarget(one)}/`.startsWith(`${target}/`));
 }
 
-function warn(key: string, target: string): string[] {
-  if (disposable.test(target)) return [];
-  const name = key + target.replace(/[^\w.]+/g, '-');
-  return [
-    `${target} is an anonymous volume, so its files are lost with each restart or update: write ${JSON.stringify(`${name}:${target}`)} in its volumes, and "${name}:" under the top-level volumes. If they may go, make it a tmpfs`,
-  ];
+/** Words the warning about an image's volume, with the way to the files in the task's `volume`. */
+export function describeImageVolume(stack: string, key: string, target: string, volume: string): string {
+  const command = `tscluster volume export ${volume} | tscluster volume import ${scopedName(stack, suggestName(key, target), undefined)}`;
+  return `${describeLoss(key, target)}. A task's files stay as long as "service ps" lists it, and "volume ls" has them under its id. To keep the present ones, run this before you deploy that line: ${command}`;
+}
+
+function describeLoss(key: string, target: string): string {
+  const name = suggestName(key, target);
+  return `${target} is an anonymous volume, so its files are lost with each restart or update: write ${JSON.stringify(`${name}:${target}`)} in its volumes, and "${name}:" under the top-level volumes. If they may go, make it a tmpfs`;
+}
+
+function suggestName(key: string, target: string): string {
+  return key + target.replace(/[^\w.]+/g, '-');
 }

@@ -83,6 +83,11 @@ export function isDue(notice: Notice, changes: Changes): boolean {
   return services === undefined ? changes.services.size > 0 : services.some((key) => changes.services.has(key));
 }
 
+/** Whether the notice comes before a deploy's first write, because that may lose the files. */
+export function precedesWrites({ kind }: Notice): boolean {
+  return kind === 'anonymous-volume';
+}
+
 /** Any notice may be the cause of a refusal, apart from a comparison with other clients. */
 export function mayExplainRefusal(notice: Notice): boolean {
   return !comparesClients(notice);

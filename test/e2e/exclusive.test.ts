@@ -1,12 +1,12 @@
 /** What a node prevents and shows by itself: second writers, privileges, hidden data. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { leaseMs } from '../../src/model/lease.ts';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
 import { beCalm, beQuick, containers, formCluster, running, taskTable } from './cluster.ts';
-import { type Host, Hosts, until } from './hosts.ts';
+import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -63,6 +63,30 @@ test('anonymous volumes are listed and inspected, and one that hides part of a n
   expect(await listed()).toEqual([`${id}-1`, `${id}-2`, 'pg'].sort());
   await manager.ok(['service', 'rm', 'pg']);
   await until('they go with the task', async () => (await listed()).join() === 'pg' || undefined);
+});
+
+test("a deploy warns of an image's volume once its task runs, and the next one's command saves the files", async () => {
+  const config = { Volumes: { '/data': {} } };
+  await pushImage(hosts.mirrors[0] ?? '', 'library/notes:latest', buildImage({ files: busyboxFiles(), config }));
+  const deploy = async (keys: object, volumes = {}) => {
+    const deploy = { update_config: { monitor: '100ms' } };
+    const app = { image: 'notes', command: 'sleep 1000', stop_grace_period: '1s', deploy, ...keys };
+    const file = JSON.stringify({ services: { app }, volumes });
+    const { code, stderr } = await manager.cli(['stack', 'deploy', '--detach=false', '-c', '-', 'notes'], file);
+    expect(code, stderr).toBe(0);
+    return stderr.match(/^WARNING.*/gm) ?? [];
+  };
+  const warning = expect.stringContaining('/data is an anonymous volume');
+  expect(await deploy({})).toEqual([warning]);
+  await manager.ok(['exec', 'notes_app', 'sh', '-c', 'echo kept > /data/note']);
+  const warnings = await deploy({ environment: { RELEASE: '2' } });
+  expect(warnings).toEqual([warning]);
+  const command = /tscluster volume export.*/.exec(warnings[0])[0];
+  const env = { PATH: `${dirname(tscluster)}:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${manager.socket}` };
+  expect(await execute('bash', ['-o', 'pipefail', '-c', command], { env })).toMatchObject({ code: 0 });
+  expect(await deploy({ volumes: ['app-data:/data'] }, { 'app-data': {} })).toEqual([]);
+  expect(await manager.ok(['exec', 'notes_app', 'cat', '/data/note'])).toBe('kept\n');
+  await manager.ok(['stack', 'rm', 'notes']);
 });
 
 test('an exclusive task outlives a restart of its daemon, and ends before its successor if its node is cut off or its daemon frozen', async () => {

@@ -58,8 +58,9 @@ async function project(files: Files) {
       renameSync(self.cwd, join(top, 'other'));
       self.cwd = join(top, 'other');
     },
-    run: (line: string) =>
+    run: (line: string, world = {}) =>
       runCommand(line.trim().split(' '), {
+        ...world,
         env,
         cwd: self.cwd,
         async createClient(endpoint) {
@@ -551,13 +552,21 @@ describe('a deploy says little', () => {
     expect(stderr.match(/^WARNING.*each restart/gm) ?? []).toHaveLength(count);
   });
 
-  test("and warns of an image's volume once a task shows it, until the file mounts something there", async () => {
+  test("and warns of an image's volume once a task shows it, before the first write, until the file mounts something there", async () => {
     const app = await project(mounting());
     await app.deploy();
     const container = { containerId: 'c', anonymousVolumes: [{ name: 'f'.repeat(64), target: '/data' }] };
     const status = { state: TaskState.running, timestamp: 1, message: 'started', container };
     await app.api.node.addTask('t'.repeat(25), app.view().serviceByName('app_a').id, { status, spec: app.task() });
     expect(await app.deploy()).toMatchObject(says(0, /^WARNING: services.a: \/data .*"a-data:\/data"/));
+    app.write(file({ a: { image: 'y' } }));
+    const seen: [string, string][] = [];
+    await app.run('stack deploy -d --resolve-image never app', {
+      stderr: { write: (text: string) => seen.push([text, app.task().ContainerSpec.Image]) },
+    });
+    expect(seen).toEqual([
+      [expect.stringMatching(/export f{64} \| tscluster volume import app_a-data\n$/), 'x:latest'],
+    ]);
     app.write(file({ a: { image: 'x', tmpfs: '/data' } }));
     expect((await app.deploy()).stderr).toBe('');
   });

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { routesOf } from '../../model/routing.ts';
-import { linesOf } from '../../stack/notices.ts';
+import { linesOf, precedesWrites } from '../../stack/notices.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { getWidth } from '../output/screen.ts';
@@ -10,7 +10,7 @@ import { applyOperations } from './apply.ts';
 import type { BuildOptions } from './build.ts';
 import { builderNames } from './builder.ts';
 import { addPlanOptions } from './plan.ts';
-import { prepareDeploy, printLines, printNotices } from './prepare.ts';
+import { createImageVolumeWarner, prepareDeploy, printLines, printNotices } from './prepare.ts';
 import { rollBackFailedDeploy } from './rollback-on-failure.ts';
 import { countsText, summaryText } from './summary.ts';
 import { printWayBack } from './way-back.ts';
@@ -48,7 +48,8 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   if (options.timeout !== undefined && options.detach !== false) {
     throw new CliError('Error: --timeout limits the wait, and a deploy waits only with --detach=false');
   }
-  const { source, planned, entries, notices } = await prepareDeploy(ctx, stack, options);
+  const prepared = await prepareDeploy(ctx, stack, options);
+  const { source, planned, entries, notices } = prepared;
   if (options.dryRun === true) {
     ctx.stdout.write(summaryText(entries, getWidth(ctx.stdout)));
     printNotices(ctx, notices);
@@ -56,12 +57,14 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
     return;
   }
   const isQuiet = options.quiet === true;
-  const { first, last } = linesOf(notices, getWidth(ctx.stderr) !== undefined);
+  printNotices(ctx, notices.filter(precedesWrites));
+  const remaining = notices.filter((one) => !precedesWrites(one));
+  const { first, last } = linesOf(remaining, getWidth(ctx.stderr) !== undefined);
   const specs = source.plan.services.map(({ spec }) => spec);
   const judgesRoutes = options.detach === false && specs.some((spec) => routesOf(spec).length > 0);
   const worked = judgesRoutes ? await listWorkingRoutes(ctx) : [];
   const { targets, number } = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
-    printNotices(ctx, notices);
+    printNotices(ctx, remaining);
     throw error;
   });
   if (!isQuiet) ctx.stdout.write(countsText(entries));
@@ -69,12 +72,19 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   if (options.detach === false) {
     printLines(ctx, [...first, ...last]);
     let failed: readonly string[] | undefined;
+    const warnOfImageVolumes = createImageVolumeWarner(ctx, prepared);
     const onFailure = async (names: readonly string[]): Promise<void> => {
+      // Other services may run, and the failure belongs in the last lines.
+      await warnOfImageVolumes();
       if (options.rollbackOnFailure === true) failed = names;
       else await printWayBack(ctx, source.stack, targets);
     };
     const waiting = { ...shown, worked, named: true, onFailure };
-    await announceRoutes(ctx, specs, waiting, () => waitForServices(ctx, targets, waiting));
+    await announceRoutes(ctx, specs, waiting, async () => {
+      const haveStarted = await waitForServices(ctx, targets, waiting);
+      if (haveStarted) await warnOfImageVolumes();
+      return haveStarted;
+    });
     // Only now, because the report of the failure reads the tasks that a rollback replaces.
     if (failed !== undefined) await rollBackFailedDeploy(ctx, { source, planned, targets, number, failed }, options);
     return;

@@ -41,7 +41,9 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
     const [saved, foreign, anonymous, moved, isAdopting] = await Promise.all([
       findSavedVolumes(ctx, planned),
       foreignNotices(ctx, source, planned),
-      findImageVolumes(ctx, source, planned),
+      planned.operations.some((one) => one.kind === 'service' && one.existing)
+        ? findImageVolumes(ctx, source, planned)
+        : [],
       warnOfMovedTags(source.plan, planned.operations, listPushed),
       notices.some(comparesClients) && adoptsVolume(ctx, planned),
     ]);
@@ -61,6 +63,16 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
     printNotices(ctx, notices.filter(mayExplainRefusal));
     throw error;
   }
+}
+
+/** Makes a function that warns of the images' volumes which new tasks show, each only once. */
+export function createImageVolumeWarner(ctx: Context, { source, planned, notices }: Prepared): () => Promise<void> {
+  const told = new Set(notices.map(({ subject }) => subject));
+  return async () => {
+    const fresh = (await findImageVolumes(ctx, source, planned)).filter(({ subject }) => !told.has(subject));
+    for (const { subject } of fresh) told.add(subject);
+    printNotices(ctx, fresh);
+  };
 }
 
 export function printNotices(ctx: Context, notices: readonly Notice[]): void {
