@@ -61,6 +61,8 @@ export interface DaemonStarted {
 export interface Context extends World {
   /** A client for the daemon that flags or environment name. */
   client(): Promise<Client>;
+  /** The file that has the client's key, once `client` has read one. */
+  getAccessFile?(): string | undefined;
   /** Counts the client's own lines on stderr. Each has moved what a command has drawn. */
   countNotices?(): number;
   /** Sets the exit code of a command that failed in part. The errors are already on stderr. */

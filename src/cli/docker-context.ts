@@ -22,10 +22,15 @@ export function dockerFolder(env: World['env']): string {
 /** The key in a context's `Metadata` that lists all managers. Docker's client only keeps it. */
 const hostsKey = 'tscluster.hosts';
 
+export interface ChosenEndpoint extends Endpoint {
+  /** The absolute path of the file that has the key of `tls`. */
+  readonly accessFile?: string;
+}
+
 type Place = Pick<World, 'env' | 'cwd'>;
 
 /** The context that Docker's client would use, or else the local socket. */
-export async function currentContext(place: Place): Promise<Endpoint> {
+export async function currentContext(place: Place): Promise<ChosenEndpoint> {
   const { env } = place;
   // DOCKER_HOST turns contexts off. Who has set it does not expect a command to reach one.
   const name = env['DOCKER_HOST'] ? '' : env['DOCKER_CONTEXT'] || (await savedName(env));
@@ -51,7 +56,7 @@ async function savedName(env: World['env']): Promise<string> {
  * Errors: `not_found`; `invalid` also when a TCP context has no certificate, so that nothing is
  * ever sent in the clear by mistake.
  */
-export async function readContext({ env, cwd }: Place, name: string): Promise<Endpoint> {
+export async function readContext({ env, cwd }: Place, name: string): Promise<ChosenEndpoint> {
   if (name === 'default') return { host: defaultHost };
   const folder = join(dockerFolder(env), 'contexts');
   const id = createHash('sha256').update(name).digest('hex');
@@ -65,13 +70,13 @@ export async function readContext({ env, cwd }: Place, name: string): Promise<En
   try {
     const host = hostOf(meta);
     if (!host.startsWith('tcp:')) return { host };
-    return { host, tls: await readTls(join(folder, 'tls', id, 'docker')) };
+    return { host, ...(await readTls(join(folder, 'tls', id, 'docker'))) };
   } catch (cause) {
     throw new ClusterError('invalid', `cannot use the context "${name}": ${messageOf(cause)}`, { cause });
   }
 }
 
-async function readArchive(path: string, name: string): Promise<Endpoint> {
+async function readArchive(path: string, name: string): Promise<ChosenEndpoint> {
   const kind = 'a file of certificates or keys';
   const archive = await readUserFile(path, kind, name);
   const files = new Map<string, Buffer>();
@@ -83,7 +88,11 @@ async function readArchive(path: string, name: string): Promise<Endpoint> {
   try {
     for await (const { entry, content } of readTar(Readable.from([archive])))
       files.set(entry.name, await readUserStream(content, kind, name));
-    return { host: hostOf(text('meta.json')), tls: { ca: pem('ca'), cert: pem('cert'), key: pem('key') } };
+    return {
+      host: hostOf(text('meta.json')),
+      tls: { ca: pem('ca'), cert: pem('cert'), key: pem('key') },
+      accessFile: path,
+    };
   } catch (cause) {
     const message = `cannot use ${name}: it is damaged, or not from "tscluster access create". Copy that file again`;
     throw new ClusterError('invalid', message, { cause });
@@ -102,15 +111,15 @@ function hostOf(meta: string): string {
  * Without a context DOCKER_TLS_VERIFY turns TLS on, and DOCKER_CERT_PATH is the folder of its
  * files, like in Docker's client.
  */
-export async function endpointOf(env: World['env'], host: string): Promise<Endpoint> {
+export async function endpointOf(env: World['env'], host: string): Promise<ChosenEndpoint> {
   if (!env['DOCKER_TLS_VERIFY']) return { host };
-  return { host, tls: await readTls(env['DOCKER_CERT_PATH'] || dockerFolder(env)) };
+  return { host, ...(await readTls(env['DOCKER_CERT_PATH'] || dockerFolder(env))) };
 }
 
-async function readTls(folder: string): Promise<TlsFiles> {
+async function readTls(folder: string): Promise<Pick<ChosenEndpoint, 'tls' | 'accessFile'>> {
   const pem = (name: string) => readText(join(folder, `${name}.pem`), 'a file of certificates or keys');
   const [ca, cert, key] = await Promise.all([pem('ca'), pem('cert'), pem('key')]);
-  return { ca, cert, key };
+  return { tls: { ca, cert, key }, accessFile: resolve(folder, 'key.pem') };
 }
 
 async function readText(path: string, kind: FileKind): Promise<string> {
@@ -130,6 +139,11 @@ export function contextArchive(name: string, hosts: string, { ca, cert, key }: T
     'tls/docker/cert.pem': cert,
     'tls/docker/key.pem': key,
   });
+}
+
+/** Whether an archive of `access create` or of `docker context export`, with a key, begins with these bytes. */
+export function isAccessStart(start: Buffer): boolean {
+  return start.indexOf('meta.json\0') === 0 && start.includes('tls/docker/key.pem\0');
 }
 
 /**

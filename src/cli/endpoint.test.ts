@@ -66,7 +66,11 @@ test('a stopped daemon counts', () => {
 });
 
 test('the file of access create is a context, but only if it is complete', async () => {
-  expect(await choose({ context: './ci.tar' })).toEqual({ host: 'tcp://ci:2376', tls });
+  expect(await choose({ context: './ci.tar' })).toEqual({
+    host: 'tcp://ci:2376',
+    tls,
+    accessFile: join(dir, 'ci.tar'),
+  });
   for (const length of [0, 600, 1024]) {
     writeFileSync(join(dir, 'ci.tar'), archive.subarray(0, length));
     await expect(choose({ context: './ci.tar' })).rejects.toThrow('cannot use ./ci.tar: it is damaged');

@@ -6,6 +6,7 @@ import { defaultHost, type Endpoint } from '../client/index.ts';
 import { isPackaged } from '../lib/installation.ts';
 import { defaultDataDir, defaultSocket } from '../model/api-socket.ts';
 import type { World } from './context.ts';
+import type { ChosenEndpoint } from './docker-context.ts';
 import { CliError } from './failure.ts';
 
 export interface Choice {
@@ -28,7 +29,7 @@ export function isAboutOneHost(verb: string): boolean {
 /** Most commands on a node need none of it. */
 const contexts = () => import('./docker-context.ts');
 
-export async function chooseEndpoint(world: Pick<World, 'env' | 'cwd'>, choice: Choice): Promise<Endpoint> {
+export async function chooseEndpoint(world: Pick<World, 'env' | 'cwd'>, choice: Choice): Promise<ChosenEndpoint> {
   const endpoint = await findEndpoint(world, choice);
   return isAboutOneHost(choice.verb) ? { ...endpoint, host: splitAddresses(endpoint.host)[0] ?? '' } : endpoint;
 }
@@ -45,7 +46,7 @@ export function adviseOtherManagers({ host, tls }: Endpoint): string | undefined
   return `If the cluster has other managers, name them too, in -H or TSCLUSTER_HOST: ${host},${other}${file}`;
 }
 
-async function findEndpoint(world: Pick<World, 'env' | 'cwd'>, choice: Choice): Promise<Endpoint> {
+async function findEndpoint(world: Pick<World, 'env' | 'cwd'>, choice: Choice): Promise<ChosenEndpoint> {
   const { env } = world;
   if (choice.context !== undefined) {
     if (choice.host !== undefined)

@@ -9,6 +9,7 @@ import { suggestion } from '../lib/suggestion.ts';
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
+import type { ChosenEndpoint } from './docker-context.ts';
 import { adviseOtherManagers, chooseEndpoint, hasLocalDaemon, isAboutOneHost } from './endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
 import { adviceFor, translate } from './habits.ts';
@@ -36,6 +37,7 @@ class Session {
   readonly #world: World;
   readonly #program: Command;
   #client: Client | undefined;
+  #accessFile: string | undefined;
   #command: Command;
   /** Follows the errors of a command that has not reached its only address. */
   #advice: string | undefined;
@@ -152,7 +154,7 @@ class Session {
   #context(command: Command): Context {
     const session = this;
     const verb = command.parent === this.#program ? command.name() : `${command.parent?.name()} ${command.name()}`;
-    const endpoint = (): Promise<Endpoint> => {
+    const endpoint = (): Promise<ChosenEndpoint> => {
       const own = command.options.find((option) => option.short === '-H');
       const { env } = this.#world;
       const { context, ...global } = this.#program.opts<{ readonly host?: string; readonly context?: string }>();
@@ -163,9 +165,13 @@ class Session {
     return {
       ...this.#world,
       async client() {
-        session.#client ??= await session.#connect(await endpoint(), verb);
+        if (session.#client !== undefined) return session.#client;
+        const { accessFile, ...chosen } = await endpoint();
+        session.#accessFile = accessFile;
+        session.#client = await session.#connect(chosen, verb);
         return session.#client;
       },
+      getAccessFile: () => this.#accessFile,
       countNotices: () => this.#notices,
       fail(code) {
         session.exitCode = code;

@@ -69,6 +69,11 @@ export function checkBackupFormat(file: Buffer): void {
   parse(file);
 }
 
+/** Whether a backup file of any format begins with these bytes. */
+export function isBackupStart(start: Buffer): boolean {
+  return parseHead(start.toString('utf8', 0, start.subarray(0, headBytesMax).indexOf('\n') + 1)) !== undefined;
+}
+
 /** Whether each secret that `cluster` has now opens the backup that begins with these bytes. */
 export function hasCurrentKeys(start: Buffer, cluster: Cluster): boolean {
   try {

@@ -15,7 +15,7 @@ export async function setUpWorkflow(guide: Guide, laptop: Laptop): Promise<() =>
   const printed = [];
   for (const { line } of commandsOf(access)) printed.push(await laptop.ok(line));
   const secrets = {
-    CLUSTER_ACCESS: printed[1].replaceAll('\n', ' \r\n'), // as a paste may leave it
+    CLUSTER_ACCESS: printed[2].replaceAll('\n', ' \r\n'), // as a paste may leave it
     API_KEY: read('api_key.txt'),
     DB_PASSWORD: read('db_password.txt'),
     STAGING_API_KEY: read('staging/api_key.txt'),

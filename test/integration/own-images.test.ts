@@ -5,6 +5,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { contextArchive } from '../../src/cli/docker-context.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { type Client, createClient } from '../../src/client/index.ts';
 import { configOf, hexOf, savedFiles, tarOf } from '../../src/client/testing/archives.ts';
@@ -247,6 +248,22 @@ describe('what runs is what was meant', () => {
     expect(await warnings()).toBeNull();
     write('Dockerfile.dockerignore', '');
     expect(await warnings()).toEqual([expect.stringContaining('/Dockerfile.dockerignore')]);
+  });
+
+  test('so do the access file in use, and at the top level any access file, backup file and restic.env', async () => {
+    compose({ web });
+    const access = contextArchive('ci', `unix://${dev.hosts[0].socket}`, { ca: 'CA', cert: 'CERT', key: 'KEY' });
+    for (const name of ['laptop.tar', 'renamed', 'bin/used.tar', 'bin/other.tar', '../outside.tar'])
+      write(name, access);
+    for (const name of ['restic.env', 'notes.backup', 'web.tar']) write(name, 'text\n');
+    await ok('backup state');
+    const findLines = async (file: string) =>
+      (await ok(`--context ${file} stack deploy --build --dry-run keys`)).match(/(?<=^WARNING.*add the line ")[^"]*/gm);
+    const atTop = ['laptop.tar', 'renamed', 'restic.env', 'state'];
+    expect(await findLines('bin/used.tar')).toEqual(['bin/used.tar', ...atTop]);
+    expect(await findLines('laptop.tar')).toEqual(atTop);
+    write('.dockerignore', atTop.join('\n'));
+    expect(await findLines('../outside.tar')).toBeNull();
   });
 
   test("a plan that interrupts a site prints the README's line, if two tasks may run at once", async () => {

@@ -67,7 +67,7 @@ async function createAccess(ctx: Context, name: string, { readOnly, stack, allow
     scope === undefined
       ? 'full access to this cluster, and so is root on every node'
       : `access to this cluster, ${scope}`;
-  ctx.stdout.write(`Anyone who has ${file} has ${rights}. On another machine:
+  ctx.stdout.write(`Anyone who has ${file} has ${rights}. Keep it outside your projects. On another machine:
 
     tscluster --context ./${file} service ls
 

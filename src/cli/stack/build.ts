@@ -56,7 +56,8 @@ export async function buildStack(
   await client.images.checkPush();
   const histories = await readHistories(ctx, source.stack);
   const [builder, nodes] = await Promise.all([findBuilder(ctx.env, options.builder), client.nodes.list()]);
-  for (const build of builds) notices.push(...(await findExposedSecrets(source.loaded.file, build, builder)));
+  for (const build of builds)
+    notices.push(...(await findExposedSecrets(source.loaded.file, build, builder, ctx.getAccessFile?.())));
   const commits = await readCommits(ctx, source, builds);
   const tags = await askRegistries(ctx, builds, options);
   const progress = options.quiet === true ? undefined : ctx.stderr;
