@@ -141,7 +141,10 @@ export function contextArchive(name: string, hosts: string, { ca, cert, key }: T
   });
 }
 
-/** Whether an archive of `access create` or of `docker context export`, with a key, begins with these bytes. */
+/**
+ * Whether an archive of `access create` or of `docker context export`, with a key, begins with
+ * these bytes.
+ */
 export function isAccessStart(start: Buffer): boolean {
   return start.indexOf('meta.json\0') === 0 && start.includes('tls/docker/key.pem\0');
 }

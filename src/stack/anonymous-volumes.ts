@@ -20,7 +20,10 @@ export function warnOfAnonymousVolumes(key: string, { volumes = [] }: ServiceEnt
     .map((target) => describeLoss(key, target));
 }
 
-/** Whether the files of an image's volume at `target` matter, and the file mounts nothing at or below it. */
+/**
+ * Whether the files of an image's volume at `target` matter, and the file mounts nothing at or
+ * below it.
+ */
 export function losesImageVolume(key: string, entry: ServiceEntry, target: string): boolean {
   const { image = '', volumes = [], tmpfs = [] } = entry;
   if (cacheImages.test(image) || disposable.test(target) || databaseWarnings(key, entry).length > 0) return false;

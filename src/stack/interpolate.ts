@@ -7,7 +7,9 @@ export type LookUp = (name: string) => string | undefined;
 interface Listeners {
   /** Hears of a variable that is replaced by nothing, because it is not set and has no default. */
   readonly onUnset?: (name: string, isBraced: boolean) => void;
-  /** Hears of a variable whose default is used, and is not what was written, because it has a `$`. */
+  /**
+   * Hears of a variable whose default is used, and is not what was written, because it has a `$`.
+   */
   readonly onExpandedDefault?: (name: string) => void;
 }
 

@@ -36,7 +36,9 @@ export function warnOfClusterServers(file: StackFile, networks: readonly Address
   );
 }
 
-/** Whether a container may get the address. On a LAN, the host reaches the router and the others. */
+/**
+ * Whether a container may get the address. On a LAN, the host reaches the router and the others.
+ */
 function mayAllocate({ IPAM }: AddressedNetwork, address: string): boolean {
   return (IPAM?.Config ?? []).some(({ Subnet = '', IPRange, Gateway, AuxiliaryAddresses }) => {
     const block = parseBlock(IPRange || Subnet);

@@ -1,4 +1,7 @@
-/** Finds the files of secrets and keys that a builder gets, and that `COPY .` would put into an image. */
+/**
+ * Finds the files of secrets and keys that a builder gets, and that `COPY .` would put into an
+ * image.
+ */
 
 import { createReadStream } from 'node:fs';
 import { opendir, readFile, realpath } from 'node:fs/promises';

@@ -36,7 +36,9 @@ function checkWithoutCluster(loaded: LoadedStack): Promise<void> {
   });
 }
 
-/** Leaves a pipe or a device to the deploy, because it may block, and gives its content only once. */
+/**
+ * Leaves a pipe or a device to the deploy, because it may block, and gives its content only once.
+ */
 async function readUnlessPipe(path: string, kind: FileKind): Promise<Buffer> {
   const stats = await stat(path).catch(() => undefined);
   return stats === undefined || stats.isFile() || stats.isDirectory() ? readUserFile(path, kind) : Buffer.alloc(0);

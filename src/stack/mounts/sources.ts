@@ -57,7 +57,10 @@ function groupByPath(
   return [...byPath].map(([path, uses]) => ({ path, uses }));
 }
 
-/** Lists the absolute paths behind `driver_opts`. Unlike the sources of binds, they never change their kind. */
+/**
+ * Lists the absolute paths behind `driver_opts`. Unlike the sources of binds, they never change
+ * their kind.
+ */
 export function listBoundDevices(stack: string, loaded: LoadedStack): readonly BoundPath[] {
   return groupByPath(stack, loaded, ({ type, source = '' }) =>
     type === 'volume' ? findBoundDevice(loaded.file.volumes[source] ?? {}) : undefined,
