@@ -320,7 +320,7 @@ describe('a broken dependency', () => {
   });
 });
 
-describe('after a leader of 0.5.0', () => {
+describe('after a leader of an earlier release', () => {
   async function takeOver(rig: Rig, edit: (tx: Transaction) => void): Promise<void> {
     rig.world.run(rig.store.transact(edit));
     await rig.world.pass(200);
@@ -354,6 +354,23 @@ describe('after a leader of 0.5.0', () => {
     expect(rig.listRunning()).toEqual(firstRelease);
     await check(rig.run(isStopped ? 'stack rollback shop' : 'service rollback shop_web'), 0, []);
     expect(rig.getService('web').spec.TaskTemplate.ContainerSpec.Image).toBe('web:1');
+  });
+
+  test.each([
+    ['succeeded', 'api:2', ['web:2']],
+    ['failed', 'absent:2', []],
+  ])('a later rollback holds a stopped service only as long as its own deploy, which %s', async (_, api, started) => {
+    const rig = await Rig.open(describeShop());
+    await rig.run('service stop shop_web');
+    await rig.deploy({ api, web: 'web:2' });
+    const { hold } = rig.getService('web');
+    await rig.update('api', '--limit-memory 1G');
+    await rig.run('service rollback shop_api');
+    // That is what 0.6.0 leaves.
+    await takeOver(rig, (tx) =>
+      tx.update('service', { ...tx.serviceByName('shop_web'), hold: { ...hold, undone: ['shop_api'] } }),
+    );
+    await check(rig.run('service start shop_web'), started.length > 0 ? 0 : 1, started);
   });
 
   test('a hold learns of the rollback that it has missed', async () => {
