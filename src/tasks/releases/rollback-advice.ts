@@ -1,11 +1,13 @@
 /** Chooses the rollback to advise for a change that has failed. Pure. */
 
+import { listVersions } from '../../model/file-versions.ts';
 import { hasSchedule } from '../../model/job.ts';
 import type { Service } from '../../model/objects.ts';
 import type { Problem } from '../../model/problem.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isJob } from '../slot.ts';
+import { hasVersionFailed } from './failed-versions.ts';
 import { getHold } from './hold.ts';
 import { isMigration, isRolledBack, migrationsOf, sameCode } from './migration.ts';
 import { listHeldRotations, sameRelease } from './rotation.ts';
@@ -33,10 +35,14 @@ export function adviseRollback(view: ClusterView, service: Service, now: number)
 export function adviseAfterRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
   const revisions = judgeRevisions(view, service, now);
   const failed = revisions.filter(({ trial }) => trial !== undefined);
-  const target = revisions.findLast(({ number, spec }) =>
-    failed.every((one) => one.number < number || !sameCode(one.spec.TaskTemplate, spec.TaskTemplate)),
+  if (revisions.at(-1)?.trial === undefined) return [];
+  // A revision that was never tried has no trial, but its code or files may have failed elsewhere.
+  const target = revisions.findLast(
+    ({ number, spec: { TaskTemplate } }) =>
+      failed.every((one) => one.number < number || !sameCode(one.spec.TaskTemplate, TaskTemplate)) &&
+      !listVersions(TaskTemplate).some((version) => hasVersionFailed(view, version, now)),
   );
-  if (target === undefined || target === revisions.at(-1)) return [];
+  if (target === undefined) return [];
   // Old code must not meet data that newer code has changed.
   const isRisky = failed.some(
     ({ number, spec, trial }) =>

@@ -214,6 +214,19 @@ describe('a password that came during the stop', () => {
     expect(rig.listServing('web')).toEqual(['web:1 second']);
   });
 
+  test('is not advised once it has crashed another service', async () => {
+    const describeUser = (image: string) => describeServer(image, { secrets: ['pw'] });
+    const rig = await Rig.open({ api: describeUser('api:1'), web: describeUser('web:1') });
+    await rig.run('service stop shop_api');
+    for (const typo of ['typo1', 'typo2', 'typo3']) {
+      rig.refuse(typo, 'api', 'web');
+      await rig.run('secret update shop_pw -', typo);
+      await rig.run('service rollback shop_web');
+    }
+    await rig.run('service start shop_api');
+    expect((await rig.run('service rollback shop_api')).text).toContain('"tscluster service rollback --to 1 shop_api"');
+  });
+
   test('holds no release of a dependant', async () => {
     const rig = await Rig.open(describeShop());
     await rig.run('service stop shop_api');
