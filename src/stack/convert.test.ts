@@ -148,6 +148,17 @@ describe('a service', () => {
     ]);
   });
 
+  const keys = ['', 'x-backup: live', 'x-one-node: true'];
+  test.each([...keys, ...keys.map((key) => `external: true, ${key}`)])(
+    'a mount of a volume with {%s} keeps its own options',
+    (entry) => {
+      const mount = '{type: volume, source: data, target: /d, volume: {nocopy: true, subpath: rows}}';
+      expect(container(`volumes: [${mount}]`, `volumes:\n  data: {${entry}}`)?.Mounts).toMatchObject([
+        { VolumeOptions: { NoCopy: true, Subpath: 'rows' } },
+      ]);
+    },
+  );
+
   test.each([
     [
       'ports: ["8080:80", 90]',

@@ -247,6 +247,21 @@ describe.each(fileKinds)('a %s', (kind) => {
       expect([view.get(kind, id), told.length]).toEqual([undefined, 1]);
     });
 
+    test('outlasts the tasks that use it, also if no way back names it', async () => {
+      const { world, view, id, release, use, remove, listRunning } = await openWithFile(scaled(2));
+      // The first new task serves, so this release is the way back. The delay keeps the other slot on the old one.
+      const slowly = { UpdateConfig: { Parallelism: 1, Delay: 3600 * seconds } };
+      await release({ Image: 'better', ...use('other') }, slowly);
+      await release({ Image: 'stuck' });
+      await remove();
+      await world.advance(60_000);
+      expect(view.get(kind, id)).toMatchObject({ isRemoved: true });
+      expect(listRunning()).toContain('good old');
+      await release({ Image: 'best' }, { UpdateConfig: { Parallelism: 0 } });
+      await world.advance(60_000);
+      expect([view.get(kind, id), listRunning()]).toEqual([undefined, ['best other', 'best other']]);
+    });
+
     test('is gone for everybody else, and no version of what takes its name', async () => {
       const { world, view, id, release, put, use, create, update, remove, listRunning } = await openWithFile(rollsBack);
       await release({ Image: 'stuck', ...use('other') });
