@@ -1,6 +1,7 @@
 /**
  * `version-fixture.ts COMMIT` runs that release on three test hosts. It keeps the files of one host,
  * a sample of each message and the API's answers, for `test/releases/versions.test.ts`. Needs root.
+ * A fourth host is a cluster of its own, which leaves a held release in a second file.
  */
 import { isUtf8 } from 'node:buffer';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,7 +14,7 @@ import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
 
 const commit = releases.find((one) => one.startsWith(process.argv[2] ?? '?'));
 if (commit === undefined) throw new Error(`name one of the releases in test/e2e/previous-version.ts`);
-const hosts = await Hosts.up({ prefix: 'tsfix', network: '10.187.0', count: 3 });
+const hosts = await Hosts.up({ prefix: 'tsfix', network: '10.187.0', count: 4 });
 const [n1, n2, n3] = [hosts.host(1), hosts.host(2), hosts.host(3)];
 const program = await buildPrevious(hosts.dir, commit);
 const root = dirname(dirname(program));
@@ -42,6 +43,8 @@ member.open = (options) => open.call(member, { ...options, snapshotEveryEntries:
 `;
 
 const isLater = commit !== releases[0];
+/** Since 0.6.0, a service stores its hold and its rotations. */
+const storesHolds = releases.indexOf(commit) >= 7;
 const flags = isLater ? ['--api-addr', '0.0.0.0:2376'] : [];
 const start = (host: Host) =>
   host.startEngine(process.execPath, ['--import', recorder, program, 'daemon', ...host.daemonFlags, ...flags]);
@@ -86,6 +89,33 @@ async function fill(): Promise<void> {
   await shows('node ls --format {{.Hostname}}:{{.ManagerStatus}}.', /n3:\./);
 }
 
+/** Keeps a manager whose failed migration holds a running and a stopped service, after a rotation. */
+async function holdRelease(host: Host): Promise<void> {
+  const describeStack = (release: number, migration: string) => {
+    const common = { image: 'busybox', environment: { RELEASE: release }, stop_grace_period: '0s' };
+    const dependant = {
+      ...common,
+      command: 'sleep 9999',
+      secrets: ['token'],
+      depends_on: { migrate: { condition: 'service_completed_successfully' } },
+      deploy: { update_config: { monitor: '1s' } },
+    };
+    const migrate = { ...common, command: migration, restart: 'no', deploy: { mode: 'replicated-job' } };
+    const services = { migrate, api: dependant, worker: dependant };
+    return JSON.stringify({ services, secrets: { token: { external: true } } });
+  };
+  await host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
+  await cli(host, 'init');
+  await cli(host, 'secret create token -', 'old');
+  await cli(host, 'stack deploy --wait -c - held', describeStack(1, 'true'));
+  await cli(host, 'secret update token -', 'new');
+  await cli(host, 'service stop held_worker');
+  await cli(host, 'stack deploy --detach -c - held', describeStack(2, 'false'));
+  await until('its failure', async () => (await cli(host, 'service ps held_migrate')).includes('Failed') || undefined);
+  await host.stop();
+  writeFixture('-held', { commit, files: pickManagerFiles(host) });
+}
+
 /** Sends the messages that `fill` has not. Most of the later ones fail in the first release. */
 async function useTheRest(): Promise<void> {
   await cli(n2, 'service create -q --name once --mode global-job busybox:other true');
@@ -117,7 +147,7 @@ async function useTheRest(): Promise<void> {
   await cli(n2, 'image prune -af').catch(() => {});
 }
 
-/** By path. Text stays readable, anything else is gzip in base64. */
+/** By path. Short text stays readable, anything else is gzip in base64. */
 function filesOf(host: Host): Record<string, string | { gzip: string }> {
   const dataDir = join(host.dir, 'data');
   const files = readdirSync(dataDir, { recursive: true, withFileTypes: true }).filter(
@@ -126,7 +156,7 @@ function filesOf(host: Host): Record<string, string | { gzip: string }> {
   return Object.fromEntries(
     files.map(({ parentPath, name }) => {
       const bytes = readFileSync(join(parentPath, name));
-      const isText = isUtf8(bytes) && !bytes.includes(0);
+      const isText = isUtf8(bytes) && !bytes.includes(0) && bytes.length < 16_000;
       const content = isText ? bytes.toString() : { gzip: gzipSync(bytes).toString('base64') };
       return [relative(dataDir, join(parentPath, name)), content];
     }),
@@ -156,10 +186,16 @@ async function lockedManager(): Promise<object> {
   const isLocked = () => readFileSync(join(n1.dir, 'data/identity.json'), 'utf8').includes('"sealed"');
   await until('a sealed identity', async () => isLocked() || undefined);
   await n1.stop();
-  return {
-    key,
-    files: Object.fromEntries(Object.entries(filesOf(n1)).filter(([path]) => /^(raft|identity)/.test(path))),
-  };
+  return { key, files: pickManagerFiles(n1) };
+}
+
+function pickManagerFiles(host: Host): ReturnType<typeof filesOf> {
+  return Object.fromEntries(Object.entries(filesOf(host)).filter(([path]) => /^(raft|identity)/.test(path)));
+}
+
+function writeFixture(suffix: string, fixture: object): void {
+  const path = join(projectDir, `test/fixtures/versions/${commit?.slice(0, 7)}${suffix}.json`);
+  writeFileSync(path, `${JSON.stringify(fixture, undefined, 1)}\n`);
 }
 
 try {
@@ -167,8 +203,8 @@ try {
   writeFileSync(recorder, recorderText);
   await serveLocalImages(hosts);
   await pushImage(hosts.mirrors[0] ?? '', 'library/busybox:other', await busyboxImage());
-  await Promise.all(hosts.hosts.map(start));
-  await fill();
+  await Promise.all([n1, n2, n3].map(start));
+  await Promise.all([fill(), storesHolds && holdRelease(hosts.host(4))]);
   await useTheRest();
   await cli(n2, 'node rm --force n3');
   await until('n3 knows', async () => n3.logTail().includes('removed') || undefined);
@@ -181,9 +217,7 @@ try {
   const files = filesOf(n1);
   const later = isLater && { backup: readFileSync(backupFile, 'base64'), locked: await lockedManager() };
   await cli(n2, 'leave --force').catch(() => {});
-  const fixture = { commit, files, answers, messages: messages(), ...later };
-  const path = join(projectDir, `test/fixtures/versions/${commit.slice(0, 7)}.json`);
-  writeFileSync(path, `${JSON.stringify(fixture, undefined, 1)}\n`);
+  writeFixture('', { commit, files, answers, messages: messages(), ...later });
 } finally {
   await hosts.down();
 }

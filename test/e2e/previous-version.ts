@@ -27,6 +27,7 @@ export const releases = [
   '25b9f8c88a4601b61eb5208f98ea706091c7a077',
   '09dd4e6610dee40ee6dbb4ab4ff43e533f6bc64e',
   'aaf33e88fd7b518ffce4f81af77e44ddf6cc5f67',
+  '64d2bf37576baaeb52d966acb0177729fac2f931',
 ] as const;
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';

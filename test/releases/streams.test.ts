@@ -11,6 +11,7 @@ import { memoryDuplex } from '../../src/lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { hasPreviousCommit, releases } from '../e2e/previous-version.ts';
+import { isAll } from '../support/tier.ts';
 
 const kib = 1024;
 const sent = randomBytes(32 * kib * kib);
@@ -40,8 +41,9 @@ async function transfer(Writer: typeof ByteStream, Reader: typeof ByteStream, is
   return Math.max(...received.map(({ length }) => length)) / kib;
 }
 
-// The first release has no byte streams.
-describe.skipIf(!releases.every(hasPreviousCommit)).each(releases.slice(1))('release %s', (commit) => {
+// The first release has no byte streams. CI has the oldest with them, which cannot widen, and the last.
+const commits = isAll ? releases.slice(1) : [releases[1], ...releases.slice(-1)];
+describe.skipIf(!commits.every(hasPreviousCommit)).each(commits)('release %s', (commit) => {
   let folder: string;
   let Released: typeof ByteStream;
 

@@ -18,6 +18,8 @@ import { openAlone } from '../../src/manager/raft/alone.ts';
 import { createStore } from '../../src/manager/store/store.ts';
 import { kindsReadBy } from '../../src/model/kinds.ts';
 import { type TableName, tableNames } from '../../src/model/objects.ts';
+import { revisionId } from '../../src/model/revisions.ts';
+import { isStopped } from '../../src/model/stopped.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { dataFormat, openDataDir } from '../../src/node/daemon/data-dir.ts';
 import { removeKeyFiles } from '../../src/node/legacy/files.ts';
@@ -26,6 +28,8 @@ import { checkBackupFormat, openBackup } from '../../src/pki/backup.ts';
 import { IdentityStore } from '../../src/pki/identity-store.ts';
 import * as codec from '../../src/rpc/codec.ts';
 import { managerMethods } from '../../src/rpc/services.ts';
+import { getHold } from '../../src/tasks/releases/hold.ts';
+import { listRotated } from '../../src/tasks/releases/rotation.ts';
 import { endedByItself } from '../../src/tasks/task.ts';
 import { createFileTaskDb } from '../../src/worker/agent/task-db-file.ts';
 import { TaskStates } from '../../src/worker/containerd/task-state.ts';
@@ -233,6 +237,33 @@ describe.each(names)('release %s', (name) => {
 
   test('left a locked manager that its key opens', async () => {
     expectObjects(await storeIn(await opened(unpacked(locked.files)), locked.key), fixture);
+  });
+});
+
+describe.each(names.slice(7))('the held stack of release %s', (name) => {
+  const { files } = fixtureOf(`${name}-held`);
+
+  async function openService(serviceName: string) {
+    const { view } = await storeIn(await opened(unpacked(files)));
+    return { view, service: view.serviceByName(serviceName) ?? expect.fail(`no service ${serviceName}`) };
+  }
+
+  test('keeps the new code of a running service held, and knows the revision that goes on', async () => {
+    const { view, service } = await openService('held_api');
+    const running = view.get('revision', revisionId(service.id, getHold(view, service)?.runs ?? 0));
+    const variables = [running, service].map((one) => one?.spec.TaskTemplate.ContainerSpec.Env);
+    expect(variables).toEqual([['RELEASE=1'], ['RELEASE=2']]);
+  });
+
+  test('keeps the new code of a stopped service held', async () => {
+    const { view, service } = await openService('held_worker');
+    expect([isStopped(service), getHold(view, service)?.revision]).toEqual([true, service.revision]);
+  });
+
+  test('keeps its rotation in a rollback to the first revision', async () => {
+    const { view, service } = await openService('held_api');
+    const oldest = view.get('revision', revisionId(service.id, 1)) ?? expect.fail('no first revision');
+    expect(listRotated(service, oldest).map(({ ID }) => view.get('secret', ID)?.spec.Data)).toEqual([btoa('new')]);
   });
 });
 
