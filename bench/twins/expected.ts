@@ -9,7 +9,6 @@ const backOff: Difference = {
   reason: 'The growing delay pushes attempts out of the window, so the slot is not given up.',
   ours: { givenUp: false },
 };
-const stillStopping = 'Each batch waits for its monitor period, so fewer old tasks may be stopping at once.';
 const evenSpread = 'The task that is being replaced does not count for the spread.';
 const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 when it is stopped.';
 
@@ -94,10 +93,6 @@ export const expected: Readonly<Record<string, Difference>> = {
     ours: { oldStopped: 0, oldAlive: 3 },
   },
   'update-fits-nowhere': { reason: 'No old task stops before its successor has a node.', ours: { left: 2 } },
-  'update-global-start-first': {
-    reason: stillStopping,
-    ours: { most: /^[456]$/ },
-  },
   'update-old-task-crashes-while-paused': {
     reason:
       'While an update is paused, an old task restarts with its own spec, and scaling does not resume the update.',
@@ -107,8 +102,5 @@ export const expected: Readonly<Record<string, Difference>> = {
     reason: 'Scaling during an update keeps the way back. Swarm takes back only the scaling.',
     ours: { update: 'rollback_completed', running: '3×v1', spec: 'V=1', ls: '3/3', missed: '' },
   },
-  'update-start-first': {
-    reason: `${evenSpread} ${stillStopping}`,
-    ours: { spread: '1+1+1', most: /^[456]$/ },
-  },
+  'update-start-first': { reason: evenSpread, ours: { spread: '1+1+1' } },
 };

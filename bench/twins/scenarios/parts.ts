@@ -36,6 +36,7 @@ export function playUpdate(count: number, flags: string, script: string): Scenar
       most: twin.journal.countMostAlive(),
       // By the signals, because a quick successor can start between the ends of one batch.
       fewest: Math.min(...twin.journal.traceAlive('TERM').slice(count)),
+      mostInService: Math.max(...twin.journal.traceAlive('TERM')),
       _story: twin.journal.tell(),
       starts: twin.journal.count('start'),
       spread: twin.journal.describeSpread(),

@@ -16,6 +16,15 @@ function playFailure(count: number, flags: string, fault: string): Scenario {
   };
 }
 
+/**
+ * A good start-first release of three tasks. The old ones end only when all new ones have started, so
+ * the number of living tasks does not depend on speed: it is six, unless a batch waits for an old task's end.
+ */
+function playStartFirst(flags: string): Scenario {
+  const script = `trap 'say TERM; until [ $(grep -c " start 2 " /j/journal) -ge 3 ]; do sleep 1; done; quit 0' TERM; idle`;
+  return playUpdate(3, `${flags} --update-order start-first --stop-grace-period 1m`, script);
+}
+
 export const updates: Scenarios = {
   async 'update-renewing-workers'(twin) {
     await twin.create(
@@ -61,10 +70,10 @@ export const updates: Scenarios = {
     return { update: (await twin.waitForOutcome(70)).update, newStarts: twin.journal.count('start2') };
   },
   'update-stop-first': playUpdate(3, '', stopSlowly(2)),
-  'update-start-first': playUpdate(3, '--update-order start-first', stopSlowly(8)),
+  'update-start-first': playStartFirst(''),
   'update-parallelism-0': playUpdate(3, '--update-parallelism 0 --stop-grace-period 30s', stopSlowly(15)),
   'update-parallelism-2': playUpdate(4, '--update-parallelism 2 --stop-grace-period 30s', stopSlowly(15)),
-  'update-global-start-first': playUpdate(3, '--mode global --update-order start-first', stopSlowly(3)),
+  'update-global-start-first': playStartFirst('--mode global'),
   'update-global-max-one-port': playUpdate(3, '--mode global -p mode=host,published=8411,target=80', stopSlowly(3)),
   'update-fails-pause': playFailure(3, '', 'quit 1'),
   'update-fails-continue': playFailure(3, '--update-failure-action continue', 'quit 1'),
