@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { isAll } from '../support/tier.ts';
 import { beCalm, containers, formCluster, running } from './cluster.ts';
 import { type Host, Hosts, inTerminal, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -163,3 +164,41 @@ test('a deploy whose migration fails exits with 1 and keeps the old tasks', asyn
   expect(await ok('service explain shop_web')).toContain('shop_migrate has to complete first, but has failed');
   expect(await deploy('2', 'true')).toEqual([0, '2']);
 });
+
+test.each(isAll ? ['rollback', 'pause'] : ['rollback'])(
+  'a service survives three bad configs in a row, with the failure action %s',
+  async (action) => {
+    const name = `site-${action}`;
+    const update = (content: string) => manager.cli(['config', 'update', name, '-'], content);
+    const readConfig = () => manager.ok(['exec', name, 'cat', `/${name}`]);
+    await ok(`config create ${name} -`, 'good 1');
+    const flags = `--config ${name} --update-failure-action ${action} --rollback-monitor 100ms --stop-grace-period 0s`;
+    const command = ['sh', '-c', `grep good /${name} && exec sleep 1d`];
+    await manager.ok([...`service create -q --name ${name} ${flags} busybox`.split(' '), ...command]);
+    for (const content of ['typo 1', 'typo 2', 'typo 3']) {
+      expect(await update(content)).toMatchObject({ code: 1 });
+      if (action === 'pause') await ok(`service rollback ${name}`);
+      expect(await readConfig()).toBe('good 1');
+    }
+    expect(await update('good 2')).toMatchObject({ code: 0 });
+    expect(await readConfig()).toBe('good 2');
+  },
+);
+
+if (isAll)
+  test('a worker that was stopped for three deploys and a rollback starts on the release that the others run', async () => {
+    const deploy = (release: number) => {
+      const common = { ...idle, environment: { RELEASE: release }, deploy: quick };
+      const api = { ...common, depends_on: { migrate: { condition: 'service_completed_successfully' } } };
+      const services = { api, worker: api, migrate: { ...common, command: 'true', restart: 'no' } };
+      return ok(`stack deploy --wait -c ${file('mail.yml', { services })} mail`);
+    };
+    const readRelease = (service: string) => manager.ok(['exec', service, 'sh', '-c', 'printf $RELEASE']);
+    await deploy(1);
+    await ok('service stop mail_worker');
+    for (const release of [2, 3, 4]) await deploy(release);
+    await ok('stack rollback mail');
+    expect(await running(manager, 'mail_worker')).toEqual([]);
+    await ok('service start mail_worker');
+    expect([await readRelease('mail_api'), await readRelease('mail_worker')]).toEqual(['3', '3']);
+  });
