@@ -10,11 +10,17 @@ type Fault = () => () => void;
 
 const gapMs = [300, 4_000] as const;
 const lengthMs = [200, 16_000] as const;
+/** One fault in twenty lasts this long, so that it outlasts a stop deadline of 71 s. */
+export const longMs = 100_000;
 
 export class Faults {
   readonly #world: World;
   readonly #random: Random;
+  /** Chooses the long faults. It draws nothing else, so their share does not change which faults come. */
+  readonly #longRandom: Random;
   readonly #pending = new Map<string, () => void>();
+  /** The names of the pending faults that are long. */
+  readonly #long = new Set<string>();
   #active = false;
   #sparesManagers = false;
   #stopping = 0;
@@ -22,15 +28,26 @@ export class Faults {
   constructor(world: World, seed: number) {
     this.#world = world;
     this.#random = seededRandom(seed * 8 + 5);
+    this.#longRandom = seededRandom(seed * 8 + 2);
   }
 
   get none(): boolean {
     return this.#pending.size === 0 && this.#stopping === 0;
   }
 
+  get hasLong(): boolean {
+    return this.#long.size > 0;
+  }
+
   start(): void {
     this.#active = true;
     this.#later();
+  }
+
+  /** Begins no further fault, and ends all but the long ones. */
+  subside(): void {
+    this.#active = false;
+    for (const [name, end] of [...this.#pending]) if (!this.#long.has(name)) end();
   }
 
   /** All faults end now. */
@@ -76,15 +93,19 @@ export class Faults {
     // Usually preserves a quorum, so that the leader's loops are exercised.
     const managersHit = [...this.#pending.keys()].filter(hitsManager).length;
     if (hitsManager(name) && managersHit > 0 && between(this.#random, 0, 3) > 0) return;
-    this.#world.trace(`fault ${name}`);
+    const isLong = between(this.#longRandom, 0, 19) === 0;
+    if (isLong) this.#long.add(name);
+    this.#world.trace(`fault ${name}${isLong ? ', a long one' : ''}`);
     const undo = fault();
     const end = () => {
       cancel();
       this.#pending.delete(name);
+      this.#long.delete(name);
       this.#world.trace(`end of ${name}`);
       undo();
     };
-    const cancel = this.#world.clock.timer(ms ?? between(this.#random, ...lengthMs), end);
+    const usualMs = ms ?? between(this.#random, ...lengthMs);
+    const cancel = this.#world.clock.timer(isLong ? longMs : usualMs, end);
     this.#pending.set(name, end);
   }
 

@@ -28,7 +28,7 @@ import { Client } from './client.ts';
 import { Contacts } from './contacts.ts';
 import { Owners } from './data.ts';
 import { DataPaths } from './data-path.ts';
-import { Faults } from './faults.ts';
+import { Faults, longMs } from './faults.ts';
 import { Files } from './files.ts';
 import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
@@ -163,6 +163,8 @@ export class World {
   async finish(): Promise<void> {
     this.trace('faults end');
     for (const user of this.#users) user.stop();
+    this.faults.subside();
+    await this.until(() => (this.faults.hasLong ? 'a long fault goes on' : undefined), longMs + stepMs);
     this.faults.stop();
     this.network.healAll();
     await this.until(
