@@ -21,7 +21,6 @@ import { SweeperLoop } from './sweeper.ts';
 import { UpdateLoop } from './update/loop.ts';
 
 export { AutoscaleLoop } from './autoscale/loop.ts';
-export type { OrchestratorOptions } from './options.ts';
 
 export function createOrchestrators(options: DeadlineOptions): LeaderLoop[] {
   return [
