@@ -2,7 +2,7 @@ import type { Cancel, Clock } from '../lib/clock.ts';
 import type { LeaderLoop, Store } from './store/port.ts';
 
 const checkMs = 5_000;
-/** A longer pause is a break. Shorter ones fit into the minute that a stop gets beyond its grace period. */
+/** A longer pause is a break. Shorter ones fit into the spare minute of a stop deadline. */
 const pauseMaxMs = 15_000;
 
 /**

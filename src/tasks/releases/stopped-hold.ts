@@ -29,8 +29,8 @@ export function isOutlived(
 ): boolean {
   const { stopped, ...asIfOn } = service;
   if (stopped !== true || getHold(view, service) === undefined || runsOnce(view, service)) return false;
-  // Nothing waits for a stopped dependency. But its held code is still due, and so may be its update
-  // if one stop has interrupted both.
+  // Nothing waits for a stopped dependency. But its held code is still due, and so may be its
+  // update if one stop has interrupted both.
   const isDue = ({ service: other, isOptional }: Dependency): boolean =>
     !isOptional &&
     ((isStopped(other) && isInterrupted(view, service)) ||
