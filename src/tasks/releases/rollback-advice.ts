@@ -5,6 +5,7 @@ import { hasSchedule } from '../../model/job.ts';
 import type { Service } from '../../model/objects.ts';
 import type { Problem } from '../../model/problem.ts';
 import { stackLabel } from '../../model/service-labels.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isJob } from '../slot.ts';
 import { hasVersionFailed } from './failed-versions.ts';
@@ -43,13 +44,12 @@ export function adviseAfterRollback(view: ClusterView, service: Service, now: nu
       !listVersions(TaskTemplate).some((version) => hasVersionFailed(view, version, now)),
   );
   if (target === undefined) return [];
-  // Old code must not meet data that newer code has changed.
-  const isRisky = failed.some(
-    ({ number, spec, trial }) =>
-      number > target.number &&
-      trial?.mayHaveWritten === true &&
-      !sameRelease(service, spec.TaskTemplate, target.spec.TaskTemplate),
-  );
+  // Old code must not meet data that newer code has changed, unless it does so already.
+  const isOther = ({ TaskTemplate }: ServiceSpec): boolean =>
+    !sameRelease(service, TaskTemplate, target.spec.TaskTemplate);
+  const isRisky =
+    isOther(service.spec) &&
+    failed.some(({ number, spec, trial }) => number > target.number && trial?.mayHaveWritten === true && isOther(spec));
   return isRisky ? [] : [{ run: `tscluster service rollback --to ${target.number} ${service.spec.Name}` }];
 }
 

@@ -60,11 +60,22 @@ describe("the manual's table of secrets in a rollback", () => {
     expect(rig.listServing('web')).toEqual(['web:1 first']);
   });
 
-  test('a typo on code that never worked needs a second rollback, which the first advises', async () => {
-    const rig = await openWeb({ secrets: ['pw'] });
+  test('with a volume, a rollback that stops at code which crashes leaves the choice to the user', async () => {
+    const rig = await openWeb({ secrets: ['pw'], volumes: ['/srv:/data'] });
+    await rig.deploy({ web: 'bad:2' });
+    await rig.run(updatePassword, 'second');
+    expect((await rig.run('service rollback shop_web')).text).toMatch(/can use its data.*--to REVISION shop_web/);
+    expect(rig.listAdvised()).toEqual([]);
+  });
+
+  test.each([
+    ['service rollback shop_web', {}],
+    ['stack rollback shop', { volumes: ['/srv:/data'] }],
+  ])('after a typo on code that never worked, "%s" advises a second rollback (%j)', async (line, more) => {
+    const rig = await openWeb({ secrets: ['pw'], ...more });
     await rig.deploy({ web: 'bad:2' });
     await rig.run(updatePassword, 'typo');
-    const { code, text } = await rig.run('service rollback shop_web');
+    const { code, text } = await rig.run(line);
     expect(code).toBe(1);
     await rig.run(/"tscluster (\w+ rollback [^"]+)"/.exec(text)[1]);
     expect(rig.listServing('web')).toEqual(['web:1 first']);
@@ -132,14 +143,20 @@ describe.each([
   test('stays held if the repeated command fails too, or another file is updated', async () => {
     const { rig } = await openFailed();
     expect((await rig.run(updatePassword, 'second')).code).toBe(1);
+    expect(rig.getService('api').updateStatus.state).toBe(failure_action === 'pause' ? 'paused' : 'rollback_completed');
     await rig.run(updateSite, 'fancy');
     await rig.settle(3_000);
     expect(rig.listServing('web')).toEqual(['web:1 first']);
   });
 
-  test('is taken back in both by the advised commands', async () => {
-    const { rig, text } = await openFailed();
-    for (const line of new Set(text.match(/(?<=tscluster )\w+ rollback \w+/g))) await rig.run(line);
+  test.each(['the command', 'its repetition', "the dependant's start"])('is taken back as %s advises', async (by) => {
+    let { rig, text } = await openFailed();
+    if (by === 'its repetition') ({ text } = await rig.run(updatePassword, 'second'));
+    if (by.endsWith('start')) {
+      await rig.run('service stop shop_web');
+      ({ text } = await rig.run('service start shop_web'));
+    }
+    for (const line of new Set(text.match(/(?<=tscluster )\w+ rollback \w+/g).toSorted())) await rig.run(line);
     const specs = ['api', 'web'].map((key) => rig.readParts(rig.getService(key).spec.TaskTemplate).join(' '));
     expect([...specs, ...rig.listServing('api')]).toEqual(['api:1 first plain', 'web:1 first', 'api:1 first plain']);
   });
