@@ -28,7 +28,7 @@ services:
         mode: 0444
     ports:
       - target: 80
-        published: 8081
+        published: ${HELLO_PORT:-8081}
         protocol: tcp
         mode: host
     deploy:

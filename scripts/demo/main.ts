@@ -8,6 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { Hosts } from '../../test/e2e/hosts.ts';
 import { missingForContainers } from '../../test/support/ability.ts';
 import { neededForDemo } from '../../test/support/needs.ts';
+import { describeEnding } from './ending.ts';
 import { containerHosts, containerStage, embeddedStage, type Stage } from './stages.ts';
 import { tell } from './story.ts';
 
@@ -64,7 +65,7 @@ if (reason === undefined)
 let stage: Stage | undefined;
 let failed = false;
 try {
-  stage = await (reason === undefined ? containerStage(step, show) : embeddedStage(step));
+  stage = await (reason === undefined ? containerStage(step, show) : embeddedStage(step, show));
   await tell({ stage, step, show });
 } catch (error) {
   failed = true;
@@ -72,6 +73,7 @@ try {
 }
 if (stage?.runtime === 'containerd' && process.env['KEEP'] === '1') howToLook(stage);
 else await stage?.down();
+if (!failed) process.stdout.write(`\n${describeEnding(reason)}\n`);
 times['total'] = Math.round(performance.now() - started);
 process.stdout.write(`\n${JSON.stringify({ demo: failed ? 'failed' : 'ok', runtime, ...times })}\n`);
 process.exit(failed ? 1 : 0);

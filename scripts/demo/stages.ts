@@ -1,4 +1,5 @@
 /** The demo's environments: hosts with containers, or `tscluster dev`. */
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { containerMap, containers, formCluster, page, type TaskRow } from '../../test/e2e/cluster.ts';
 import { type DevHost, DevHosts } from '../../test/e2e/dev.ts';
@@ -27,10 +28,20 @@ export interface Actor {
   logTail(): string;
 }
 
+/** The published ports of the services that run on both stages. */
+interface Ports {
+  readonly web: number;
+  readonly hello: number;
+  readonly front: number;
+}
+
+const usualPorts: Ports = { web: 8080, hello: 8081, front: 8088 };
+
 /** A cluster of four hosts, the first three of them managers. */
 export interface Stage {
   readonly runtime: 'containerd' | 'embedded';
   readonly hosts: readonly Actor[];
+  readonly ports: Ports;
   /** The containers per host, as comparable text. Absent if containers do not survive a crash. */
   containers?(): Promise<string>;
   /** Shows an own image behind HTTPS. Absent if no containers run. */
@@ -58,6 +69,7 @@ export async function containerStage(step: Step, show: (text: string) => void): 
   return {
     runtime: 'containerd',
     hosts: hosts.hosts.map(onContainers),
+    ports: usualPorts,
     containers: () => containerMap(hosts),
     ownImage: () => ownImage(hosts, (name, text, work) => step(name, text, () => work().then(show))),
     down: () => hosts.down(),
@@ -85,30 +97,47 @@ function onContainers(host: Host): Actor {
   };
 }
 
-/** On the embedded runtime published ports are this machine's own. */
-async function assertFree(ports: readonly number[]): Promise<void> {
-  for (const port of ports) {
-    const server = createServer();
-    const isFree = await new Promise((resolve) => {
-      server.once('error', () => resolve(false)).listen(port, '127.0.0.1', () => resolve(true));
-    });
-    server.close();
-    if (isFree === false)
-      throw new Error(`port ${port} of this machine is in use: the demo publishes it, stop what has it`);
+async function isFree(port: number): Promise<boolean> {
+  const server = createServer().listen(port, '127.0.0.1');
+  try {
+    await once(server, 'listening');
+  } catch {
+    return false;
   }
+  await once(server.close(), 'close');
+  return true;
 }
 
-export async function embeddedStage(step: Step): Promise<Stage> {
-  await assertFree([8080, 8081, 8088]);
+/** Finds a free port in steps of 100, so that no two of the usual ports lead to the same one. */
+async function findFreePort(usual: number, show: (text: string) => void): Promise<number> {
+  const last = usual + 700; // `tscluster dev` has 8880 for its routes
+  for (let port = usual; port <= last; port += 100) {
+    if (!(await isFree(port))) continue;
+    if (port !== usual) show(`Port ${usual} of this machine is in use, so the demo takes ${port}.`);
+    return port;
+  }
+  throw new Error(`port ${usual} and every hundredth up to ${last} are in use: free one for the demo to publish`);
+}
+
+/** Starts `tscluster dev`, whose published ports are this machine's own. */
+export async function embeddedStage(step: Step, show: (text: string) => void): Promise<Stage> {
+  const ports: Ports = {
+    web: await findFreePort(usualPorts.web, show),
+    hello: await findFreePort(usualPorts.hello, show),
+    front: await findFreePort(usualPorts.front, show),
+  };
+  // The hosts' clients inherit this, and stacks/hello.yml reads it.
+  process.env['HELLO_PORT'] = String(ports.hello);
   const dev = await step('cluster', 'tscluster dev --nodes 4: one cluster of four hosts in one process', () =>
     DevHosts.up(containerHosts.count),
   );
   return {
     runtime: 'embedded',
     hosts: dev.hosts.map(onDev),
+    ports,
     down: () => dev.down(),
     async fail(task) {
-      await dev.hosts.find(({ name }) => name === task.node)?.ask(8080, 'POST', '/fail');
+      await dev.hosts.find(({ name }) => name === task.node)?.ask(ports.web, 'POST', '/fail');
     },
   };
 }

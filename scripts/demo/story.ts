@@ -3,7 +3,7 @@
  * a failed task, an own image.
  */
 import { join } from 'node:path';
-import { createWeb, leaderOf, nodeTable, running, taskTable } from '../../test/e2e/cluster.ts';
+import { leaderOf, nodeTable, running, taskTable } from '../../test/e2e/cluster.ts';
 import { projectDir, until } from '../../test/e2e/hosts.ts';
 import type { Actor, Stage, Step } from './stages.ts';
 
@@ -27,15 +27,15 @@ export async function tell(narration: Narration): Promise<void> {
 async function service({ stage, step, show }: Narration): Promise<void> {
   const first = hostAt(stage, 0);
   show(await first.ok(['node', 'ls']));
-  const title = 'tscluster service create --name web --replicas 3 --publish mode=host,target=80,published=8080 nginx';
-  await step('service', title, async () => {
-    await first.ok(createWeb);
+  const options = `--name web --replicas 3 --publish mode=host,target=80,published=${stage.ports.web} nginx`;
+  await step('service', `tscluster service create ${options}`, async () => {
+    await first.ok(['service', 'create', '-d', ...options.split(' ')]);
     const tasks = await until('three replicas', async () => {
       const now = await running(first, 'web');
       return now.length === 3 ? now : undefined;
     });
     check(new Set(tasks.map((task) => task.node)).size === 3, 'expected three replicas on three hosts');
-    for (const task of tasks) await answers(hostNamed(stage, task.node), 8080);
+    for (const task of tasks) await answers(hostNamed(stage, task.node), stage.ports.web);
     show(await first.ok(['service', 'ps', 'web']));
   });
 }
@@ -53,7 +53,7 @@ async function network({ stage, step, show }: Narration): Promise<void> {
   const title = `tscluster network create shop; front on it, published on every host${visited}`;
   await step('network', title, async () => {
     await first.ok(['network', 'create', 'shop']);
-    const front = ['--name', 'front', '--network', 'shop', '--replicas', '2', '--publish', '8088:80', 'nginx'];
+    const front = `--name front --network shop --replicas 2 --publish ${stage.ports.front}:80 nginx`.split(' ');
     await first.ok(['service', 'create', '-d', ...front]);
     if (stage.runtime === 'containerd') {
       await first.ok(['config', 'create', 'visitor-conf', '-'], visitorConf);
@@ -68,11 +68,11 @@ async function network({ stage, step, show }: Narration): Promise<void> {
 }
 
 /** Checks both ingress ports on each host. The second port's service calls the first by name. */
-async function reachable({ runtime }: Stage, alive: readonly Actor[]): Promise<string> {
-  const ports = runtime === 'containerd' ? [8088, 8089] : [8088];
+async function reachable({ runtime, ports: { front } }: Stage, alive: readonly Actor[]): Promise<string> {
+  const ports = runtime === 'containerd' ? [front, 8089] : [front];
   for (const port of ports) for (const host of alive) await answers(host, port);
   const byName = runtime === 'containerd' ? ' and, by the name "front", http://HOST:8089/' : '';
-  return `http://HOST:8088/${byName} answers on ${alive.map((host) => host.name).join(', ')}`;
+  return `http://HOST:${front}/${byName} answers on ${alive.map((host) => host.name).join(', ')}`;
 }
 
 /** Disconnects and reconnects a host with a replica. Returns a manager that stayed up. */
@@ -85,7 +85,7 @@ async function failover({ stage, step, show }: Narration): Promise<Actor> {
 
   await step('failover', `The cable of ${victim.name} is pulled; ${idle.name} has to take over`, async () => {
     await victim.cut();
-    await answers(idle, 8080);
+    await answers(idle, stage.ports.web);
   });
   const title = 'Without that host: the published port answers on every other one';
   await step('network2', title, async () => {
@@ -144,7 +144,7 @@ async function stack({ stage, step, show }: Narration): Promise<void> {
   await step('stack', 'tscluster stack deploy -c stacks/hello.yml hello', async () => {
     show(await manager.ok(['stack', 'deploy', '-c', join(projectDir, 'stacks/hello.yml'), 'hello']));
     const task = await until('hello_web', async () => (await running(manager, 'hello_web'))[0]);
-    const text = await answers(hostNamed(stage, task.node), 8081);
+    const text = await answers(hostNamed(stage, task.node), stage.ports.hello);
     check(/config/i.test(text) && /secret/i.test(text), `the page does not show secret and config:\n${text}`);
     show(text);
     await until('all replicas of hello', async () => {

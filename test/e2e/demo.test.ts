@@ -15,6 +15,7 @@ test('the demo does the main job and leaves nothing behind', async () => {
     timeoutMs: 170_000,
   });
   expect(result.code, result.stderr).toBe(0);
+  expect(result.stdout).toMatch(/== What you saw\n.*HTTPS.*== What was left out\n.*== Next\n.*npm run package/s);
   const report = JSON.parse(result.stdout.trim().split('\n').at(-1) ?? '') as Record<string, unknown>;
   expect(report).toMatchObject({ demo: 'ok', runtime: 'containerd', survive: expect.any(Number) });
   expect((await execute('ip', ['netns', 'list'])).stdout).not.toMatch(/^tsd(\d|sw|-)/m);
