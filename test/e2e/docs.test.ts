@@ -21,6 +21,11 @@ function tutorial(): readonly Block[] {
 function stepsOf(page: string): readonly Block[] {
   const file = `docs/${page}.md`;
   if (page === 'first-cluster') return tutorial();
+  // first-steps.test.ts has the steps that need Traefik, or a volume of the Swarm node `old1`.
+  if (page === 'from-swarm')
+    return ['Move a cluster', "Docker's client, and what `docker stack deploy` drops"]
+      .flatMap((heading) => blocksIn(file, heading))
+      .filter(({ text }) => !text.includes('old1'));
   if (page !== 'maintenance') return blocksIn(file);
   // Only two managers are left, and neither may be switched off.
   const demotion = { kind: 'sh', text: 'host1# tscluster node demote host2' };

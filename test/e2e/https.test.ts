@@ -13,7 +13,8 @@ import { allProblems } from '../../src/live/health.ts';
 import { watchCluster } from '../../src/live/watch.ts';
 import { isFault, type Problem } from '../../src/model/problem.ts';
 import { createInternalRoot, issueSite } from '../../src/pki/site.ts';
-import { buildImage, programFiles, pushImage } from '../fixtures/images.ts';
+import { pushImage } from '../fixtures/images.ts';
+import { buildTraefikImage } from '../fixtures/traefik.ts';
 import { startPebble } from '../support/pebble.ts';
 import { isAll } from '../support/tier.ts';
 import { traefikProgram } from '../support/traefik.ts';
@@ -257,12 +258,7 @@ if (isAll)
   test.skipIf(traefik === undefined)(
     'stacks/traefik.yml is refused beside routes, and serves without them',
     async () => {
-      const image = buildImage({
-        // It has no libraries, but needs the loader, which comes with any other program.
-        files: { ...programFiles('/bin/sh'), '/traefik': { file: readFileSync(traefik), mode: 0o755 } },
-        config: { Entrypoint: ['/traefik'] },
-      });
-      await pushImage(hosts.mirrors[0], 'library/traefik:v3.7', image);
+      await pushImage(hosts.mirrors[0], 'library/traefik:v3.7', buildTraefikImage(traefik));
       const text = readFileSync(join(projectDir, 'stacks/traefik.yml'), 'utf8').replace(
         '/run/tscluster/tscluster.sock',
         manager.socket,

@@ -37,7 +37,7 @@ const oracleRules = [
   '-A INPUT -p icmp -j ACCEPT',
   '-A INPUT -i lo -j ACCEPT',
   '-A INPUT -p udp --sport 123 -j ACCEPT',
-  // SSH, and the four ports of the README.
+  // SSH, and the four ports of docs/firewalls.md.
   ...[22, 80, 443, 2377].map((port) => `-A INPUT -p tcp -m state --state NEW --dport ${port} -j ACCEPT`),
   '-A INPUT -p udp -m state --state NEW --dport 2377 -j ACCEPT',
   `-A FORWARD -p tcp --dport ${closedPort} -j REJECT`,

@@ -1,4 +1,4 @@
-/** The README's file takes good and bad releases under steady requests. Its task is on a worker. */
+/** The README's `deploy:` line takes good and bad releases under steady requests, on a worker. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, running } from './cluster.ts';

@@ -1,5 +1,5 @@
 /**
- * A new user's first week: the README, docs/first-week.md, and the sections that it links to. The
+ * A new user's first week: docs/first-week.md, and the sections that it links to. The
  * hosts run the bundles of the packages. The pages have the commands and their exit codes.
  */
 import { expect, onTestFinished, test } from 'vitest';
@@ -23,20 +23,15 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   const nodesOf = async (service: string) => (await running(manager, service)).map(({ node }) => node).sort();
   const webTasks = async () => (await running(manager, 'shop_web')).map(({ id }) => id);
 
-  await guide.follow(blocksIn('README.md', 'Deploy something'));
-  await eventually(page).toContain('Built from a folder');
-  expect(await nodesOf('hello')).toHaveLength(3);
-  await manager.ok(['service', 'rm', 'hello']);
-
-  await day('An app with an address');
-  await day('A changed secret');
+  await day('From a Dockerfile to HTTPS');
+  await day('Change a secret');
   await eventually(webTasks).toHaveLength(4);
   const goodTasks = await webTasks();
   for (const id of goodTasks)
     expect(await manager.ok(['exec', id, 'cat', '/run/secrets/api_key'])).toBe('second-key\n');
 
   await guide.follow(blocksIn('docs/remote-access.md', 'With a certificate').slice(0, 2));
-  await day('A bad release from CI');
+  await day('Deploy a bad release, as CI would');
   await eventually(webTasks).toEqual(goodTasks);
   expect(await page()).toBe('Open\n');
 
@@ -44,12 +39,12 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   await guide.follow(blocksIn('docs/backup.md', 'Set up backups'));
   await sql('insert into orders values (0)'); // a move keeps this row, and the backup lacks it
 
-  await day('A new node');
+  await day('Add a node');
   await hasRows(1001);
   expect(await nodesOf('shop_db')).toEqual(['n4']);
   expect(await nodesOf('shop_web')).toContain('n4');
 
-  const drain = blocksIn('docs/first-week.md', 'A drained database');
+  const drain = blocksIn('docs/first-week.md', 'Drain a node for maintenance');
   await guide.follow(drain.slice(0, -1));
   await hasRows(1001);
   expect(await nodesOf('shop_db')).toEqual([expect.stringMatching(/^n[123]$/)]);
@@ -57,7 +52,7 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   await hasRows(1001);
 
   await manager.ok(['update', '--node-grace', '20s']);
-  await day('A dead host');
+  await day('Recover from a dead host');
   await manager.ok(beCalm);
   await eventually(page).toBe('Open\n');
   await hasRows(1000);

@@ -1,5 +1,5 @@
 /**
- * The README and the guide on two guests with ufw and a third with firewalld, and what befalls a
+ * The install and the guide on two guests with ufw and a third with firewalld, and what befalls a
  * cluster afterwards. Each test builds the cluster as far as it needs it, so that it also runs alone.
  * The first guest is a Debian 12 without swap, and the others are Debian 13.
  */

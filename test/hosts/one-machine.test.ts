@@ -1,4 +1,4 @@
-/** The README's "On this machine", and the two pages that it leads to, on a bare Debian 12. */
+/** "On this machine" of docs/install.md, and the sections that it leads to, on a bare Debian 12. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pids } from './checks.ts';
 import { Guest } from './guest.ts';
@@ -13,7 +13,7 @@ beforeAll(() => guest.create('ufw', [], 'bare'));
 afterAll(() => guest.destroy());
 
 test('each command works at its first try, and the last one shows the page', async () => {
-  const [packaging, ...lines] = stepsOf('On this machine', '../README').map(({ line }) => line);
+  const [packaging, ...lines] = stepsOf('On this machine, without SSH', 'install').map(({ line }) => line);
   // A guest cannot reach npm's registry, so its package was built outside. `releases/npm` runs this line.
   expect(packaging).toBe('npm run package');
   await guest.copyPackage();
@@ -22,7 +22,7 @@ test('each command works at its first try, and the last one shows the page', asy
   for (const line of lines) printed = await type(line);
   expect(printed).toContain('Welcome to nginx!');
   expect(await pids(guest)).toHaveLength(3);
-  // The README opens no port, which only further nodes need.
+  // That section opens no port, which only further nodes need.
   expect((await guest.cli(['node', 'ls'])).stderr.trim().split('\n')).toEqual(
     ['tcp/2377', 'udp/4789'].map((port) => expect.stringContaining(`ufw blocks ${port}`)),
   );

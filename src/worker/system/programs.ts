@@ -1,6 +1,6 @@
 /**
  * Every program that the daemon and the tests start: the only list. Set-up installs from it, tests
- * find nothing else on their `PATH`, and the README's line for hosts and the daemon's check at
+ * find nothing else on their `PATH`, and the manual's line for hosts and the daemon's check at
  * start derive from it. A system's basic tools (`sh`, `cp`) are not listed.
  */
 import { accessSync, constants, existsSync } from 'node:fs';
