@@ -17,7 +17,7 @@ export const rcode = {
 } as const;
 export type Rcode = (typeof rcode)[keyof typeof rcode];
 
-export const recordType = { a: 1, ptr: 12, aaaa: 28, any: 255 } as const;
+export const recordType = { a: 1, ns: 2, soa: 6, ptr: 12, txt: 16, aaaa: 28, any: 255, caa: 257 } as const;
 const classInternet = 1;
 const optType = 41;
 

@@ -4,12 +4,16 @@ import { addressData, pointerData, type Query, type Reply, rcode, recordType } f
 import type { AskerRecord } from './records.ts';
 import { type Addresses, ttl, type Zone } from './zone.ts';
 
-/** `forward`: the name is not the cluster's. */
+/** What mail servers and ACME clients ask about a public name. None of them gives an address. */
+const publicTypes: readonly number[] = [recordType.txt, recordType.soa, recordType.ns, recordType.caa];
+
+/** `forward`: the outside resolver has the answer. */
 export function resolve(zone: Zone, asker: AskerRecord, query: Query, random: Random): Reply | 'forward' {
   if (query.edns !== undefined && query.edns.version > 0) return { rcode: rcode.badVersion };
   if (!query.isInternet) return 'forward';
+  if (publicTypes.includes(query.type) && zone.isPublicName(asker, query.name)) return 'forward';
   const found = zone.addresses(asker, query.name);
-  // The zone is authoritative: other record types get an empty answer and are not forwarded.
+  // For the rest the zone is authoritative: other record types get an empty answer.
   if (found !== undefined) return addressReply(found, query.type, random);
   const pointer = zone.pointer(asker, query.name);
   if (pointer === undefined) return 'forward';

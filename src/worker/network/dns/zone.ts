@@ -92,6 +92,12 @@ export class Zone {
     return undefined;
   }
 
+  /** Whether the name is an alias or a hostname with a dot, which may also exist outside. */
+  isPublicName(asker: AskerRecord, name: string): boolean {
+    const plain = canonicalName(name);
+    return plain.includes('.') && this.#networksOf(asker).some((network) => network.isChosenName(plain));
+  }
+
   /** Undefined: the address is on no network of the asker. */
   pointer(asker: AskerRecord, name: string): Pointer | undefined {
     const address = reverseAddress(canonicalName(name));
@@ -242,6 +248,12 @@ class NetworkNames {
       visible.map(({ addresses }) => addresses),
       ttl.task,
     );
+  }
+
+  /** Whether a user has chosen the name. A task's first name, such as `web.1.ID`, is generated. */
+  isChosenName(name: string): boolean {
+    const isHostname = ({ names: [generated = ''] }: EndpointEntry) => canonicalName(generated) !== name;
+    return this.#servicesByName.get(name).length > 0 || this.#endpointsByName.get(name).some(isHostname);
   }
 
   /**
