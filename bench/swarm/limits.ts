@@ -62,6 +62,7 @@ async function copiesOf(
   const common = {
     image,
     snapshotter,
+    addFiles: async () => {},
     parent: info?.parent ?? '',
     labels: {},
     runtime: new OciRuntimes({ [oci]: oci }).get(oci),

@@ -14,6 +14,7 @@ import type { ApiRelay } from './api-relay.ts';
 import type { AppArmor } from './apparmor.ts';
 import type { Containerd } from './client.ts';
 import type { DeviceOptions } from './devices.ts';
+import type { DockerFiles } from './docker-files.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Pauses } from './pauses.ts';
 import type { Runtime } from './runtime.ts';
@@ -21,9 +22,10 @@ import type { OciRuntimes } from './runtimes.ts';
 import type { HostFacts } from './spec.ts';
 import type { TaskStates } from './task-state.ts';
 
-export interface Accounts {
+export interface ImageFiles {
   readonly passwd: string;
   readonly group: string;
+  readonly dockerFiles: DockerFiles;
 }
 
 export interface ExecutorContext {
@@ -44,8 +46,8 @@ export interface ExecutorContext {
   readonly volumes: Volumes;
   readonly taskFiles: TaskFiles;
   readonly apiRelay: ApiRelay | undefined;
-  /** Caches the passwd and group files of images, by snapshot. */
-  readonly accounts: { of(key: string, read: () => Promise<Accounts>): Promise<Accounts> };
+  /** Caches what a start reads of an image, by snapshot. */
+  readonly imageFiles: { of(key: string, read: () => Promise<ImageFiles>): Promise<ImageFiles> };
   readonly host: HostFacts;
   readonly platform: { readonly architecture: string; readonly os: string };
   readonly cgroupParent: string;

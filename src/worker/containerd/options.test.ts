@@ -211,7 +211,7 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
     images: port({ ensure: Promise.resolve({ name: 'i', chainId: '', config: image }) }),
     volumes: port({ use: '/volume', hasBindSource: true, release: Promise.resolve(), usedBy: [] }),
     taskFiles: port({ write: [], erase: Promise.resolve() }),
-    accounts: { of: () => ({ passwd: '', group: '' }) },
+    imageFiles: { of: () => ({ passwd: '', group: '', dockerFiles: { needsMarker: true, mtabFolders: [] } }) },
     initProgram: () => '/tini',
     canProtectSubmounts: async () => true,
     appArmor: { profile: () => 'some-profile' },

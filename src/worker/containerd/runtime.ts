@@ -23,6 +23,8 @@ export interface NewContainer {
   readonly snapshotter: string;
   /** Empty for an image without layers. */
   readonly parent: string;
+  /** Writes into the new snapshot, before anything mounts it. */
+  addFiles(mounts: readonly Mount[]): Promise<void>;
   /** A pipe; empty for no input. */
   readonly stdin: string;
   readonly stdout: string;
@@ -60,6 +62,7 @@ export class Runtime {
       await this.#createRecord(wanted);
     });
     const mounts = await this.#prepare(wanted).catch(throwSnapshotError);
+    await wanted.addFiles(mounts);
     const { id, stdin, stdout, terminal } = wanted;
     const io = { stdin, stdout, stderr: terminal ? '' : wanted.stderr, terminal };
     this.#pids.set(id, 0);

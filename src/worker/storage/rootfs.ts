@@ -19,12 +19,13 @@ const linksMax = 64;
 /**
  * Calls `work` with the root of the mounted file system. A bind mount uses its source directly.
  * Others are mounted in the private mount namespace of a helper that exits with this process, so
- * mounts never leak.
+ * mounts never leak. `rw` is not for overlayfs, which is always mounted without its upper layer.
  */
 export async function withRootfs<T>(
   mounts: readonly RootfsMount[],
   scratch: string,
   work: (root: string) => Promise<T>,
+  access: 'ro' | 'rw' = 'ro',
 ): Promise<T> {
   const [mount] = mounts;
   if (mount === undefined || mounts.length > 1) {
@@ -34,7 +35,7 @@ export async function withRootfs<T>(
   await makeFolder(scratch, 0o700);
   const { options, directory } = shorten(mount.options);
   const script = 'cd "$4" && mount -t "$1" -o "$2" -- "$3" "$5" && echo $$ && read -r end';
-  const args = [mount.type, ['ro', ...options].join(','), mount.source, directory, scratch];
+  const args = [mount.type, [access, ...options].join(','), mount.source, directory, scratch];
   const pid = deferred<string>();
   const holder = start('unshare', ['--mount', 'sh', '-c', script, 'sh', ...args], pid.resolve);
   holder.ended.catch((cause: unknown) => {
