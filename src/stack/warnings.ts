@@ -77,6 +77,7 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
     security_opt: ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : [],
     extra_hosts: extraHostWarnings(entry),
     'unreachable-dns': host === undefined ? warnOfLoopbackServers(entry) : [],
+    cap_add: host === undefined ? noteWayOut(entry, file) : [],
     gpus: gpuWarnings(entry),
     devices: hostWarnings(entry),
     runtime: runtimeWarnings(entry),
@@ -98,6 +99,16 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
         `it does not wait for ${job}, which runs only on its schedule. To run that work first, depend on a copy of the job without a schedule`,
     ),
   };
+}
+
+/** A VPN server masquerades on `eth0`, which under Compose is both its network and its way out. */
+function noteWayOut(entry: ServiceEntry, file: StackFile): string[] {
+  const isRouter = entry.cap_add?.some((name) => /^(cap_)?net_admin$/i.test(name)) === true;
+  if (!isRouter || publishedPorts(entry, file).length === 0) return [];
+  const count = Math.max(1, Object.keys(entry.networks ?? {}).length);
+  return [
+    `published ports and the default route use eth${count}, as in Swarm, and eth0 leads only to a network of the service. If it masquerades or listens on eth0, make that eth${count}, or eth+ in iptables`,
+  ];
 }
 
 /** Compose's specification says otherwise, but Docker's engine takes an empty command for none. */

@@ -95,7 +95,7 @@ async function inside(service: string, script: string): Promise<string> {
 }
 
 async function gatewayAddressOf(service: string): Promise<string | undefined> {
-  return /inet ([\d.]+)/.exec(await inside(service, 'ip addr show gw0'))?.[1];
+  return /inet ([\d.]+)/.exec(await inside(service, 'ip addr show $(ip route | grep default | cut -d" " -f5)'))?.[1];
 }
 
 async function countPackets(host: Host, table: string): Promise<readonly number[]> {

@@ -19,7 +19,7 @@ const filesByProgram: Readonly<Record<string, readonly string[]>> = {
   tcpdump: ['e2e/{addresses,data-path,upgrade}', 'apps/changes'],
   'wireguard-go': [
     'contract/host-network-{firewalls,tunnel}',
-    'e2e/{addresses,data-path,foreign-vxlan,providers,ssh,upgrade}',
+    'e2e/{addresses,data-path,foreign-vxlan,providers,ssh,surroundings,upgrade}',
     'apps/*',
   ],
 };

@@ -481,6 +481,17 @@ describe('a deploy says little', () => {
     }
   });
 
+  test.each<[object, RegExp[]]>([
+    [{}, [/services.a.*the default route use eth1/]],
+    [{ cap_add: ['CAP_NET_ADMIN'], networks: ['one', 'two'] }, [/the default route use eth2/]],
+    [{ cap_add: ['NET_RAW'] }, []],
+    [{ ports: [] }, []],
+  ])('and names the way out of a VPN server with %j', async (keys, lines) => {
+    const a = { image: 'x', cap_add: ['NET_ADMIN'], ports: ['51820:51820/udp'], ...keys };
+    const app = await project(file({ a }, { networks: { one: {}, two: {} } }));
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(...lines));
+  });
+
   test('and compares with docker stack deploy if a new service starts on a volume that a node has', async () => {
     const environment = { HASH: '${HASH:-pa$$word}', PLAIN: '${PLAIN:-5$}', SET: '${TAG:-a$$b}' };
     const a = { image: 'x:${TAG:-16}', env_file: 'db.env', environment, volumes: ['data:/d'] };

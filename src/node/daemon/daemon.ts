@@ -97,6 +97,9 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   const workerDir = join(options.dataDir, 'worker');
   await makeFolder(workerDir);
   await chmod(workerDir, 0o700); // below are setuid files of containers
+  // Files for containers must not depend on the umask of whoever started the daemon. The folders
+  // above still follow it, so a strict one keeps other users out of everything in them.
+  process.umask(0o022);
 
   const pastFolder = await openPastLogs(workerDir, { parts, log });
   const network = createNetworkDriver({

@@ -25,7 +25,7 @@ async function syncWith(failing?: string) {
 
 test('the tunnel opens before anything sends VXLAN, and is tidied after it', async () => {
   const { calls, outcome } = await syncWith();
-  expect(calls).toEqual(['namespaces', 'open', 'host', 'overlay', 'tidy', 'names']);
+  expect(calls).toEqual(['namespaces', 'open', 'overlay', 'host', 'tidy', 'names']);
   expect(outcome).toMatchObject({ tunnel: { turn: 2 }, needsRetry: false });
 });
 

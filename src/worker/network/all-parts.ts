@@ -1,6 +1,7 @@
 /**
  * Runs all parts in the order of their dependencies. DNS and the proxy come last, because they lead
- * into the networks.
+ * into the networks. A container's gateway link is made after its other links: the kernel numbers
+ * links as they arrive, and programs announce the address of the first.
  */
 
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -41,6 +42,8 @@ export class AllParts {
   readonly #log: Log;
   /** The tunnel's guards are missing, so nothing that sends VXLAN may be made. */
   #isUnguarded = false;
+  /** After a reboot, the first sync makes the links of all sandboxes. */
+  #hasSynced = false;
 
   constructor(namespaces: DriverPart, parts: DriverParts, log: Log) {
     this.#namespaces = namespaces;
@@ -56,9 +59,10 @@ export class AllParts {
     if (wirable.length === 0) return unnamed;
     const { host, overlay, names } = this.#parts;
     const wanted = without(broken, desired);
-    const results = await Promise.all([names, overlay, host].map((part) => part.wire(wirable, wanted)));
+    const wireLinks = async () => [await overlay.wire(wirable, wanted), await host.wire(wirable, wanted)];
+    const [ofNames, ofLinks] = await Promise.all([names.wire(wirable, wanted), wireLinks()]);
     // If a task has several errors, the host's wins.
-    return new Map([unnamed, ...results].flatMap((failed) => [...failed]));
+    return new Map([unnamed, ofNames, ...ofLinks].flatMap((failed) => [...failed]));
   }
 
   /** Publishes the host ports of an already wired sandbox. */
@@ -97,7 +101,13 @@ export class AllParts {
     const known = problems.length;
     this.#isUnguarded = tunnel !== undefined && !(await attempt('tunnel', { sync: () => tunnel.open(desired, full) }));
     const isBroken = problems.length > known;
-    if (!this.#isUnguarded) await Promise.all([attempt("host's network", host), attempt('overlay networks', overlay)]);
+    if (!this.#isUnguarded) {
+      const overlays = attempt('overlay networks', overlay);
+      // Later syncs do not wait, because they may have to repair the host's firewall.
+      if (!this.#hasSynced) await overlays;
+      await Promise.all([attempt("host's network", host), overlays]);
+      this.#hasSynced ||= desired.state.self !== undefined;
+    }
     // Encrypted networks leave the tunnel only once their IPsec is back.
     if (tunnel !== undefined && !hasFailed && overlay.isBehind !== true)
       await attempt('tunnel', { sync: () => tunnel.tidy(desired).then(() => []) });

@@ -368,11 +368,12 @@ function attachmentText(attachments: readonly NetworkAddresses[]): string {
   return attachments.map(({ networkId, addresses }) => [networkId, ...addresses].join(' ')).join(',');
 }
 
-function sandboxOf({ taskId, netns, gateway }: SandboxRecord, paths: TaskFilePaths): Sandbox {
+function sandboxOf(record: SandboxRecord, paths: TaskFilePaths): Sandbox {
+  const { taskId, netns, gateway } = record;
   return {
     taskId,
     netnsPath: netnsPath(netns),
-    ...(gateway === undefined ? {} : { gateway, sysctls: containerSysctls }),
+    ...(gateway === undefined ? {} : { gateway, sysctls: containerSysctls(record) }),
     ...paths,
   };
 }

@@ -21,10 +21,7 @@ export interface SandboxRequest {
    * attachments.
    */
   readonly mode: 'own' | 'host' | 'none';
-  /**
-   * The networks it is on, in order: they become eth0, eth1, …; the gateway is its own interface
-   * (`gw0`).
-   */
+  /** The networks it is on, in order: they become eth0, eth1, …, and the gateway comes last. */
   readonly attachments: readonly NetworkAddresses[];
   /**
    * Host-mode ports for `publish`. One with number 0 gets a free one, and keeps it while the

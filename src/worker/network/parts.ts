@@ -22,6 +22,8 @@ export interface SandboxRecord {
   readonly netns: string;
   /** The container's address on the node's gateway subnet, without prefix. Only with mode `own`. */
   readonly gateway?: string;
+  /** The name of the gateway link in the container. Absent up to 0.6.0: `gw0`. */
+  readonly gatewayDevice?: string;
   readonly attachments: readonly NetworkAddresses[];
   /** The published ports. Empty until `publish`. */
   readonly hostPorts: readonly HostPort[];

@@ -7,12 +7,15 @@ import { tunnelBytes, usesTunnel } from '../../model/data-path.ts';
 import { type Path, probedPortsMax } from '../../model/messages/doctor.ts';
 import { encryptedPort, ingressVni, type NetworkState, type PeerRecord, type SelfRecord } from '../../model/network.ts';
 import { addressAt, canonicalAddress, macOf, parseBlock } from '../../model/values/ip.ts';
-import { containerLink, gatewayAddress, probeLink } from './host/names.ts';
+import { gatewayAddress, probeLink } from './host/names.ts';
 import { fed, settingLines } from './kernel/kernel.ts';
 import { sourceOf, type Underlay } from './kernel/read.ts';
 import { vxlanIdentity } from './kernel/state.ts';
 import { encryptedMtu } from './overlay/encryption.ts';
 import { echoPort, type Question } from './probe-programs.ts';
+
+/** The other end of `probeLink`, in the probe's namespace. */
+const containerLink = 'eth0';
 
 export interface ProbePlan {
   readonly self: SelfRecord;

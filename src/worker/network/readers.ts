@@ -180,6 +180,7 @@ export const readSandbox: Reader<SandboxRecord> = record<SandboxRecord>({
   mode: oneOf('own', 'none'),
   netns: id,
   gateway: optional(ipv4Address),
+  gatewayDevice: optional(id),
   attachments,
   hostPorts,
   wantedPorts: optional(hostPorts),

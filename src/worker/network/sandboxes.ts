@@ -2,11 +2,11 @@
  * The sandboxes of this node's tasks: a record of each on disk, and the gateway addresses that they
  * have.
  */
-import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { SelfRecord } from '../../model/network.ts';
 import { addressAt, contains, parseAddress, parseBlock } from '../../model/values/ip.ts';
 import type { HostPort } from '../../model/values/ports.ts';
+import { nameDevice } from './kernel/names.ts';
 import type { SandboxRequest } from './network-driver.ts';
 import type { SandboxRecord } from './parts.ts';
 import { SandboxRecords, type StoredSandbox, type TaskFilePaths } from './records.ts';
@@ -53,7 +53,7 @@ export class Sandboxes {
       taskId,
       mode: self === undefined ? 'none' : 'own',
       netns,
-      ...defined({ gateway }),
+      ...(gateway === undefined ? {} : { gateway, gatewayDevice: nameDevice(attachments.length) }),
       attachments: self === undefined ? [] : attachments,
       hostPorts: [],
       wantedPorts: self === undefined ? [] : hostPorts,

@@ -47,8 +47,10 @@ export function taskFiles(request: SandboxRequest, host: HostFiles, gateway: str
   return { hosts: hostsFile(addresses, request.hostname, extraHosts), resolvConf: resolv, hostname };
 }
 
-/** `extra` has lines `IP host [alias…]`. */
+/** `extra` has lines `IP host [alias…]`. As in Docker, a hostname also has its short form. */
 export function hostsFile(addresses: readonly string[], hostname: string, extra: readonly string[]): string {
+  const [short = ''] = hostname.split('.');
+  const names = short === hostname ? hostname : `${hostname} ${short}`;
   return [
     '127.0.0.1\tlocalhost',
     '::1\tlocalhost ip6-localhost ip6-loopback',
@@ -56,7 +58,7 @@ export function hostsFile(addresses: readonly string[], hostname: string, extra:
     'ff02::1\tip6-allnodes',
     'ff02::2\tip6-allrouters',
     ...extra.map(hostsLine),
-    ...addresses.map((address) => `${address}\t${hostname}`),
+    ...addresses.map((address) => `${address}\t${names}`),
     '',
   ].join('\n');
 }

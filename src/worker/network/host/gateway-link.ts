@@ -5,18 +5,20 @@
 import { existsSync } from 'node:fs';
 import type { NetworkState } from '../../../model/network.ts';
 import { macOf } from '../../../model/values/ip.ts';
-import { fed, type Kernel, settingLines } from '../kernel/kernel.ts';
+import { fed, type Kernel, type Settings, settingLines } from '../kernel/kernel.ts';
 import { hash8 } from '../kernel/names.ts';
 import { isVacant, netnsPath } from '../kernel/netns.ts';
 import { addressEntry, changesOf, emptyNamespace, type NamespaceState, routeEntry } from '../kernel/state.ts';
 import { deleteLinks } from '../kernel/write.ts';
 import { type Failures, failuresOf, type SandboxRecord } from '../parts.ts';
-import { containerLink, linkName } from './names.ts';
+import { linkName } from './names.ts';
 
 export interface GatewayLink {
   readonly taskId: string;
   readonly name: string;
+  /** The container's namespace, and the link's name there. */
   readonly netns: string;
+  readonly device: string;
   readonly address: string;
   readonly gateway: string;
   /** The container has no egress: all of its networks are internal. */
@@ -34,7 +36,13 @@ export function gatewayLink(
   const { taskId, netns, gateway: address } = sandbox;
   if (sandbox.mode !== 'own' || address === undefined) return undefined;
   const alias = `tsc:${hash8([netns, address, gateway].join(' '))}`;
-  return { taskId, name: linkName(taskId), netns, address, gateway, internal: internal.has(taskId), alias };
+  const device = getDevice(sandbox);
+  return { taskId, name: linkName(taskId), netns, device, address, gateway, internal: internal.has(taskId), alias };
+}
+
+/** A container of 0.6.0 or earlier keeps its link, since its own rules may name it. */
+function getDevice({ gatewayDevice = 'gw0' }: SandboxRecord): string {
+  return gatewayDevice;
 }
 
 /** Whether all networks of a container are internal. Undefined: one of them is not known. */
@@ -45,10 +53,10 @@ export function isInternal({ attachments }: SandboxRecord, { networks }: Network
 }
 
 /** The state of a gateway link in the host's namespace. */
-export function linkState({ name, netns, address, gateway, alias }: GatewayLink, mtu: number): NamespaceState {
+export function linkState({ name, netns, device, address, gateway, alias }: GatewayLink, mtu: number): NamespaceState {
   // udev would replace a random address, after the container may have learnt it.
-  const add = `address ${macOf(gateway)} mtu ${mtu} type veth peer name ${containerLink} mtu ${mtu} netns ${netns}`;
-  const peer = { netns, device: containerLink };
+  const add = `address ${macOf(gateway)} mtu ${mtu} type veth peer name ${device} mtu ${mtu} netns ${netns}`;
+  const peer = { netns, device };
   const attributes = new Map([
     ['mtu', `${mtu}`],
     ['up', ''],
@@ -102,7 +110,7 @@ async function makeTogether(
     // A new namespace has no container yet. Leaving its sysctls to the runtime saves two programs.
     ...links.flatMap((link, at) =>
       fed(
-        vacant[at] ? `ip -n ${link.netns} -batch -` : `nsenter --net="\${${at + 1}}" sh -c '${containerScript}'`,
+        vacant[at] ? `ip -n ${link.netns} -batch -` : `nsenter --net="\${${at + 1}}" sh -c '${containerScript(link)}'`,
         containerLines(link),
       ),
     ),
@@ -114,27 +122,34 @@ async function makeTogether(
   await kernel.change('sh', ['-s', ...links.map(({ netns }) => netnsPath(netns))], `${script.join('\n')}\n`);
 }
 
-const containerSettings = new Map([
-  [`ipv4/conf/${containerLink}/route_localnet`, '1'],
-  ...(existsSync('/proc/sys/net/ipv6') ? [[`ipv6/conf/${containerLink}/disable_ipv6`, '1'] as const] : []),
-]);
+const hasIpv6 = existsSync('/proc/sys/net/ipv6');
+
+function containerSettings(device: string): Settings {
+  return new Map([
+    [`ipv4/conf/${device}/route_localnet`, '1'],
+    ...(hasIpv6 ? [[`ipv6/conf/${device}/disable_ipv6`, '1'] as const] : []),
+  ]);
+}
 
 /** The settings of the container's end, by their names in an OCI spec. */
-export const containerSysctls = Object.fromEntries(
-  [...containerSettings].map(([path, value]) => [`net.${path.replaceAll('/', '.')}`, value]),
-);
+export function containerSysctls(sandbox: SandboxRecord): Readonly<Record<string, string>> {
+  const settings = [...containerSettings(getDevice(sandbox))];
+  return Object.fromEntries(settings.map(([path, value]) => [`net.${path.replaceAll('/', '.')}`, value]));
+}
 
 /** Settings in the container's namespace, then lines from standard input. */
-const containerScript = [...settingLines(containerSettings), 'exec ip -batch -'].join('\n');
+function containerScript({ device }: GatewayLink): string {
+  return [...settingLines(containerSettings(device)), 'exec ip -batch -'].join('\n');
+}
 
 /** A route sends 127.0.0.11 to the host, so containers need no nftables rules. */
-function containerLines({ address, gateway, internal }: GatewayLink): readonly string[] {
+function containerLines({ device, address, gateway, internal }: GatewayLink): readonly string[] {
   return [
     'link set lo up',
-    `addr replace ${address}/32 dev ${containerLink}`,
-    `link set ${containerLink} up`,
-    `route replace ${gateway} dev ${containerLink}`,
-    ...(internal ? [] : [`route replace default via ${gateway} dev ${containerLink}`]),
-    `route replace table local 127.0.0.11/32 via ${gateway} dev ${containerLink} src ${address}`,
+    `addr replace ${address}/32 dev ${device}`,
+    `link set ${device} up`,
+    `route replace ${gateway} dev ${device}`,
+    ...(internal ? [] : [`route replace default via ${gateway} dev ${device}`]),
+    `route replace table local 127.0.0.11/32 via ${gateway} dev ${device} src ${address}`,
   ];
 }

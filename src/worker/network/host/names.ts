@@ -11,8 +11,6 @@ export const dnsPort = 10_053;
 export const linkPrefix = 'tscg';
 /** The host's end of the link of `tscluster doctor`. Firewalls take it for a container's. */
 export const probeLink = `${linkPrefix}probe`;
-/** The container's end. */
-export const containerLink = 'gw0';
 /** The link between nodes that carries published ports. */
 export const ingressLink = 'ing0';
 /** The comment of rules that we add to other programs' chains. */

@@ -26,3 +26,8 @@ export function hash8(text: string): string {
  */
 export const firstPreference = 80;
 export const preferenceAfterOurs = firstPreference + 10;
+
+/** Names a link in a container as Swarm does: the networks' links first, and then the gateway's. */
+export function nameDevice(position: number): string {
+  return `eth${position}`;
+}

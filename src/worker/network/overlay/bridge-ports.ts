@@ -2,7 +2,7 @@
 
 import type { NetworkRecord } from '../../../model/network.ts';
 import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/values/ip.ts';
-import { hash8 } from '../kernel/names.ts';
+import { hash8, nameDevice } from '../kernel/names.ts';
 import type { SandboxRecord } from '../parts.ts';
 import { portName } from './names.ts';
 
@@ -31,7 +31,7 @@ export function portsOf(sandbox: SandboxRecord, network: NetworkRecord): readonl
   const port = {
     name: portName(sandbox.taskId, network.id),
     netns: sandbox.netns,
-    device: `eth${index}`,
+    device: nameDevice(index),
     mac: macOf(withoutPrefix(first)),
     addresses,
     routes: otherSubnets(network, addresses),

@@ -33,6 +33,7 @@ import {
 import { Departures } from './departures.ts';
 import { Encryption } from './encryption.ts';
 import { linkOf, syncLanLinks, wireLink } from './lan.ts';
+import { startInLinkOrder } from './link-order.ts';
 import { isOurLink, isVxlanName, networkNetns, networkNetnsBegin, portName } from './names.ts';
 import { type NetworkPlan, networksInUse, planNetwork, remoteEntries } from './plan.ts';
 import { applyPlan, type Observed } from './sync.ts';
@@ -108,21 +109,18 @@ class OverlayPart implements DriverPart {
   }
 
   async #wireTogether(sandboxes: readonly SandboxRecord[], desired: Desired): Promise<Failures> {
-    const bringing = new Map<string, Promise<void>>();
-    const bring = (network: NetworkRecord) => {
-      const work = bringing.get(network.id) ?? this.#reconcile(network, selfOf(desired), desired);
-      bringing.set(network.id, work);
-      return work;
-    };
+    const networks = listOverlays({ ...desired, sandboxes: new Map(sandboxes.map((one) => [one.taskId, one])) });
+    const bringing = startInLinkOrder(networks, sandboxes, async (network) =>
+      this.#reconcile(network, selfOf(desired), desired),
+    );
+    await Promise.allSettled(bringing.values());
     return failuresOf(sandboxes, async (sandbox) => {
-      const work = sandbox.attachments.map(async (attachment, index) => {
+      for (const [index, attachment] of sandbox.attachments.entries()) {
         const network = desired.state.networks.get(attachment.networkId);
         if (network === undefined) throw unknownNetwork(attachment);
-        if (network.driver === 'overlay') await bring(network);
+        if (network.driver === 'overlay') await bringing.get(network.id);
         else await wireLink(this.#kernel, linkOf(sandbox, network, index));
-      });
-      const results = await Promise.allSettled(work);
-      for (const result of results) if (result.status === 'rejected') throw result.reason;
+      }
     });
   }
 
@@ -143,16 +141,19 @@ class OverlayPart implements DriverPart {
     await this.#collect(desired, how.full);
     this.#isBehind = false;
     if (self === undefined) return problems;
-    const networks = networksInUse(desired).filter(({ driver }) => driver === 'overlay');
-    await this.#each(networks, async (network) => {
+    const networks = listOverlays(desired);
+    // Only a sync that reads the kernel finds links missing.
+    const ordered = this.#observed.size === 0 ? [...desired.sandboxes.values()] : [];
+    const syncing = startInLinkOrder(networks, ordered, async (network) => {
       try {
-        await this.#reconcile(network, self, desired);
+        await this.#semaphore.run(() => this.#reconcile(network, self, desired));
       } catch (error) {
         this.#options.log.warn('bringing a network up to date', { network: network.name, error: messageOf(error) });
         this.#isBehind = true;
         problems.push({ networkId: network.id, message: `network ${network.name}: ${messageOf(error)}` });
       }
     });
+    await Promise.all(syncing.values());
     if (how.full) problems.push(...(await syncLanLinks(this.#kernel, desired)));
     this.#needsRetry = problems.length > 0;
     return [...problems, ...this.#missing(networks, desired)];
@@ -289,6 +290,10 @@ class OverlayPart implements DriverPart {
     }
     return problems;
   }
+}
+
+function listOverlays(desired: Desired): readonly NetworkRecord[] {
+  return networksInUse(desired).filter(({ driver }) => driver === 'overlay');
 }
 
 function selfOf({ state }: Desired): SelfRecord {

@@ -19,7 +19,7 @@ import {
   parentOption,
 } from '../../../model/values/network-options.ts';
 import { deleteAll, type Kernel, setUp } from '../kernel/kernel.ts';
-import { hash8 } from '../kernel/names.ts';
+import { hash8, nameDevice } from '../kernel/names.ts';
 import { readLinks } from '../kernel/read.ts';
 import type { Desired, SandboxRecord } from '../parts.ts';
 import { interfaceSettings } from './sync.ts';
@@ -50,7 +50,7 @@ export function linkOf(sandbox: SandboxRecord, network: NetworkRecord, index: nu
   const addresses = sandbox.attachments[index]?.addresses ?? [];
   const mode = network.options[option] ?? fallback;
   const mtu = chosenMtu(network.options);
-  const made = { netns: sandbox.netns, device: `eth${index}`, index, mode, addresses, ...defined({ mtu }) };
+  const made = { netns: sandbox.netns, device: nameDevice(index), index, mode, addresses, ...defined({ mtu }) };
   const parent = network.options[parentOption] ?? '';
   const gateways = network.subnets.map(({ gateway }) => gateway);
   return { network, ...made, alias: `tsc:${hash8(JSON.stringify([made, parent, gateways, network.internal]))}` };
