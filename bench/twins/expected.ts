@@ -9,6 +9,10 @@ const backOff: Difference = {
   reason: 'The growing delay pushes attempts out of the window, so the slot is not given up.',
   ours: { givenUp: false },
 };
+const gatewayLink = 'The gateway link has no neighbours, and carries published ports between nodes inside VXLAN.';
+const ownQuestions = ['service', 'tasks', 'network'].flatMap((name) =>
+  ['txt', 'soa', 'ns', 'srv'].map((type) => `${type} of ${name}`),
+);
 const evenSpread = 'The task that is being replaced does not count for the spread.';
 const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 when it is stopped.';
 
@@ -23,6 +27,31 @@ export const expected: Readonly<Record<string, Difference>> = {
     ours: { update: 'rollback_completed' },
   },
   'health-unhealthy-loses-name': { reason: 'An unhealthy task no longer counts as a replica.', ours: { ls: '1/2' } },
+  'inside-dns': {
+    reason: 'Questions about names that only the cluster has, and for SRV of any of its names, stay inside.',
+    ours: Object.fromEntries([...ownQuestions, 'srv of alias', 'srv of hostname'].map((fact) => [fact, 'empty'])),
+  },
+  'inside-files': {
+    reason:
+      "Every task asks the node's resolver. /etc/hosts lacks ip6-mcastprefix, and cgroups v1 are read-only throughout.",
+    ours: {
+      resolver: /^nameserver 127\.0\.0\.11/,
+      localNames: /fe00::0 ip6-localnet ff02::1 ip6-allnodes ff02::2 ip6-allrouters$/,
+      cgroups: 'ro',
+    },
+  },
+  'inside-network': {
+    reason: gatewayLink,
+    ours: { routes: 'IP/24 dev eth0 IP dev eth1', prefixes: 'eth0 IP/24 eth1 IP/32 lo 127.0.0.1/8', mtu: '1450 1450' },
+  },
+  'inside-no-network': {
+    reason: gatewayLink,
+    ours: { routes: 'IP dev eth0', prefixes: 'eth0 IP/32 lo 127.0.0.1/8', mtu: 1450 },
+  },
+  'inside-published': {
+    reason: 'Published ports arrive on the gateway link, so there is no link to the ingress network.',
+    ours: { names: 'eth0 eth1 lo', wayOut: 'dev eth1' },
+  },
   'job-gives-up': {
     reason: 'A job goes on with its other slots after one is given up.',
     ours: { states: '2×complete failed(1)', ls: '0/1 (2/3 completed)' },

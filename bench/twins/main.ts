@@ -17,6 +17,7 @@ import { nodes } from './scenarios/nodes.ts';
 import { placement } from './scenarios/placement.ts';
 import { restarts } from './scenarios/restarts.ts';
 import { stops } from './scenarios/stops.ts';
+import { surroundings } from './scenarios/surroundings.ts';
 import { updates } from './scenarios/updates.ts';
 import { type Facts, type Scenario, type Scenarios, Twin } from './twin.ts';
 
@@ -59,7 +60,7 @@ async function playQueue(sides: readonly Side[], queue: [string, Scenario][]): P
 
 const { pattern, atOnce } = readArguments();
 const choose = (all: Scenarios) => Object.entries(all).filter(([name]) => pattern.test(name));
-const together = choose({ ...restarts, ...updates, ...placement, ...stops, ...health, ...jobs });
+const together = choose({ ...restarts, ...updates, ...placement, ...stops, ...health, ...jobs, ...surroundings });
 const alone = choose(nodes);
 if (together.length + alone.length === 0) fail(`no name in bench/twins/scenarios matches ${pattern}`);
 const lacking = missingForContainers();

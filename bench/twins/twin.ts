@@ -1,5 +1,5 @@
 /** One scenario's view of one cluster. In its command lines, `%` stands for the scenario's name. */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { ApiTask } from '../../src/client/index.ts';
@@ -99,6 +99,10 @@ export class Twin {
   /** Creates a file that the tasks see in `/j`. */
   put(file: string): void {
     writeFileSync(join(this.#dir, file), '');
+  }
+
+  read(file: string): string {
+    return readFileSync(join(this.#dir, file), 'utf8');
   }
 
   take(file: string): void {
