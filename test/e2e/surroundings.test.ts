@@ -134,7 +134,7 @@ if (isAll) {
 
   test('containers of 0.6.0 keep gw0 and their traffic through the upgrade, a full sync and a change of MTU', async () => {
     await hosts.down();
-    hosts = await Hosts.up({ prefix: 'sur', network: '10.203.111', count: 1 });
+    hosts = await Hosts.up({ ...hosts.options, count: 1 });
     manager = hosts.host(1);
     const [previous] = await Promise.all([previousProgram(releases[7]), serveLocalImages(hosts)]);
     await manager.startEngine(process.execPath, [previous, 'daemon', ...manager.daemonFlags]);
