@@ -68,7 +68,7 @@ test.concurrent('a task that stays starting shows its health check in the wait, 
   const healthcheck = { test: ['CMD', 'curl', 'localhost'], interval: '2s', start_period: '1h' };
   const output = 'Health check:\\n +\\| .*curl.*not found';
   const sick = { web: { ...idle, healthcheck, 'x-progress-deadline': '30s' } };
-  const failure = ended(1, `${output}[^]*Error: [^]*${output}`);
+  const failure = ended(1, `${output}[^]*Error: [^]*shown above`);
   expect(await deploy('sick', sick)).toMatchObject(failure);
   expect(await ok('service explain sick_web')).toMatch(new RegExp(output));
   expect(await cli('service ps --no-trunc sick_web')).toMatchObject(ended(0, output));

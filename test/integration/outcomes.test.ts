@@ -48,7 +48,9 @@ describe.concurrent('outcomes', () => {
   test('a command that ends with 0 fails the deploy, which names the restart policy', async () => {
     await passes(deploy('zero', { a: good }));
     const a = { image: 'x:2', command: ['true'], deploy: { update_config: { monitor: '1m' } } };
-    expect(await deploy('zero', { a })).toMatchObject(failure(/ended with 0, and the restart policy "any"[^\n]*\n$/));
+    expect(await deploy('zero', { a })).toMatchObject(
+      failure(/ended with 0, and the restart policy "any"[^\n]*\nzero_a /),
+    );
   });
 
   test('a migration that was rolled back holds no change by hand, but still the release that needs it', async () => {
@@ -65,7 +67,7 @@ describe.concurrent('outcomes', () => {
     await passes(run('stack rollback back'));
     await passes(run('service update --env-add A=1 back_app'));
     expect(await run('service update --image x:2 back_app')).toMatchObject(
-      failure(/has failed.*service rollback back_app\n$/s),
+      failure(/has failed.*service logs back_migrate.*service rollback back_app"\n$/s),
     );
   });
 
@@ -73,9 +75,13 @@ describe.concurrent('outcomes', () => {
     [
       'rollback',
       'rolled back',
-      /rolled back.*\nrollback_a now runs revision \d \(x:1\) in 1 task\n.*exit \(3\).*FATAL\n$/s,
+      /rolled back\n.*exit \(3\).*FATAL\nrollback_a now runs revision \d \(x:1\) in 1 task: .*\n$/s,
     ],
-    ['pause', 'paused', /update paused[^(\n]*\npause_a now runs revision 1 .*exit \(3\).*FATAL\n$/s],
+    [
+      'pause',
+      'paused',
+      /update paused[^(\n]*\n.*exit \(3\).*FATAL\npause_a now runs revision 1 .*stack rollback pause"\n$/s,
+    ],
   ])('a bad release with the action %s fails, also when it is repeated', async (action, word, end) => {
     await passes(deploy(action, { a: good, b: good }));
     const policies = {
@@ -100,7 +106,7 @@ describe.concurrent('outcomes', () => {
     });
     await passes(deploy(stack, file('x:1', ['true'])));
     expect((await deploy(stack, file('x:1', ['true']))).stdout).toContain('0 changed');
-    const end = failure(/_app now runs revision 1 \(x:1\).*_migrate: Error: .*FATAL\n$/s);
+    const end = failure(/_migrate: Error: .*FATAL\n\w+_app now runs revision 1 \(x:1\).*stack rollback \w+"\n$/s);
     expect(await deploy(stack, file('x:2', crash))).toMatchObject(end);
     expect(await deploy(stack, file('x:2', crash))).toMatchObject({
       ...end,

@@ -101,8 +101,8 @@ test.each([
     const { code, stderr } = await scene.shell.run(
       `service create --no-resolve-image --restart-delay 1s --name web ${flags}`,
     );
-    expect([code, count(stderr, 'Ctrl-C is safe')]).toEqual([1, 1]);
-    expect(stderr).toMatch(new RegExp(`\\| ${output}\n.*time left: \\d+ seconds.*Ctrl-C is safe.*\nError: `));
+    expect([code, count(stderr, 'Ctrl-C is safe'), count(stderr, 'Last output')]).toEqual([1, 1, 1]);
+    expect(stderr).toMatch(new RegExp(`\\| ${output}\n[^]*time left: \\d+ seconds.*Ctrl-C is safe.*\nError: `));
   },
 );
 

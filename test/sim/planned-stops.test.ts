@@ -86,7 +86,7 @@ describe('a rollback skips the releases that have never served', () => {
     const { code, stdout, stderr } = await site.deploy(second, '--wait');
     expect(code).toBe(1);
     expect(stdout + stderr).toContain('returns to revision 1, because no task of revision 2 has served');
-    expect(stderr).toContain('service rolled back: update rolled back due to failure');
+    expect(stderr).toMatch(/rollback: update rolled back due to failure.*Error: service rolled back/s);
     expect(stderr).not.toContain('stack rollback');
     await site.shell.ok('stack rollback shop');
     await site.reach('rollback_completed', ...Array(replicas).fill('good'));

@@ -9,6 +9,7 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { exitCodes } from '../failure.ts';
 import { printWarnings } from '../output/warnings.ts';
+import { describeWayBack } from '../service/held-release.ts';
 import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 
 const certificateWaitMs = 60_000;
@@ -28,7 +29,7 @@ interface Options {
   /** From `listWorkingRoutes`, before the change. */
   readonly worked?: readonly string[];
   /** Called before a route that worked is reported as broken, as in `WaitOptions`. */
-  readonly onFailure?: (failed: readonly string[]) => Promise<void>;
+  readonly onFailure?: (failed: readonly string[]) => Promise<string | undefined>;
 }
 
 type Routed = Pick<ServiceSpec, 'Name' | 'Labels'>;
@@ -68,9 +69,12 @@ export async function announceRoutes(
     );
     if (closed.some(hasWorked)) {
       const isTimedOut = ctx.clock.monotonic() >= endsAt;
-      await options.onFailure?.(isTimedOut ? [] : closed.filter(hasWorked).map(({ Service }) => Service));
+      const wayBack = await options.onFailure?.(
+        isTimedOut ? [] : closed.filter(hasWorked).map(({ Service }) => Service),
+      );
       for (const route of closed.filter(hasWorked))
         ctx.stderr.write(`Error: ${route.URL} worked before this change, but now ${closedCause(route)}\n`);
+      if (wayBack !== undefined) ctx.stderr.write(`${describeWayBack(wayBack)}\n`);
       ctx.fail(exitCodes.failure);
       return;
     }

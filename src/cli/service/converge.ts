@@ -18,6 +18,8 @@ export interface SlotProgress {
   /** `1/3`, or the node's id for global services. */
   readonly label: string;
   readonly text: string;
+  /** The state of a task whose `text` is the error that has ended it. */
+  readonly failure?: 'failed' | 'rejected';
 }
 
 export interface Progress {
@@ -134,7 +136,14 @@ function show(tasks: readonly Current[], total: number, first: 0 | 1): readonly 
   if (total > slotsShownMax) return [];
   const label = (slot: Slot) => (typeof slot === 'string' ? shortId(slot) : `${slot + 1 - first}/${total}`);
   return tasks
-    .map((task) => ({ label: label(slotOf(task)), text: task.text }))
+    .map(
+      (task): SlotProgress => ({
+        label: label(slotOf(task)),
+        text: task.text,
+        ...(task.status.state === TaskState.failed && { failure: 'failed' }),
+        ...(task.status.state === TaskState.rejected && { failure: 'rejected' }),
+      }),
+    )
     .sort((one, other) => naturally(one.label, other.label));
 }
 

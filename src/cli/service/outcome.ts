@@ -56,6 +56,8 @@ export interface Look {
 
 /** Within this time a task that stops makes room, or the leader says that it will. */
 const roomMs = 2_500;
+/** Matches Docker's sentence at the start of a rollback's message. The leader adds the cause. */
+export const rollbackSentence = 'update rolled back due to failure or early termination of task \\w+';
 const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
 
 export class Outcome {
@@ -148,9 +150,12 @@ export class Outcome {
       return undefined;
     // Those tasks may be from before the stop.
     if (this.target.isStart && acceptsOldCode(this.target, service)) return undefined;
+    if (this.#rollback !== undefined || endsAtFirstFailure(service)) return undefined;
     const slotOf = ({ Slot, NodeID }: ApiTask) => Slot ?? NodeID;
     const sound = new Set(tasks.filter(({ Status }) => ['running', 'complete'].includes(Status.State)).map(slotOf));
-    const before = Date.parse(service.UpdateStatus?.StartedAt ?? '');
+    // An update that has yet to begin may repeat one whose tasks have failed.
+    const isChanged = (this.target.before ?? service).Version.Index !== service.Version.Index;
+    const before = Date.parse(service.UpdateStatus?.StartedAt ?? (isChanged ? service.UpdatedAt : ''));
     const crashed = tasks.findLast(
       (task) =>
         task.Status.State === 'failed' &&
@@ -199,7 +204,10 @@ export class Outcome {
     const cause = status.State === 'rollback_started' ? status.Message : TsCluster?.RollbackCause;
     this.#rollback = `service rolled back${cause === undefined ? '' : `: ${cause}`}`;
     this.#mostDone = -1;
-    return [`rollback: ${status.Message ?? ''}`];
+    // The cause belongs to the verdict.
+    return [
+      `rollback: ${(cause ?? status.Message ?? '').replace(new RegExp(`(?<=^${rollbackSentence}): .*`, 's'), '')}`,
+    ];
   }
 
   #failure({ service, tasks }: Look, progress: Progress, isOther: boolean): string | undefined {
@@ -338,6 +346,12 @@ function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {
 
 export function isUpdating({ UpdateStatus }: ApiService): boolean {
   return UpdateStatus?.State === 'updating' || UpdateStatus?.State === 'rollback_started';
+}
+
+/** Whether a crash is about to end the update, whose verdict then shows the task. */
+function endsAtFirstFailure(service: ApiService): boolean {
+  const { failureAction, maxFailureRatio } = configOf(service);
+  return isUpdating(service) && failureAction !== 'continue' && maxFailureRatio === 0;
 }
 
 function configOf({ Spec, UpdateStatus }: ApiService) {

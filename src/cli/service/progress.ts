@@ -6,6 +6,7 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { printable } from '../../lib/text.ts';
 import { hasRestartLimit } from '../../tasks/outcome.ts';
 import { migrationsOf } from '../../tasks/releases/migration.ts';
 import type { Context } from '../context.ts';
@@ -13,9 +14,9 @@ import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';
 import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
 import { CrashLoops } from './crash-loops.ts';
-import { failureReport, taskReport } from './failure-report.ts';
-import { adviseWaysOut } from './held-release.ts';
-import { acceptsOldCode, Outcome, type Target } from './outcome.ts';
+import { type FailureReport, readFailure, TaskReports } from './failure-report.ts';
+import { listWaysOut } from './held-release.ts';
+import { acceptsOldCode, isUpdating, Outcome, rollbackSentence, type Target } from './outcome.ts';
 import { SlowStarts } from './slow-start.ts';
 import { SlowStops } from './slow-stops.ts';
 
@@ -31,9 +32,11 @@ export interface WaitOptions {
   readonly rollbackOnFailure?: boolean;
   /**
    * Called before the failures are printed, with the names of the services that have failed for
-   * good. After Ctrl-C it gets none.
+   * good. After Ctrl-C it gets none. It may return the command that takes the whole change back.
    */
-  readonly onFailure?: (failed: readonly string[]) => Promise<void>;
+  readonly onFailure?: (failed: readonly string[]) => Promise<string | undefined>;
+  /** The leader's advice on the change. It ends the output, unless the wait knows more. */
+  readonly advice?: string | undefined;
 }
 
 export function addTimeoutOption(command: Command): void {
@@ -52,35 +55,62 @@ export async function waitForServices(
     all.push(new Outcome(typeof target === 'string' ? { ref: target } : target, all, options.timeout === undefined));
   }
   const named = options.named ?? all.length > 1;
-  await watch(ctx, all, { ...options, named });
+  const reports = new TaskReports();
+  // A quiet wait shows no task, so its end has to show all.
+  await watch(ctx, all, { ...options, named }, options.quiet === true ? new TaskReports() : reports);
   // Only Ctrl-C leaves a verdict open.
   const isInterrupted = all.some(({ verdict }) => verdict === undefined);
   const failed = isInterrupted ? [] : all.filter(({ hasFailedForGood }) => hasFailedForGood).map(({ name }) => name);
-  if (all.some(({ verdict }) => typeof verdict === 'object')) await options.onFailure?.(failed);
+  const hasFailure = all.some(({ verdict }) => typeof verdict === 'object');
+  const wayBack = hasFailure ? await options.onFailure?.(failed) : undefined;
+  const see = await printFailures(ctx, all, { ...options, named }, reports);
   const unreached = all.flatMap(({ verdict, target, service }) =>
     typeof verdict === 'object' || target.isStart ? (service ?? []) : [],
   );
-  if (!isInterrupted) await adviseWaysOut(ctx, unreached, { failed, isDeploy: options.onFailure !== undefined });
-  // The root cause belongs in the last lines. A service that waited for it only says what it runs.
+  const known = { failed, wayBack, isDeploy: options.onFailure !== undefined };
+  const ways = await listWaysOut(client, isInterrupted ? [] : unreached, known);
+  const otherwise = options.advice ?? (see && `To learn more, run "${see}"`);
+  for (const line of ways.length > 0 ? ways : [otherwise ?? []].flat()) ctx.stderr.write(`${printable(line)}\n`);
+  return !isInterrupted && all.every(({ verdict, isExcused }) => verdict === 'done' || isExcused);
+}
+
+/**
+ * Prints each failure with its cause, and then what those services run now. Returns the command
+ * that tells more about the root cause.
+ */
+async function printFailures(
+  ctx: Context,
+  all: readonly Outcome[],
+  { named, quiet }: WaitOptions,
+  reports: TaskReports,
+): Promise<string | undefined> {
+  const client = await ctx.client();
+  const read: FailureReport[] = [];
+  // The root cause comes last. A service that waited for it has no cause of its own.
   const blocked = all.filter(({ blocker }) => blocker !== undefined);
-  for (const { verdict, name, service, blocker, isExcused } of new Set([
-    ...blocked.toReversed(),
-    ...all.toReversed(),
-  ])) {
+  const inOrder = new Set([...blocked.toReversed(), ...all.toReversed()]);
+  for (const { verdict, name, service, target, blocker, isExcused } of inOrder) {
     if (typeof verdict !== 'object') continue;
     if (!isExcused) ctx.fail(exitCodes.failure);
-    const first = `${named ? `${name}: ` : ''}${isExcused ? 'WARNING' : 'Error'}: ${verdict.failure}`;
+    // The progress has shown Docker's sentence on a rollback.
+    const failure = quiet === true ? verdict.failure : verdict.failure.replace(new RegExp(`: ${rollbackSentence}`), '');
+    const first = `${named ? `${name}: ` : ''}${isExcused ? 'WARNING' : 'Error'}: ${failure}`;
     // The verdict stands, also if the service or the managers are gone by now.
-    const lines = service === undefined ? [first] : await failureReport(client, service, first).catch(() => [first]);
-    for (const line of blocker === undefined ? lines : lines.slice(0, 2)) ctx.stderr.write(`${line}\n`);
+    const report =
+      service && (await readFailure(client, { service, before: target.before }, first, reports).catch(() => undefined));
+    const lines = report?.lines ?? [first];
+    for (const line of blocker === undefined ? lines : lines.slice(0, 1)) ctx.stderr.write(`${line}\n`);
+    if (report !== undefined) read.push(report);
   }
-  return !isInterrupted && all.every(({ verdict, isExcused }) => verdict === 'done' || isExcused);
+  for (const { running } of read) ctx.stderr.write(`${running}\n`);
+  return read.at(-1)?.see;
 }
 
 async function watch(
   ctx: Context,
   all: readonly Outcome[],
   { timeout, limit = timeLimit(ctx, timeout), quiet, named = false, rollbackOnFailure = false }: WaitOptions,
+  reports: TaskReports,
 ): Promise<void> {
   const display = new Display(ctx, quiet === true);
   const slow = { starts: new SlowStarts(), stops: new SlowStops(ctx) };
@@ -89,7 +119,7 @@ async function watch(
   const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
   if (all.length === 0) return;
   await waitUntil(ctx, { see, limit, display, wakesOn: 'service' }, async () => {
-    const news = await lookAt(ctx, open(), named, { ...slow, loops });
+    const news = await lookAt(ctx, open(), named, { ...slow, loops, reports });
     display.show(
       all.flatMap((one) => (loops.isMuted(one) ? [] : linesOf(one, named))),
       !named,
@@ -104,12 +134,20 @@ async function watch(
   });
 }
 
+/** What a wait remembers, so that it says each thing once. */
+interface Tellers {
+  readonly loops: CrashLoops;
+  readonly reports: TaskReports;
+  readonly starts: SlowStarts;
+  readonly stops: SlowStops;
+}
+
 /** Returns what is new. */
 async function lookAt(
   ctx: Context,
   open: readonly Outcome[],
   named: boolean,
-  { loops, ...slow }: { readonly loops: CrashLoops; readonly starts: SlowStarts; readonly stops: SlowStops },
+  { loops, reports, ...slow }: Tellers,
 ): Promise<readonly string[]> {
   const client = await ctx.client();
   const nodes = await client.nodes.list();
@@ -137,9 +175,10 @@ async function lookAt(
       const crashed = looping ?? one.firstCrash(tasks);
       // The task may be gone by now, which says nothing about its service.
       const whole = crashed && (await client.tasks.inspect(crashed.ID).catch(() => undefined));
-      const report = whole === undefined ? [] : taskReport(whole, latest);
+      const report = whole === undefined ? [] : reports.tell(whole, latest);
       const rest = looping === undefined ? [] : [loops.describeWait(one, ctx.clock.monotonic())];
-      const checks = one.verdict === undefined ? await slow.starts.report(client, tasks, ctx.clock.monotonic()) : [];
+      const starting = one.verdict ? undefined : await slow.starts.findDue(client, tasks, ctx.clock.monotonic());
+      const checks = starting === undefined ? [] : reports.tell(starting);
       news.push(
         ...[...lines, ...stops.lines, ...report, ...checks, ...rest].map((line) =>
           named && !line.startsWith(' ') ? `${one.name}: ${line}` : line,
@@ -166,7 +205,9 @@ function linesOf({ name, progress, verdict, service }: Outcome, named: boolean):
     return [];
   const { header, slots } = progress;
   if (!named) return [['header', header], ...slots.map(({ label, text }) => [label, `${label}: ${text}`] as const)];
-  const behind =
-    service?.ServiceStatus?.Held?.Message ?? slots.find(({ text }) => text !== 'running' && text !== 'complete')?.text;
+  const slot = slots.find(({ text }) => text !== 'running' && text !== 'complete');
+  // The report of the task has its error, beside its output.
+  const isReported = slot?.failure === 'failed' || (service !== undefined && isUpdating(service));
+  const behind = service?.ServiceStatus?.Held?.Message ?? ((isReported && slot?.failure) || slot?.text);
   return [[name, `${name}: ${header}${behind === undefined ? '' : ` (${behind})`}`]];
 }

@@ -9,6 +9,7 @@ import { forEach } from '../each.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { awaitOpenRoutes } from '../route/announce.ts';
 import { timeLimit } from '../waiting.ts';
+import { splitAdvice } from './held-release.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
 
 export function verbCommand(verb: Verb, of: 'service' | 'stack') {
@@ -30,9 +31,13 @@ export function verbCommand(verb: Verb, of: 'service' | 'stack') {
         const groups = isOrdered ? groupDependants(ofStacks) : [];
         if (!(await stopInTurn(ctx, groups, options))) return;
         const changed: string[] = [];
+        let advice: string | undefined;
         await forEach(ctx, names, async (name) => {
           const { Services, ...said } = await services.act(verb, of, name);
-          printWarnings(ctx, said);
+          // A start that waits gives the advice at its end.
+          const split = verb === 'start' && options.detach !== true ? splitAdvice(said.Warnings ?? []) : undefined;
+          printWarnings(ctx, { ...said, ...(split && { Warnings: split.warnings }) });
+          advice ??= split?.advice;
           for (const service of Services) ctx.stdout.write(`${service}\n`);
           changed.push(...Services);
         });
@@ -40,7 +45,7 @@ export function verbCommand(verb: Verb, of: 'service' | 'stack') {
           .filter(({ Spec }) => changed.includes(Spec.Name) && !groups.some((group) => group.includes(Spec.Name)))
           .map((before) => ({ ref: before.Spec.Name, before, isStart: before.Stopped === true && verb !== 'stop' }));
         if (options.detach === true) return;
-        const isDone = await waitForServices(ctx, targets, { ...options, named: changed.length > 1 });
+        const isDone = await waitForServices(ctx, targets, { ...options, advice, named: changed.length > 1 });
         // No update waits for the ports of a service that was stopped.
         const started = targets.flatMap(({ before, isStart }) => (isStart ? before.Spec : []));
         if (isDone) await awaitOpenRoutes(ctx, started, options.limit.endsAt);

@@ -12,8 +12,8 @@ import { builderNames } from './builder.ts';
 import { addPlanOptions } from './plan.ts';
 import { createImageVolumeWarner, prepareDeploy, printLines, printNotices } from './prepare.ts';
 import { rollBackFailedDeploy } from './rollback-on-failure.ts';
-import { countsText, summaryText } from './summary.ts';
-import { printWayBack } from './way-back.ts';
+import { countsText, omitRepeats, summaryText } from './summary.ts';
+import { findWayBack } from './way-back.ts';
 
 interface Options extends BuildOptions, WaitOptions {
   readonly detach?: boolean;
@@ -63,7 +63,8 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
   const specs = source.plan.services.map(({ spec }) => spec);
   const judgesRoutes = options.detach === false && specs.some((spec) => routesOf(spec).length > 0);
   const worked = judgesRoutes ? await listWorkingRoutes(ctx) : [];
-  const { targets, number } = await applyOperations(ctx, planned, isQuiet ? [] : entries).catch((error: unknown) => {
+  const told = isQuiet ? [] : omitRepeats(entries);
+  const { targets, number } = await applyOperations(ctx, planned, told).catch((error: unknown) => {
     printNotices(ctx, remaining);
     throw error;
   });
@@ -73,11 +74,12 @@ async function deploy(ctx: Context, stack: string | undefined, given: Options): 
     printLines(ctx, [...first, ...last]);
     let failed: readonly string[] | undefined;
     const warnOfImageVolumes = createImageVolumeWarner(ctx, prepared);
-    const onFailure = async (names: readonly string[]): Promise<void> => {
+    const onFailure = async (names: readonly string[]): Promise<string | undefined> => {
       // Other services may run, and the failure belongs in the last lines.
       await warnOfImageVolumes();
-      if (options.rollbackOnFailure === true) failed = names;
-      else await printWayBack(ctx, source.stack, targets);
+      if (options.rollbackOnFailure !== true) return findWayBack(ctx, source.stack, targets);
+      failed = names;
+      return undefined;
     };
     const waiting = { ...shown, worked, named: true, onFailure };
     await announceRoutes(ctx, specs, waiting, async () => {

@@ -17,12 +17,13 @@ import { inOrder } from '../../stack/order.ts';
 import { isLiveOn } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { readNode, readTask } from '../read-task.ts';
+import { describeWayBack } from '../service/held-release.ts';
 import type { WaitOptions } from '../service/progress.ts';
 import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 import type { Applied } from './apply.ts';
 import type { Deploy, StackSource } from './plan.ts';
 import { applyRollback, planRollback } from './undo.ts';
-import { printWayBack } from './way-back.ts';
+import { findWayBack } from './way-back.ts';
 
 interface FailedDeploy extends Applied {
   readonly source: StackSource;
@@ -54,7 +55,9 @@ export async function rollBackFailedDeploy(ctx: Context, deploy: FailedDeploy, o
         ? 'the wait has ended before any task or update had failed'
         : 'what has failed is no update or migration of this deploy',
     );
-    return printWayBack(ctx, stack, deploy.targets);
+    const wayBack = await findWayBack(ctx, stack, deploy.targets);
+    if (wayBack !== undefined) ctx.stderr.write(`${describeWayBack(wayBack)}\n`);
+    return;
   }
   if (!(await awaitAttempts(ctx, deploy, options)))
     return decline(`a migration still runs. When it has ended, run ${command}`);

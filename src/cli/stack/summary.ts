@@ -26,11 +26,13 @@ interface SharedVolume {
   readonly With: readonly string[];
 }
 
+type Change = FieldChange & { readonly ByHand: boolean };
+
 export interface Entry {
   readonly Kind: Operation['kind'];
   readonly Name: string;
   readonly Action: Operation['action'];
-  readonly Changes: readonly (FieldChange & { readonly ByHand: boolean })[];
+  readonly Changes: readonly Change[];
   readonly Commit?: CommitChange;
   readonly Note?: string;
   /** Of a new service, in words. Those of a changed one are among its changes. */
@@ -121,7 +123,24 @@ const signs = { new: '+', changed: '~', removed: '-', unchanged: ' ' } as const;
 
 /** Returns the whole plan. `width` is that of a terminal, and a pipe has none. */
 export function summaryText(entries: readonly Entry[], width?: number): string {
-  return entries.map((entry) => entryText(entry, width)).join('') + countsText(entries);
+  return (
+    omitRepeats(entries)
+      .map((entry) => entryText(entry, width))
+      .join('') + countsText(entries)
+  );
+}
+
+/** Leaves a file's new version to the entry of that secret or config, which names its services. */
+export function omitRepeats(entries: readonly Entry[]): readonly Entry[] {
+  const repeats = (change: Change, { Kind, Name }: Entry, told: Change): boolean =>
+    change.Field === `${Kind}s.${Name}` && change.Old === told.Old && change.New === told.New;
+  const all = entries.flatMap(({ Changes }) => Changes);
+  return entries.map((entry) => ({
+    ...entry,
+    Changes: entry.Changes.filter(
+      (change) => !entries.some((file) => file.Changes.some((told) => repeats(change, file, told))),
+    ).map((told) => ({ ...told, ByHand: told.ByHand || all.some((one) => one.ByHand && repeats(one, entry, told)) })),
+  }));
 }
 
 export function entryText(entry: Entry, width?: number): string {

@@ -6,14 +6,18 @@ import { isMigration, lastDeployOf } from '../../stack/last-deploy.ts';
 import type { Context } from '../context.ts';
 import type { Target } from '../service/outcome.ts';
 
-/** Prints the command only if it would undo a change of this release that is still in force. */
-export async function printWayBack(ctx: Context, stack: string, targets: readonly Target[]): Promise<void> {
+/** Returns the command only if it would undo a change of this release that is still in force. */
+export async function findWayBack(
+  ctx: Context,
+  stack: string,
+  targets: readonly Target[],
+): Promise<string | undefined> {
   const client = await ctx.client();
   // The verdict stands, also if the managers are gone by now.
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] }, { status: true }).catch(() => []);
   const last = lastDeployOf(services)?.Number ?? 0;
   // The command would undo a later deploy of somebody else.
-  if (last > (lastDeployOf(targets.flatMap(({ before }) => before ?? []))?.Number ?? 0) + 1) return;
+  if (last > (lastDeployOf(targets.flatMap(({ before }) => before ?? []))?.Number ?? 0) + 1) return undefined;
   const isInForce = services.some((service) => {
     const { before } = targets.find(({ ref }) => ref === service.Spec.Name) ?? {};
     const { Number: number, Before } = service.TsCluster?.Deployed ?? {};
@@ -25,5 +29,5 @@ export async function printWayBack(ctx: Context, stack: string, targets: readonl
     if (service.PreviousSpec === undefined) return false;
     return !sameService(keepingReplicas(before.Spec, service.Spec), service.Spec);
   });
-  if (isInForce) ctx.stderr.write(`The deploy has failed. To take it back, run "tscluster stack rollback ${stack}"\n`);
+  return isInForce ? `tscluster stack rollback ${stack}` : undefined;
 }

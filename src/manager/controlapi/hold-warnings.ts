@@ -31,7 +31,7 @@ function describeRetries(view: ClusterView, service: Service): string | undefine
 function describeChange(before: ClusterView, earlier: Service, tx: Transaction, service: Service): string | undefined {
   const { Name, TaskTemplate } = service.spec;
   const { Image } = TaskTemplate.ContainerSpec;
-  const code = `the held code of ${Name} (${Image.replace(/@.*/, '')})`;
+  const code = `the held update of ${Name} (${Image.replace(/@.*/, '')})`;
   const wait = findReleaseWait(tx, service, tx.now);
   const failure = wait?.hasFailed === false ? describeRetries(tx, service) : wait?.text;
   if (failure !== undefined) {

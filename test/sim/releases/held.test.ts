@@ -137,10 +137,10 @@ describe('a mend by hand', () => {
     await rig.deploy({ ...failures.db, migrate: 'bad:2' });
     await rig.run('service rollback shop_db');
     const mended = await check(rig.update('db', '--env-add DEBUG=1'), 0, ['bad:2', 'pg:1']);
-    expect(mended).toContain('this releases the held code of shop_migrate (bad:2), but service shop_db has to');
+    expect(mended).toContain('this releases the held update of shop_migrate (bad:2), but service shop_db has to');
     rig.exits.bad = rig.exits.once;
     expect((await rig.run('service restart shop_migrate')).text).toContain(
-      'releases the held code of shop_web (web:2)',
+      'releases the held update of shop_web (web:2)',
     );
     await rig.settle(3_000);
     expect(rig.listRunning()).toEqual(['api:2', 'pg:1', 'web:2']);
@@ -151,7 +151,7 @@ describe('a mend by hand', () => {
     await rig.deploy({ api: 'bad:2', web: 'web:2' });
     await check(rig.run('service stop shop_api'), 0, []);
     rig.exits.bad = undefined;
-    expect((await rig.run('service start shop_api')).text).toContain('releases the held code of shop_web');
+    expect((await rig.run('service start shop_api')).text).toContain('releases the held update of shop_web');
     await rig.settle(3_000);
     expect(rig.listRunning('web')).toEqual(['web:2']);
   });
