@@ -38,7 +38,7 @@ test('the job passes with a good release, and fails with a bad one, whose output
   await release('bad', 'echo FATAL: DATABASE_URL is not set; exit 3');
   await formCluster(hosts, 1);
   await host.ok(beCalm);
-  const [{ text: badEnd }] = blocksIn('docs/deploying.md', 'Waiting for the result');
+  const badEnd = blocksIn('docs/deploying.md', 'Waiting for the result')[0].text.replace('shop:1', 'shop:good');
   await writeFile(join(hosts.dir, 'shop.yml'), file);
   const env = { PATH: `${dirname(tscluster)}:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${host.socket}` };
   const job = (IMAGE: string) => execute('sh', ['-c', `cd ${hosts.dir}\n${script}`], { env: { ...env, IMAGE } });

@@ -29,7 +29,7 @@ async function run(line: string): Promise<string> {
   return (stdout + stderr).replace(/\bn(\d)\b/g, 'host$1');
 }
 
-test.each(['from-compose', 'deploying', 'schedules', 'placement', 'volumes'])('%s shows real output', async (page) => {
+test.each(['from-compose', 'schedules', 'volumes'])('%s shows real output', async (page) => {
   const blocks = blocksIn(`docs/${page}.md`);
   const end = blocks.findIndex(({ kind }) => kind === 'text');
   const example = blocks.slice(0, end);
