@@ -216,6 +216,7 @@ export class BareNetwork implements NetworkDriver {
 
   async detach(taskId: string): Promise<void> {
     if (!this.#sandboxes.delete(taskId)) return;
+    this.#ports.delete(taskId);
     await run('ip', ['netns', 'delete', `tsct-${taskId}`]);
     await rm(join(this.#directory, taskId), { recursive: true, force: true });
   }

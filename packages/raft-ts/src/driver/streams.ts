@@ -70,16 +70,15 @@ export async function* abortable(
   chunks: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  const { aborted, stop } = abortOf(signal);
   const source = chunks[Symbol.asyncIterator]();
   try {
     for (;;) {
-      const next = await Promise.race([source.next(), aborted]);
+      // A race with one promise for the whole stream would keep every chunk until its end.
+      const next = await orAborted(source.next(), signal);
       if (next.done === true) return;
       yield next.value;
     }
   } finally {
-    stop();
     // Not awaited, since the source may hang.
     source.return?.().catch(() => {});
   }
