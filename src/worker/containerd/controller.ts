@@ -225,6 +225,7 @@ export class ContainerController implements Controller {
     await states.saveContainer(id, record);
     if (this.oneOff !== undefined) {
       this.#pid = await runtime.create({ ...container, ...(await this.oneOff.open()) });
+      this.#isNew = true;
       return;
     }
     const stdin = spec.ContainerSpec.OpenStdin === true ? await states.openInput(id) : '';
@@ -248,6 +249,9 @@ export class ContainerController implements Controller {
       await this.#load();
       const process = await runtime.process(id);
       if (process === undefined) throw new ClusterError('failed_precondition', `container ${id} is not there`);
+      // containerd says so, without an error, if the shim takes over two seconds to answer.
+      if (process.status === Status.UNKNOWN) throw unknownState();
+      this.#pid = process.pid;
       if (process.status !== Status.CREATED) return;
     }
     await this.#publish();
@@ -356,6 +360,11 @@ export class ContainerController implements Controller {
       await sleep(clock, backoff.nextMs(), signal).catch(() => {});
     }
   }
+}
+
+function unknownState(): ClusterError {
+  const text = 'containerd does not know whether the container runs, because its shim does not answer';
+  return new ClusterError('unavailable', `${text}: check the load of the host`);
 }
 
 /** The daemon that prepared the container may have had other values of `--allow`. */
