@@ -7,6 +7,7 @@ import { EventLog } from './log.ts';
 import { keptBytesMax, keptMs, Segments } from './segments.ts';
 import { MemoryFiles } from './testing/memory-files.ts';
 
+const dayMs = 24 * 3_600_000;
 const all = { since: 0, newestFirst: false };
 
 async function namesOf(batches: AsyncIterable<readonly ClusterEvent[]>): Promise<string[]> {
@@ -98,4 +99,36 @@ test('the oldest segment goes at 64 MiB', async () => {
   await segments.open();
   await segments.append({ index: 1, events: [] });
   expect([files.texts.size, Math.min(...files.texts.keys())]).toEqual([64, now - 63]);
+});
+
+/** A manager whose next write is over the limit. Its oldest file is so old, and the next a day less. */
+async function fullManager(ageMs: number) {
+  const files = new MemoryFiles();
+  const oldest = new VirtualClock().now() - ageMs;
+  for (const name of [oldest, oldest + dayMs]) files.texts.set(name, 'x'.repeat(keptBytesMax / 2));
+  return { ...(await manager(files)), keptSince: oldest + dayMs };
+}
+
+test('a read that begins before what the 64 MiB have left gets a gap there, also after a restart', async () => {
+  const { create, kept, files, clock, keptSince } = await fullManager(3 * dayMs);
+  expect(await kept()).toEqual([]);
+  await create('a');
+  expect(await kept()).toEqual(['gap', 'a']);
+  const { events } = await manager(files);
+  const read = (since: number, newestFirst = false) => events.read({ since, newestFirst });
+  expect(await namesOf(read(0, true))).toEqual(['a', 'gap']);
+  expect(await namesOf(read(keptSince))).toEqual(['a']);
+  // With a later time, `--until` could hide it.
+  const { value } = await read(keptSince - 1)
+    [Symbol.asyncIterator]()
+    .next();
+  expect(value).toMatchObject([{ action: 'gap', at: keptSince - 1 }]);
+  await clock.advance(keptMs - dayMs);
+  expect(await kept()).toEqual(['a']);
+});
+
+test('events that were older than 30 days leave no gap', async () => {
+  const { create, kept, files, keptSince } = await fullManager(keptMs + dayMs);
+  await create('a');
+  expect([await kept(), Math.min(...files.texts.keys())]).toEqual([['a'], keptSince]);
 });

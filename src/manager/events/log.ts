@@ -10,7 +10,7 @@ import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { ClusterEvent, EventQuery, EventSource } from '../../model/messages/event.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 import { eventsOf } from './attributes.ts';
-import { type EventBatch, type SegmentFiles, Segments } from './segments.ts';
+import { type EventBatch, keptBytesMax, type SegmentFiles, Segments } from './segments.ts';
 
 export interface EventLogOptions {
   readonly store: Pick<Store, 'view' | 'subscribe'>;
@@ -24,6 +24,11 @@ const batchMs = 1_000;
 const batchChangesMax = 500;
 /** Batches that wait for the disk. */
 const waitingMax = 200;
+const gapReasons = {
+  snapshot: 'this manager caught up from a snapshot; another manager may have them',
+  disk: 'this manager could not write to its disk; another manager may have them',
+  size: `a manager keeps only the newest ${keptBytesMax / 2 ** 20} MiB`,
+};
 
 export class EventLog implements EventSource {
   readonly #options: EventLogOptions;
@@ -79,7 +84,11 @@ export class EventLog implements EventSource {
 
   async *#readUpTo(query: EventQuery, index: number): AsyncGenerator<readonly ClusterEvent[]> {
     await this.#writes.idle();
+    const at = this.#segments.findGap(query);
+    const gaps = at === undefined ? [] : [[{ ...this.#gap(gapReasons.size), at }]];
+    if (!query.newestFirst) yield* gaps;
     yield* this.#segments.read(query, index);
+    if (query.newestFirst) yield* gaps;
   }
 
   #record(commit: CommitEvent): void {
@@ -96,8 +105,7 @@ export class EventLog implements EventSource {
     const { store, clock } = this.#options;
     for (const commit of this.#commits.splice(0)) {
       const { at } = commit;
-      const events =
-        at === undefined ? [this.#gap('this manager caught up from a snapshot')] : eventsOf(commit, store.view, at);
+      const events = at === undefined ? [this.#gap(gapReasons.snapshot)] : eventsOf(commit, store.view, at);
       for (const event of events) this.#batch.push(event);
       if (this.#listeners.size === 0) continue;
       // Listeners follow the state, so they need what a snapshot changed. It is no history: the
@@ -119,7 +127,7 @@ export class EventLog implements EventSource {
   }
 
   async #write({ index, events }: EventBatch): Promise<void> {
-    const gaps = this.#hasLost ? [this.#gap('this manager could not write to its disk')] : [];
+    const gaps = this.#hasLost ? [this.#gap(gapReasons.disk)] : [];
     try {
       await this.#segments.append({ index, events: [...gaps, ...events] });
       if (gaps.length > 0) this.#hasLost = false;
@@ -135,7 +143,7 @@ export class EventLog implements EventSource {
 
   #gap(reason: string): ClusterEvent {
     const { store, clock } = this.#options;
-    const attributes = { message: `earlier events are missing: ${reason}; another manager may have them` };
+    const attributes = { message: `earlier events are missing: ${reason}` };
     return { type: 'cluster', action: 'gap', id: store.view.cluster()?.id ?? '', at: clock.now(), attributes };
   }
 }

@@ -25,6 +25,11 @@ export interface EventBatch {
   readonly events: readonly ClusterEvent[];
 }
 
+/** Each line repeats what the size limit has dropped, so that the last one tells a restart. */
+interface StoredBatch extends EventBatch {
+  readonly droppedUntil?: number;
+}
+
 const dayMs = 24 * 3_600_000;
 export const keptMs = 30 * dayMs;
 export const keptBytesMax = 64 * 1024 * 1024;
@@ -38,6 +43,8 @@ export class Segments {
   readonly #clock: Clock;
   /** Oldest first. */
   #segments: Segment[] = [];
+  /** The size limit has dropped the events up to this time. */
+  #droppedUntil: number | undefined;
 
   constructor(files: SegmentFiles, clock: Clock) {
     this.#files = files;
@@ -49,6 +56,7 @@ export class Segments {
     this.#segments = (await this.#files.list()).toSorted((a, b) => a.name - b.name);
     for (const { name } of this.#segments.toReversed()) {
       const last = batchesOf(await this.#files.read(name)).at(-1);
+      this.#droppedUntil = last?.droppedUntil;
       if (last !== undefined) return last.index;
     }
     return 0;
@@ -56,23 +64,35 @@ export class Segments {
 
   /** One call at a time. */
   async append(batch: EventBatch): Promise<void> {
+    const droppedUntil = this.#droppedUntil;
     // The newline comes first, so that it also ends a torn line.
-    const bytes = Buffer.from(`\n${JSON.stringify(batch)}`);
+    const bytes = Buffer.from(`\n${JSON.stringify({ ...batch, droppedUntil })}`);
     const segment = this.#current();
     await this.#files.append(segment.name, bytes);
     segment.sizeBytes += bytes.length;
     await this.#prune();
+    if (this.#droppedUntil !== droppedUntil) await this.append({ index: batch.index, events: [] });
+  }
+
+  /** Returns the time at which a read begins, if the size limit has dropped events after it. */
+  findGap(query: EventQuery): number | undefined {
+    const since = this.#findStart(query);
+    return this.#droppedUntil !== undefined && since < this.#droppedUntil ? since : undefined;
   }
 
   /** The events of the batches up to `index`, a segment at a time. */
   async *read(query: EventQuery, index: number): AsyncGenerator<readonly ClusterEvent[]> {
-    const since = Math.max(query.since, this.#clock.now() - keptMs);
+    const since = this.#findStart(query);
     const segments = this.#segments.filter((_, at, all) => (all[at + 1]?.name ?? since) + clockSkewMs >= since);
     for (const { name } of query.newestFirst ? segments.reverse() : segments) {
       const batches = batchesOf(await this.#files.read(name)).filter((batch) => batch.index <= index);
       const events = batches.flatMap((batch) => batch.events).filter(({ at }) => at >= since);
       yield query.newestFirst ? events.reverse() : events;
     }
+  }
+
+  #findStart({ since }: EventQuery): number {
+    return Math.max(since, this.#clock.now() - keptMs);
   }
 
   #current(): Segment {
@@ -87,18 +107,20 @@ export class Segments {
   async #prune(): Promise<void> {
     let totalBytes = this.#segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     for (const { name, sizeBytes } of this.#segments.slice(0, -1)) {
-      if (totalBytes <= keptBytesMax && name + dayMs + keptMs > this.#clock.now()) return;
+      const isRecent = name + dayMs + keptMs > this.#clock.now();
+      if (totalBytes <= keptBytesMax && isRecent) return;
       await this.#files.remove(name);
       this.#segments.shift();
       totalBytes -= sizeBytes;
+      if (isRecent) this.#droppedUntil = Math.min(name + dayMs, this.#segments[0]?.name ?? name);
     }
   }
 }
 
-function batchesOf(text: string): readonly EventBatch[] {
+function batchesOf(text: string): readonly StoredBatch[] {
   return text.split('\n').flatMap((line) => {
     try {
-      const batch = JSON.parse(line) as EventBatch;
+      const batch = JSON.parse(line) as StoredBatch;
       return Number.isInteger(batch.index) && Array.isArray(batch.events) ? [batch] : [];
     } catch {
       return []; // empty or torn
