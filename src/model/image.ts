@@ -1,6 +1,9 @@
 import type { ImagePlatform } from './manifest.ts';
 import type { StoreObject } from './store-object.ts';
 
+/** The cluster refuses a further image. */
+export const pushedImagesMax = 2_000;
+
 /** A pushed image. Its id is the digest of its manifest or index. No blob is in the store. */
 export interface Image extends StoreObject, ImageSummary {
   /** Of the last push, in short form. */

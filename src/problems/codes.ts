@@ -19,6 +19,7 @@ export const problemMeanings = {
   'set-up': 'Something in the set-up of the host that answers may cause trouble, such as an address behind NAT.',
   'manager-disk': "A manager has trouble writing the cluster's state to its disk.",
   'disk-full': "A node's disk is almost full.",
+  'many-images': 'The cluster has 1,500 pushed images or more. At 2,000 it refuses every new one.',
   firewall: "A host's firewall blocks the cluster, or does not forward the packets of containers.",
   'root-expiring': "The cluster's root certificate expires soon.",
   'certificate-expiring': 'A node has not renewed its certificate in time.',

@@ -17,6 +17,7 @@ import { findClosedAccess } from './closed-access.ts';
 import { dataPathProblems } from './data-path.ts';
 import { deadPath } from './dead-path.ts';
 import { about, type ClusterFacts, hasLeader } from './facts.ts';
+import { warnOfManyImages } from './images.ts';
 import { managerProblems, noLeader } from './managers.ts';
 import { measuredProblems } from './measured.ts';
 import { nodeProblems, ownProblems } from './nodes.ts';
@@ -45,6 +46,7 @@ export function problemsOf(
     ...about(wholeCluster, proxyProblems(view)),
     ...about(wholeCluster, backupProblems(facts)),
     ...about(wholeCluster, pauseProblems(facts.view)),
+    ...about(wholeCluster, warnOfManyImages(view)),
     ...about(wholeCluster, findClosedAccess(facts, services)),
     ...services.flatMap(serviceProblems(view, now)),
   ];

@@ -134,6 +134,27 @@ const ofManagers: Record<string, Row> = {
     },
     prints: 'tscluster access update ci --allow-add port=81',
   },
+  'many-images': {
+    async provoke(scene) {
+      const { store, clock } = scene.world.leader().process;
+      const image = { repository: 'pr', pushedAt: clock.now(), holders: [], platforms: [], size: 1, totalBytes: 1 };
+      const push = async (numbers: readonly number[]) => {
+        const pushed = numbers.map((at) => ({
+          ...image,
+          id: `sha256:${`${at}`.padStart(64, '0')}`,
+          names: [`pr:${at}`],
+        }));
+        scene.world.run(store.batch(pushed, (tx, one) => tx.create('image', one)));
+        await scene.waitFor('they are stored', () => scene.view.get('image', pushed.at(-1).id));
+      };
+      await push(Array.from({ length: 1_499 }, (_, at) => at + 1));
+      expect(scene.found('many-images')).toBeUndefined();
+      await push([1_500]);
+    },
+    prints: 'tscluster image ls',
+    outside: 'these managers have no layers to list: images.test.ts has some',
+    next: (scene) => scene.call('image.remove', { name: 'pr:7' }),
+  },
   'root-expiring': {
     provoke: (scene) => void (scene.amend = (facts) => ({ ...facts, now: facts.now + 7_200 * 24 * hourMs })),
     prints: 'm1# tscluster ca --rotate',

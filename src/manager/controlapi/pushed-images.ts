@@ -3,7 +3,7 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import { ownsName } from '../../model/access.ts';
-import { covers } from '../../model/image.ts';
+import { covers, pushedImagesMax } from '../../model/image.ts';
 import type { Image } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { ownsImage } from '../../tasks/access/images.ts';
@@ -11,7 +11,6 @@ import { readLimit } from '../../tasks/access/view.ts';
 import { pushedImage, shortName, usersByDigest, usersByReference } from '../../tasks/cluster-images.ts';
 import type { Handler } from './context.ts';
 
-const pushedMax = 2_000;
 const namesMax = 100;
 
 /** By store. Two new images share no object, so no conflict keeps them from taking one name. */
@@ -35,7 +34,7 @@ export const recordImage: Handler<'image.record'> = ({ store }, { image, reposit
       };
       if (pushed.names.length > namesMax) throw tooMany(`this image has ${namesMax} names`);
       if (known === undefined) {
-        if (tx.count('image') >= pushedMax) throw tooMany(`the cluster has ${pushedMax} pushed images`);
+        if (tx.count('image') >= pushedImagesMax) throw tooMany(`the cluster has ${pushedImagesMax} pushed images`);
         tx.create('image', { ...image, ...pushed, holders: [nodeId] });
         return {};
       }
