@@ -52,6 +52,9 @@ export const proxyPorts = { http: 80, https: 443 } as const;
 /** An engine label of the nodes of `tscluster dev`: the port of all routes, as plain HTTP. */
 export const devRoutePortLabel = 'tscluster.route-port';
 
+/** With it the leader asks a host what the CA will ask. A proxy passes it to no route. */
+export const trialToken = 'tscluster-checks-this-host-before-it-orders';
+
 export const statusClasses = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const;
 export type AnswerCounts = Readonly<Record<(typeof statusClasses)[number], number>>;
 /** By `routeAddress`, since the proxy started or the route got its service and port. */

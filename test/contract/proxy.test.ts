@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { emptyNetworkState } from '../../src/model/network.ts';
+import { trialToken } from '../../src/model/proxy.ts';
 import { routesMax } from '../../src/model/routes.ts';
 import { createRequest, generateKey } from '../../src/pki/certificate.ts';
 import { cleanUp } from '../../src/worker/network/proxy/plan.ts';
@@ -34,6 +35,18 @@ describe('requests', () => {
     expect((await rig.echo(`http://own.test${path}`)).url).toBe(path);
     expect(await rig.status(`http://guarded.test${path}`)).toBe(308);
     expect(await rig.status('http://off.test')).toBe(200);
+  });
+
+  test("the leader's trial of a host is no answer of its route, also before the proxy can pass it", async () => {
+    const rig = await Rig.up();
+    const thumbprint = 'p'.repeat(43);
+    await rig.apply([rig.site('early.test', { serviceId: 'none' }), { ...rig.site('known.test'), thumbprint }]);
+    const path = `/.well-known/acme-challenge/${trialToken}`;
+    expect(await rig.status(`http://early.test${path}`)).toBe(404);
+    expect((await rig.ask(`http://known.test${path}`)).body).toBe(`${trialToken}.${thumbprint}`);
+    expect(await rig.status('http://early.test/.well-known/acme-challenge/other')).toBe(503);
+    const none = { '1xx': 0, '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 };
+    await expect.poll(() => rig.part.answers()).toEqual({ 'early.test': { ...none, '5xx': 1 }, 'known.test': none });
   });
 
   test('the longest path wins, by whole segments, and an exact host before a wildcard', async () => {

@@ -2,9 +2,9 @@
 import { abortable } from '../../lib/abortable.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
+import { trialToken } from '../../model/proxy.ts';
 import type { Internet } from '../internet.ts';
 
-const token = 'tscluster-checks-this-host-before-it-orders';
 const shownMax = 8;
 
 /**
@@ -21,9 +21,9 @@ export async function whyUnreached(
   let found: string;
   // Behind an HTTP proxy, a name may work that this host cannot resolve.
   try {
-    const url = `http://${host}/.well-known/acme-challenge/${token}`;
+    const url = `http://${host}/.well-known/acme-challenge/${trialToken}`;
     const answer = await abortable(internet.send({ method: 'GET', url }, signal), signal);
-    if (answer.status === 200 && answer.body.trim() === `${token}.${thumbprint}`) return undefined;
+    if (answer.status === 200 && answer.body.trim() === `${trialToken}.${thumbprint}`) return undefined;
     const server = answer.header('server');
     found = `${server === undefined ? 'a server' : quote(server)} answers with status ${answer.status}, not as this cluster`;
   } catch (error) {

@@ -1,4 +1,5 @@
 /** HAProxy's configuration. It has no text of a user: routes are rows of its maps. Pure. */
+import { trialToken } from '../../../model/proxy.ts';
 import { type HeaderName, headerNames } from '../../../model/route-headers.ts';
 import { routesMax, strippedSegmentsMax } from '../../../model/routes.ts';
 
@@ -278,7 +279,8 @@ function choiceRules(dir: string): string {
   http-request set-var(txn.route) var(txn.host),${lookUp}
   http-request set-var(txn.route) var(txn.host),regsub(^[^.]+,*),${lookUp} if !{ var(txn.route) -m found }
   http-request deny deny_status 400 if !{ var(txn.path) -m found } !{ ${field('anyPath')} -m str yes }
-  http-request return status 404 content-type text/plain string "No service has this address.\n" if !{ var(txn.route) -m found }`;
+  # The leader's trial may come before its answer is known here, and must not count as a route's error.
+  http-request return status 404 content-type text/plain string "No service has this address.\n" if !{ var(txn.route) -m found } || { path /.well-known/acme-challenge/${trialToken} }`;
 }
 
 /** `hashing.ts` decides which routes have a row. */
