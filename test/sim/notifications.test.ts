@@ -144,6 +144,50 @@ test('a failed job, a full disk, a failing route and a certificate near its end 
   }
 });
 
+test('a leader at rest lists its problems three times a minute', async () => {
+  const { run, world, after } = await watched();
+  await run.put(web(2));
+  await after(30_000);
+  const { view } = world.leader().process.store;
+  const { version, count } = view;
+  // At rest, only the list of problems counts the images.
+  let lists = 0;
+  view.count = (table) => {
+    if (table === 'image') lists += 1;
+    return count.call(view, table);
+  };
+  await after(120_000);
+  expect([lists, view.version]).toEqual([6, version]);
+});
+
+// The rest has four phases.
+test.each([0, 5, 10, 15])('a problem that time alone brings is told within a minute (%i s later)', async (lateS) => {
+  const { run, world, after } = await watched();
+  await after(30_000);
+  const dueMs = 61_000 + lateS * 1_000;
+  // A certificate is overdue in the last fifth of its life.
+  const certificate = { validFrom: world.clock.now() + dueMs - 8e6, expiresAt: world.clock.now() + dueMs + 2e6 };
+  const node = run.view.get('node', 'a3');
+  const { store } = world.leader().process;
+  world.run(store.transact((tx) => tx.update('node', { ...node, description: { ...node.description, certificate } })));
+  await after(1_000);
+  const { version } = store.view;
+  expect([await after(dueMs + 35_000), store.view.version]).toEqual([[], version]);
+  expect(await after(24_000)).toEqual([expect.stringContaining('the certificate of node a3 expires')]);
+});
+
+test('a manager that stops answering is told of after its minute, though nothing is written', async () => {
+  const { world, after } = await watched();
+  await after(30_000);
+  const { process } = world.leader();
+  const { version } = process.store.view;
+  const members = process.raft.members();
+  const silent = members.find(({ leader }) => !leader);
+  process.raft.members = () => members.map((one) => (one === silent ? { ...one, reachability: 'unreachable' } : one));
+  expect([await after(59_000), process.store.view.version]).toEqual([[], version]);
+  expect(await after(6_500)).toEqual([expect.stringMatching(`1 new problem\n.*${silent.nodeId}`)]);
+});
+
 test('a manager without a leader says so itself, and the ping stops', async () => {
   const { world, outside, after } = await watched();
   const lost = world.managers.filter((one) => one !== world.leader());

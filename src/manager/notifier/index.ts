@@ -12,19 +12,21 @@ import type { NotifyStatus } from '../../model/cluster.ts';
 import { getReceiverUrl, type Receiver } from '../../model/notify.ts';
 import type { Problem } from '../../model/problem.ts';
 import { type Subject } from '../../model/problem.ts';
-import { about, factsOf, hasLeader } from '../../problems/facts.ts';
+import { about, type ClusterFacts, factsOf, hasLeader } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
 import { noLeader } from '../../problems/managers.ts';
 import { getHostname } from '../../tasks/name.ts';
 import type { Consensus } from '../consensus.ts';
 import type { Internet } from '../internet.ts';
 import type { Store } from '../store/port.ts';
-import type { Notification, PendingChanges } from './decide.ts';
+import type { Notification, Observation, PendingChanges } from './decide.ts';
 import { decideNotification, isEmpty } from './decide.ts';
 import { type Failure, send } from './send.ts';
 import { formatMessage, sign } from './text.ts';
 
 const lookMs = 5_000;
+/** While nothing changes, only time can bring a problem, and the leader looks less often. */
+const restingLookMs = 20_000;
 const pingMs = 60_000;
 const retry = { firstMs: 10_000, maxMs: 5 * 60_000 };
 
@@ -49,6 +51,8 @@ export class Notifier {
   #ownSent: Sent = { notices: {} };
   #ownPending: PendingChanges = new Map();
   #pending: PendingChanges = new Map();
+  /** What the leader's last list of problems came from, and its monotonic time. */
+  #lastLook: { readonly inputs: string; readonly at: number } | undefined;
   #pingAt = 0;
 
   constructor(options: NotifierOptions) {
@@ -105,30 +109,43 @@ export class Notifier {
     const { store, consensus, clock, nodeId } = this.#options;
     const { view } = store;
     const isSet = getReceiverUrl(view, 'notify') !== undefined;
-    if (!isSet || !consensus.isLeader()) this.#pending = new Map();
+    if (!isSet || !consensus.isLeader()) [this.#pending, this.#lastLook] = [new Map(), undefined];
     if (!isSet) return;
     const backend = { view, members: () => consensus.members() };
     const facts = factsOf(backend, { nodeId, hostname: getHostname(view, nodeId) }, clock.now());
-    // A message about failing messages could only arrive when it is no longer true.
-    if (consensus.isLeader()) await this.#notify(problemsOf(facts).filter(({ code }) => code !== 'notify-failing'));
+    if (consensus.isLeader()) await this.#checkCluster(facts);
     // It speaks only for itself: it may be cut off from others that have a leader.
     const self: Subject = { kind: 'node', id: nodeId, name: facts.manager };
     await this.#notifyOfOwn(hasLeader(facts) ? [] : about(self, [noLeader(facts)]));
   }
 
+  /** Lists the cluster's problems, unless it rests: that is most of the work of an idle leader. */
+  async #checkCluster(facts: ClusterFacts): Promise<void> {
+    const last = this.#lastLook;
+    const look = { inputs: JSON.stringify([facts.view.version, facts.members]), at: this.#options.clock.monotonic() };
+    const isResting = last?.inputs === look.inputs && this.#pending.size === 0;
+    if (isResting && look.at - last.at < restingLookMs) return;
+    this.#lastLook = look;
+    // A message about failing messages could only arrive when it is no longer true.
+    const problems = problemsOf(facts).filter(({ code }) => code !== 'notify-failing');
+    // A change may be as old as the rest. Counting from there, the rest delays no message.
+    await this.#notify(problems, isResting ? last.at : look.at);
+  }
+
   /** Notifies of this manager's own problems. What it has sent is kept only in memory. */
   async #notifyOfOwn(problems: readonly Problem[]): Promise<void> {
-    const notification = this.#decide(problems, this.#ownSent, this.#ownPending);
+    const monotonic = this.#options.clock.monotonic();
+    const notification = this.#decide(problems, this.#ownSent, { pending: this.#ownPending, monotonic });
     this.#ownPending = notification.pending;
     if (isEmpty(notification)) return;
     const isDelivered = !this.#isPaused && (await this.#post(notification)) === undefined;
     this.#ownSent = isDelivered ? notification.delivered : { ...this.#ownSent, missed: notification.undelivered };
   }
 
-  /** Notifies of the cluster's problems, and stores what it has sent. */
-  async #notify(problems: readonly Problem[]): Promise<void> {
+  /** Notifies of the cluster's problems as of that time, and stores what it has sent. */
+  async #notify(problems: readonly Problem[], monotonic: number): Promise<void> {
     const { notices = {}, missed = {}, failures } = this.#options.store.view.cluster()?.notified ?? {};
-    const notification = this.#decide(problems, { notices, missed }, this.#pending);
+    const notification = this.#decide(problems, { notices, missed }, { pending: this.#pending, monotonic });
     this.#pending = notification.pending;
     const hasMissed = Object.keys(notification.undelivered).length > Object.keys(missed).length;
     const lost = hasMissed ? { missed: notification.undelivered } : undefined;
@@ -162,9 +179,12 @@ export class Notifier {
     return consensus.isLeader() && !this.#stopped.signal.aborted;
   }
 
-  #decide(problems: readonly Problem[], { notices, missed = {} }: Sent, pending: PendingChanges): Notification {
-    const { clock } = this.#options;
-    return decideNotification({ problems, notices, missed, pending, now: clock.now(), monotonic: clock.monotonic() });
+  #decide(
+    problems: readonly Problem[],
+    { notices, missed = {} }: Sent,
+    ages: Pick<Observation, 'pending' | 'monotonic'>,
+  ): Notification {
+    return decideNotification({ problems, notices, missed, ...ages, now: this.#options.clock.now() });
   }
 
   #wait(delayMs: number): void {
