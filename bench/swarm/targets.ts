@@ -99,6 +99,7 @@ export const cases: Readonly<Record<string, Case>> = {
   'image memory': { work: 'more memory of a daemon, 1 GB pushed', unit: 'MB', better: 'less' },
   'rest leader': { work: 'share of a core at rest, leader', ...atRest },
   'rest follower': { work: '… follower', ...atRest },
+  resting: { work: '… three managers, 30 services, notifications', ...atRest, goal: peer(1) },
   memory: { work: 'memory of a host, new cluster', unit: 'MB', better: 'less', goal: peer(1.2) },
   'memory 10': { work: '… with 10 tasks in the cluster', unit: 'MB', better: 'less', goal: peer(1.2) },
   'memory after': { work: '… three minutes after the load', unit: 'MB', better: 'less', goal: peer(1) },

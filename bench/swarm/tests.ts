@@ -14,6 +14,7 @@ import { containerdAlone, syncRate } from './limits.ts';
 import { buildAndDeploy, largeImage } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
+import { restWithServices } from './resting.ts';
 import { compareRequestFiles, routeRate, routeUpdates } from './routes.ts';
 import { allRun, createService, removeService, serviceSpec } from './services.ts';
 import { addressOf, type Ground } from './subject.ts';
@@ -51,6 +52,7 @@ export const tests: Readonly<Record<string, Test>> = {
   'writes 32': (ground) => writes(ground, 32),
   'reads 16': (ground) => reads(ground, 16),
   rest,
+  resting: restWithServices,
   'create limits': createLimits,
   'image memory': largeImage,
   'image deploy': buildAndDeploy,
@@ -64,7 +66,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   failures: ['failover', 'leader', 'rebalance'],
   routes: ['route'],
   moves: ['move', 'distant', 'downtime'],
-  load: ['memory', 'writes', 'reads', 'rest'],
+  load: ['memory', 'writes', 'reads', 'rest', 'resting'],
 };
 
 /** Of a new cluster. The pauses let it collect what the start threw away. */
