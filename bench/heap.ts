@@ -7,6 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { usageStepMs, usageStepsMax } from '../src/model/messages/usage.ts';
 import { beCalm, formCluster, running } from '../test/e2e/cluster.ts';
 import { type Host, Hosts, until } from '../test/e2e/hosts.ts';
 import { serveLocalImages } from '../test/e2e/images.ts';
@@ -65,15 +66,17 @@ try {
   // By default Raft's log is cut only every 10,000 entries, and would look like a leak until then.
   await formCluster(hosts, 1, 2, ['--snapshot-interval', '20']);
   const manager = hosts.host(1);
-  await manager.ok(beCalm);
+  await manager.ok([...beCalm, '--log-retention', '1m']);
   await createServices(manager);
   const censuses = new Map<Host, Census>();
   for (let tasks = tasksPerRound; tasks <= lastTasks; tasks += tasksPerRound) {
     await runRound(manager, command);
     console.error(`${tasks} tasks`);
     if (tasks !== firstTasks && tasks !== lastTasks) continue;
-    await pause(70_000); // ended tasks drain, and their records expire
+    // What a node keeps of ended tasks has to expire: their logs, and at the end also their usage.
+    await pause(tasks === firstTasks ? 130_000 : (usageStepsMax + 2) * usageStepMs);
     for (const host of hosts.hosts) {
+      await takeCensus(host, dir); // Node.js frees some objects only after a collection
       const [before, now] = [censuses.get(host), await takeCensus(host, dir)];
       censuses.set(host, now);
       if (before === undefined) continue;
