@@ -69,7 +69,7 @@ function describe(path: readonly string[], command: Command): CommandInfo {
         names: [option.short, option.long].filter((name) => name !== undefined),
         takesValue: option.required || option.optional,
         description: option.description,
-        fallback: option.defaultValue as unknown,
+        fallback: option.defaultValueDescription ?? (option.defaultValue as unknown),
         group: option.helpGroupHeading?.replace(/:$/, '') ?? 'Options',
       })),
     examples: [],

@@ -22,6 +22,9 @@ test.each([
   [['uninstall'], 'run "tscluster leave" on the host'],
   [['volume', 'restore', 'a', 'b'], 'requires at most 1 argument'],
   [['stack', 'diff', '--build'], 'Error: unknown flag: --build\n\nUsage:  tscluster stack diff'],
+  [['system', 'prune'], '"tscluster image prune"'],
+  [['service', 'create', '-v', 'data:/data', 'nginx'], 'unknown flag: -v (use --mount type=volume,'],
+  [['exec', '--help'], 'ctrl-p,ctrl-q)'],
   [['up'], 'Did you mean: tscluster stack deploy'],
   [['upgrade'], 'Did you mean: tscluster install'],
   [['backups', 'create'], 'Did you mean: tscluster backups run'],
@@ -31,6 +34,15 @@ test.each([
 ])('%j leads to the right command', async (line, text) => {
   expect(await said(...line)).toContain(text);
 });
+
+test.each(['init', 'join', 'install'])(
+  'the help of %s fits 80 columns, and begins with the usual options',
+  async (name) => {
+    const [, options] = (await said(name, '--help')).split('Examples:')[0].split('Usual options:');
+    expect(options).toMatch(/^\n +--advertise-addr/);
+    expect(options.split('\n').filter(({ length }) => length > 80)).toEqual([]);
+  },
+);
 
 test('the help has groups and examples', async () => {
   expect([...(await said('--help')).matchAll(/^(\w.*):$/gm)].map(([, heading]) => heading)).toEqual([

@@ -35,6 +35,8 @@ const advice: Readonly<Record<string, string>> = {
   login,
   logout: login,
   build: images,
+  prune:
+    'Each kind has its own command: "tscluster image prune", "tscluster volume prune" and "tscluster network prune". Nodes remove old containers by themselves.',
   pull: images,
   push: images,
   tag: images,
@@ -70,6 +72,13 @@ export function adviceForBackup(word: string): string | undefined {
   if (word === 'restore') return restoring;
   const [verb] = Object.entries(backupsVerbs).find(([, words]) => words.includes(word)) ?? [];
   return verb && `Did you mean "tscluster backups ${verb}"?`;
+}
+
+/** Advises on a flag of `docker run` that a service does not have. */
+export function adviceForFlag(path: string, flag: string): string | undefined {
+  const mount = { 'tscluster service create': '--mount', 'tscluster service update': '--mount-add' }[path];
+  if (mount === undefined || !['-v', '--volume'].includes(flag)) return undefined;
+  return `use ${mount} type=volume,source=NAME,target=PATH, or type=bind for a folder of the host`;
 }
 
 export function adviceFor(word: string): string | undefined {

@@ -183,7 +183,7 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'backup',
     group: 'Cluster',
-    summary: "Save the cluster's state, without volumes, to a backup file, or verify such a file",
+    summary: 'Save the state of the cluster to one file, without volumes (see "backups"), or verify such a file',
     examples: [
       'tscluster backup /mnt/nas/cluster.backup',
       "tscluster backup - | ssh nas 'cat > cluster.backup'",
@@ -543,7 +543,7 @@ export const nouns: readonly Noun[] = [
   {
     name: 'backups',
     group: 'Cluster',
-    summary: 'Manage scheduled backups of volumes, images and state in a restic repository',
+    summary: 'Manage scheduled backups of volumes, images and state with restic (for one file, see "backup")',
     verbs: [
       { name: 'check', summary: 'Read the newest backup back, whole', load: () => import('./backups/check.ts') },
       {

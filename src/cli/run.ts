@@ -81,6 +81,8 @@ class Session {
       .enablePositionalOptions()
       .helpCommand(false)
       .helpOption('-h, --help', 'Show help')
+      // Commander would not wrap the texts beside a long flag.
+      .configureHelp({ minWidthToWrap: 20 })
       .exitOverride()
       .configureOutput({
         writeOut: (text) => this.#world.stdout.write(text),

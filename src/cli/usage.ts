@@ -1,5 +1,6 @@
 import type { Command, CommanderError } from 'commander';
 import { plural } from '../lib/text.ts';
+import { adviceForFlag } from './habits.ts';
 
 export function commandPath(command: Command): string {
   const names: string[] = [];
@@ -9,20 +10,21 @@ export function commandPath(command: Command): string {
 
 /** Says what is wrong with a command line, and where its help is. */
 export function describeUsageError(command: Command, error: CommanderError): string {
-  return `${isArgumentCount(error) ? argumentError(command) : flagError(error)}\n\n${usageHint(command)}`;
+  return `${isArgumentCount(error) ? argumentError(command) : flagError(command, error)}\n\n${usageHint(command)}`;
 }
 
 export function isArgumentCount({ code }: CommanderError): boolean {
   return code === 'commander.missingArgument' || code === 'commander.excessArguments';
 }
 
-function flagError(error: CommanderError): string {
+function flagError(command: Command, error: CommanderError): string {
   const text = error.message.replace(/^error: /, '');
   const unknown = /^unknown option '([^']*)'/.exec(text)?.[1];
   if (unknown !== undefined) {
     const flag = unknown.replace(/=.*$/s, '');
-    const hint = /\(Did you mean ([^?]*)\?\)/.exec(text)?.[1];
-    return `Error: unknown flag: ${flag}${hint === undefined ? '' : ` (did you mean ${hint}?)`}`;
+    const near = /\(Did you mean ([^?]*)\?\)/.exec(text)?.[1];
+    const hint = adviceForFlag(commandPath(command), flag) ?? (near && `did you mean ${near}?`);
+    return `Error: unknown flag: ${flag}${hint === undefined ? '' : ` (${hint})`}`;
   }
   const missing = /^option '(?:-\w, )?(--?[\w-]+)[^']*' argument missing/.exec(text)?.[1];
   if (missing !== undefined) return `Error: flag needs an argument: ${missing}`;

@@ -57,3 +57,6 @@ export function hasBackupSetting(labels: Labels | undefined = {}): boolean {
 
 /** On a volume. `x-backup` sets it. `live`: its tasks are not paused. */
 export const volumeBackupLabel = label('tscluster.backup', choice('true', 'false', 'live'), '');
+
+/** Begins the leader's remark that it has made a repository. */
+export const newRepositoryText = 'there was no repository at the address in';

@@ -84,13 +84,13 @@ export const ownLabels = {
     default: [],
     flag: '--route <route>',
     stackKey: 'x-routes',
-    help: 'Serve the service over HTTPS at this address (HOST[/PATH]:PORT[,KEY=VALUE…])',
+    help: 'Serve the service over HTTPS at this address (HOST[/PATH]:PORT[,KEY=VALUE…]). The key allow limits the addresses of visitors, and sticky keeps a visitor on one replica, unlike x-sticky, which keeps a task with its volume',
   }),
   sticky: row('tscluster.sticky', {
     value: trueOrFalse,
     default: true,
     stackKey: 'x-sticky',
-    help: 'Whether a task waits for the node that has its own volume (default true)',
+    help: 'Whether a task waits for the node that has its own volume (default true). For sticky sessions, see the key sticky of a route',
   }),
   rebalance: row('tscluster.rebalance', {
     value: trueOrFalse,

@@ -210,7 +210,9 @@ export function parseDaemonOptions(flags: DaemonFlagValues, env: Environment): D
     genericResources: genericResources(many('genericResources')),
     allows: many('allows')
       .flatMap((entry) => entry.split(','))
-      .map((word) => matching('allows', word.trim(), allowPattern)),
+      .map((word) =>
+        matching('allows', word.trim(), allowPattern, 'device, device=/dev/NAME, gpu, privileged, pid or ipc'),
+      ),
     bootId: matching('bootId', one('bootId'), /^[A-Za-z0-9-]*$/) || undefined,
     trace: many('trace')
       .flatMap((entry) => entry.split(','))
@@ -238,8 +240,8 @@ function checkSocket(path: string): string {
   return path;
 }
 
-function matching(key: keyof DaemonOptions, value: string, pattern: RegExp): string {
-  if (!pattern.test(value)) throw refuse(key, value, 'not a valid value');
+function matching(key: keyof DaemonOptions, value: string, pattern: RegExp, valid?: string): string {
+  if (!pattern.test(value)) throw refuse(key, value, `not a valid value${valid === undefined ? '' : `: use ${valid}`}`);
   return value;
 }
 

@@ -143,7 +143,10 @@ async function findProject(request: ReadRequest, reader: Reader) {
   const newlyRead = new Set(list && here !== shell ? ['COMPOSE_FILE'] : []);
   const files = list ? list.split(here('COMPOSE_PATH_SEPARATOR') || delimiter) : request.files;
   const [first] = files;
-  if (first === undefined) throw invalid('Please specify a Compose file (with --compose-file)');
+  if (first === undefined)
+    throw invalid(
+      'Please specify a Compose file (with --compose-file): this folder has no compose.yaml or docker-compose.yml',
+    );
   const directory = first === '-' ? cwd : dirname(resolve(cwd, first));
   const given = here !== shell && directory === cwd ? here : await variablesIn(directory, here);
   const texts: string[] = [];

@@ -42,7 +42,7 @@ export function isPending(task: Task): boolean {
 /**
  * Assigned and not terminal: the task may be running, and occupies resources, ports and addresses.
  */
-export function isOnNode({ nodeId, status: { state } }: Task): boolean {
+export function isOnNode({ nodeId, status: { state } }: TaskFacts): boolean {
   return nodeId !== '' && state >= TaskState.assigned && !isTerminal(state);
 }
 

@@ -127,7 +127,7 @@ function settings({ storage }: Setup) {
     expect(await cli('backups run')).toMatchObject(failure('no repository is set'));
     await asked.ok(postponeBackups);
     await ok(`secret create offsite ${site.envFile()}`);
-    const made = { code: 0, stderr: expect.stringContaining('a new, empty one was made') };
+    const made = { code: 0, stderr: expect.stringMatching(/^Note: .*a new, empty one was made/m) };
     expect(await cli('update --backup-to offsite --backup-keep 7d,8w')).toMatchObject(made);
     const stray = await cli(`secret update offsite ${site.envFile({ B2_ACCOUNT_ID: 'unused' })}`);
     expect(stray).toMatchObject({ code: 0, stderr: expect.stringContaining('does not read B2_ACCOUNT_ID') });

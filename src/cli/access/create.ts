@@ -21,7 +21,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<name>')
     .option(
       '--allow <grant>',
-      'Let those stacks use a domain, port, network, secret, route-secret, config, volume, bind, hostname or image (KIND=VALUE)',
+      'Let those stacks use a domain, port, network, secret, route-secret, config, volume, bind, hostname or image (KIND=VALUE). Devices are granted by the --allow of a daemon, and visitors by the allow of a route',
       collect,
     )
     .option(

@@ -7,6 +7,7 @@ import { collect, duration, uint } from '../options.ts';
 import { printFirstWarnings } from '../output/warnings.ts';
 import { dataPathOption } from './data-path.ts';
 import { withDaemon } from './ensure-daemon.ts';
+import { arrangeFlags } from './help.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
 import { addNetworkFlags, buildNetworkBody, type NetworkFlags } from './network-flags.ts';
@@ -46,6 +47,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--task-history-limit <count>', 'Task history retention limit', uint);
   addNetworkFlags(command);
   addDaemonFlags(command, []);
+  arrangeFlags(command);
   command.action(async (options: Options) => {
     adoptSocket(command);
     checkAvailability(options.availability);

@@ -7,6 +7,7 @@ import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
 import { printFirstWarnings, printWarnings } from '../output/warnings.ts';
 import { withDaemon } from './ensure-daemon.ts';
+import { arrangeFlags } from './help.ts';
 import { adoptSocket } from './host-of.ts';
 import { checkAvailability, dataPathHelp } from './init.ts';
 import { takePortOption } from './network-flags.ts';
@@ -29,6 +30,7 @@ export function define(command: Command, ctx: Context): void {
     .addOption(takePortOption())
     .option('--token <token>', 'Token for entry into the cluster');
   addDaemonFlags(command, []);
+  arrangeFlags(command);
   command.action(async (address: string, options: Options) => {
     adoptSocket(command);
     checkAvailability(options.availability);

@@ -11,8 +11,9 @@ export function define(command: Command, ctx: Context): void {
     .addHelpText(
       'after',
       `
-For a cluster that has lost most of its managers for good. Without --force, this command changes
-nothing: it says which managers answer, how old the data of this one is, and what would be lost.`,
+For a cluster that has lost most of its managers for good. Without --force, this
+command changes nothing: it says which managers answer, how old the data of this
+one is, and what would be lost.`,
     )
     .action(({ force = false }: { readonly force?: boolean }) => recover(ctx, force));
 }
@@ -54,9 +55,10 @@ ${elsewhere(OtherNodes, SearchingNodes, silent.length)}`;
 /** Nodes that are not searching for a leader may have one elsewhere. */
 function elsewhere(others: number, searching: number, silentManagers: number): string {
   if (others === 0) return '';
-  const count = `${searching} of the ${others} other nodes ask this manager for a leader.`;
+  const count = `Nodes that reach this manager and have no leader either: ${searching} of the other ${others}.`;
   if (searching >= others - silentManagers && searching > 0) return `${count}\n`;
-  return `WARNING: ${count} The rest are off, or follow a leader
+  return `${count}
+WARNING: the nodes that do not reach it are off, or the cluster still works for them, with a leader
 that this node cannot reach. In that case repair the network: a recovery would undo their changes.
 `;
 }

@@ -74,7 +74,7 @@ test('recover says what would happen, and does it when it is forced', async () =
     this node last had a leader, are lost if only the other managers have them. Managers that come back
     join again by themselves.
 
-    3 of the 4 other nodes ask this manager for a leader.
+    Nodes that reach this manager and have no leader either: 3 of the other 4.
     ",
     }
   `);
@@ -86,7 +86,7 @@ test('recover says what would happen, and does it when it is forced', async () =
 test('recover warns when the other nodes may have a leader, and does nothing where it must not', async () => {
   daemon.on('GET', '/tscluster/recovery', () => ({ ...report, SearchingNodes: 1 }));
   expect((await daemon.run(['recover'])).stdout).toContain(
-    'WARNING: 1 of the 4 other nodes ask this manager for a leader.',
+    '1 of the other 4.\nWARNING: the nodes that do not reach it are off',
   );
   daemon.on('GET', '/tscluster/recovery', () => ({ ...report, Refusal: 'h2 has newer data' }));
   expect((await daemon.run(['recover'])).stdout).toMatch(/no answer\n$/);

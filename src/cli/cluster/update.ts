@@ -1,5 +1,7 @@
 import type { Command } from 'commander';
 import { defined } from '../../lib/defined.ts';
+import { printable } from '../../lib/text.ts';
+import { backupSettings, newRepositoryText } from '../../model/backup-settings.ts';
 import {
   addedAddressPools,
   addressPoolsLabel,
@@ -100,8 +102,15 @@ async function update(ctx: Context, options: Options): Promise<void> {
   const client = await ctx.client();
   if (options.dataPath !== undefined) await changeDataPath(ctx, client, options.dataPath);
   if (Object.keys(options).join() === 'dataPath') return;
-  const onWarnings = (Warnings: readonly string[]) => printWarnings(ctx, { Warnings });
+  const said: string[] = [];
+  const onWarnings = (warnings: readonly string[]) => void said.push(...warnings);
   const before = await changeCluster(client, (spec) => changed(spec, options), { onWarnings });
+  // The first repository of a cluster is expected to be new.
+  const isFirst = !backupSettings.backupTo.read(before.Labels);
+  for (const text of said) {
+    if (isFirst && text.startsWith(newRepositoryText)) ctx.stderr.write(`Note: ${printable(text)}\n`);
+    else printWarnings(ctx, { Warnings: [text] });
+  }
   ctx.stdout.write('Cluster updated.\n');
   const isNewlyLocked = options.autolock === true && !before.EncryptionConfig.AutoLockManagers;
   if (isNewlyLocked) ctx.stdout.write(`\n${unlockAdvice(await client.swarm.unlockKey())}`);

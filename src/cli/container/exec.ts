@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { defaultDetachKeys, parseDetachKeys } from '../../lib/detach-keys.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -24,11 +24,10 @@ export function define(command: Command, ctx: Context): void {
     .argument('<container>')
     .argument('<command...>')
     .option('-d, --detach', 'Detached mode: run command in the background')
-    .option(
-      '--detach-keys <keys>',
-      'Key sequence for detaching from the command',
-      reader(parseDetachKeys),
-      parseDetachKeys(defaultDetachKeys),
+    .addOption(
+      new Option('--detach-keys <keys>', 'Key sequence for detaching from the command')
+        .argParser(reader(parseDetachKeys))
+        .default(parseDetachKeys(defaultDetachKeys), defaultDetachKeys),
     )
     .option('-e, --env <variable>', 'Set environment variables', collect)
     .option('--env-file <file>', 'Read in a file of environment variables', collect)

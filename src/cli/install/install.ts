@@ -15,6 +15,7 @@ import { checkAddressPlan } from '../../model/address-plan.ts';
 import type { DataPathMode } from '../../model/data-path.ts';
 import { dataPathOption } from '../cluster/data-path.ts';
 import { showReport } from '../cluster/doctor.ts';
+import { arrangeFlags } from '../cluster/help.ts';
 import { addNetworkFlags, type NetworkFlags, readNetworkFlags } from '../cluster/network-flags.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -48,10 +49,11 @@ export function define(command: Command, ctx: Context): void {
     .addHelpText(
       'after',
       `
-Hosts need apt-get, systemd, and root or sudo without a password. The cluster is that of -H, --context
-or TSCLUSTER_HOST, else that of the named hosts, else a new one. All hosts are checked before one is
-changed, and "doctor" runs last. If a run breaks off, the same command completes it.
-The pools and --data-path-port are only for a new cluster.`,
+Hosts need apt-get, systemd, and root or sudo without a password. The cluster is
+that of -H, --context or TSCLUSTER_HOST, else that of the named hosts, else a
+new one. All hosts are checked before one is changed, and "doctor" runs last. If
+a run breaks off, the same command completes it. The pools and --data-path-port
+are only for a new cluster.`,
     )
     .action(async (urls: readonly string[], options: Options) => {
       checkAddressPlan(readNetworkFlags(options));
@@ -72,6 +74,7 @@ The pools and --data-path-port are only for a new cluster.`,
       }
     });
   addNetworkFlags(command);
+  arrangeFlags(command);
 }
 
 function sshAddress(ctx: Context, url: string): SshAddress {

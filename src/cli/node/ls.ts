@@ -4,7 +4,7 @@ import { capitalize } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
-import { naturally } from '../output/text.ts';
+import { naturally, shortId } from '../output/text.ts';
 import { printInfoProblems, printWarnings } from '../output/warnings.ts';
 
 interface Options {
@@ -35,7 +35,7 @@ async function listNodes(ctx: Context, options: Options): Promise<void> {
   const isTable = (options.format ?? 'table').trim() === 'table';
   printList(ctx, columns({ self: swarm?.NodeID ?? '', cluster: swarm?.Cluster ?? undefined, isTable }), nodes, {
     format: options.format,
-    spare: ['ENGINE VERSION'],
+    spare: ['ID'],
   });
   if (info === undefined || !isTable) return;
   if (options.format === undefined) await printInfoProblems(ctx, info);
@@ -55,8 +55,9 @@ function columns({ self, cluster, isTable }: Shown): Column<ApiNode>[] {
     shown,
     value,
   });
+  const mark = (node: ApiNode): string => (isTable && node.ID === self ? ' *' : '');
   return [
-    column('ID', 'ID', (node) => (isTable && node.ID === self ? `${node.ID} *` : node.ID)),
+    { ...column('ID', 'ID', (node) => node.ID + mark(node)), narrow: (node) => shortId(node.ID) + mark(node) },
     column('Self', 'SELF', (node) => node.ID === self, false),
     column('Hostname', 'HOSTNAME', (node) => node.Description.Hostname ?? ''),
     column('Status', 'STATUS', (node) => capitalize(node.Status.State ?? '') + (isTable ? statusNote(node) : '')),

@@ -13,6 +13,8 @@ export interface Column<Row> {
   value(row: Row): unknown;
   /** Gives all of a value that is cut, for a terminal that shows it on a line of its own. */
   uncut?(row: Row): string;
+  /** Replaces the value in a table that has to be fitted to its terminal. */
+  narrow?(row: Row): string | undefined;
 }
 
 export interface ListOptions {
@@ -38,20 +40,22 @@ export function renderTable(texts: readonly (readonly string[])[]): string {
 
 /**
  * Prints rows of which the first has the headings, and fits them to a terminal. `spare` has the
- * headings of the columns that a narrow one can do without, the least useful first.
+ * headings of the columns that a narrow one can do without, the least useful first. `fitted` has
+ * the cells for such a terminal.
  */
 export function printTable(
   ctx: Context,
   rows: readonly (readonly string[])[],
   spare: readonly string[] = [],
-  uncut: readonly (readonly string[])[] = rows,
+  fitted: readonly (readonly string[])[] = rows,
+  uncut: readonly (readonly string[])[] = fitted,
 ): void {
   const [whole, width] = [renderTable(rows), getWidth(ctx.stdout)];
   if (width === undefined || whole.split('\n').every((line) => countChars(line) <= width)) {
     ctx.stdout.write(whole);
     return;
   }
-  const { text, omitted } = fitTable(rows, width, spare, uncut);
+  const { text, omitted } = fitTable(fitted, width, spare, uncut);
   ctx.stdout.write(text);
   if (omitted.length === 0 || rows.length === 1) return;
   const note = `(no room for ${omitted.join(', ')}: add --format table)`;
@@ -79,10 +83,12 @@ export function printList<Row>(
   if (format === 'table') {
     const shown = columns.filter((column) => column.shown);
     const cells = rows.map((row) => shown.map((column) => String(column.value(row))));
-    const uncut = rows.map((row) => shown.map((column) => column.uncut?.(row) ?? String(column.value(row))));
+    const narrow = (column: Column<Row>, row: Row): string => column.narrow?.(row) ?? String(column.value(row));
+    const fitted = rows.map((row) => shown.map((column) => narrow(column, row)));
+    const uncut = rows.map((row) => shown.map((column) => column.uncut?.(row) ?? narrow(column, row)));
     const headers = shown.map((column) => column.header);
     const table = [headers, ...cells];
-    if (options.format === undefined) printTable(ctx, table, options.spare, [headers, ...uncut]);
+    if (options.format === undefined) printTable(ctx, table, options.spare, [headers, ...fitted], [headers, ...uncut]);
     else ctx.stdout.write(renderTable(table));
     return;
   }

@@ -6,6 +6,7 @@ import { portText } from '../../live/ports.ts';
 import { isJobSpec } from '../../model/job.ts';
 import { isServer } from '../../model/routing.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
+import { isOnNode } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
 import { outputLines } from './explain.ts';
@@ -29,6 +30,8 @@ interface Row {
   readonly fullName: string;
   readonly node: string;
   readonly history: boolean;
+  /** Its node is down, so its state is only the last one that was reported. */
+  readonly isUnknown: boolean;
 }
 
 const errorWidth = 30;
@@ -58,7 +61,7 @@ export async function printTasks(
   }
   printList(ctx, columns(ctx, options), rows, {
     format: options.format,
-    spare: options.trunc ? ['DESIRED STATE', 'IMAGE'] : [],
+    spare: options.trunc ? ['ID', 'IMAGE'] : [],
   });
   if (options.format !== undefined) return;
   if (!options.trunc) await printFailures(ctx, rows, referents);
@@ -100,9 +103,17 @@ function rowsOf(tasks: readonly ApiTask[], { services, nodes }: Referents): Row[
     ...nodes.map((node) => [node.ID, nodeName(node)] as const),
   ]);
   const nameOf = (id = '') => names.get(id) ?? id;
+  const down = new Set(nodes.filter(({ Status }) => Status.State === 'down').map(({ ID }) => ID));
   const named = tasks.map((task) => {
     const facts = { ...readTask(task), id: task.ID, serviceName: nameOf(task.ServiceID) };
-    return { task, name: displayName(facts, undefined), fullName: taskName(facts), node: nameOf(task.NodeID) };
+    const isUnknown = down.has(facts.nodeId) && isOnNode(facts);
+    return {
+      task,
+      name: displayName(facts, undefined),
+      fullName: taskName(facts),
+      node: nameOf(task.NodeID),
+      isUnknown,
+    };
   });
   // After a rollback, the task that serves can be older than the one that failed. It is no history.
   const rank = ({ DesiredState }: ApiTask) => (['shutdown', 'remove'].includes(DesiredState) ? 1 : 0);
@@ -130,9 +141,13 @@ function columns(ctx: Context, options: TaskListOptions): Column<Row>[] {
     column('Image', 'IMAGE', ({ task }) => imageText(task, options)),
     column('Node', 'NODE', ({ node }) => node),
     column('DesiredState', 'DESIRED STATE', ({ task }) => capitalize(task.DesiredState)),
-    column('CurrentState', 'CURRENT STATE', ({ task }) =>
-      `${capitalize(task.Status.State)} ${ago(task.Status.Timestamp, ctx.clock.now())}`.trim(),
-    ),
+    {
+      ...column('CurrentState', 'CURRENT STATE', ({ task }) =>
+        `${capitalize(task.Status.State)} ${ago(task.Status.Timestamp, ctx.clock.now())}`.trim(),
+      ),
+      // The error that says so may stand below the row.
+      narrow: ({ isUnknown }) => (isUnknown ? 'Unknown' : undefined),
+    },
     {
       ...column('Error', 'ERROR', ({ task }) => errorText(task, options)),
       uncut: ({ task }) => errorText(task, { ...options, trunc: false }),

@@ -136,6 +136,48 @@ test('at 80 columns a service keeps its image, a volume its remark, and an error
   expect(wider.shown).toContain(Status.Err);
 });
 
+test('at 80 columns a task on a dead node is unknown, and a node keeps its version', async () => {
+  const node = (name: string, State: string) => ({
+    ID: name.padEnd(25, 'x'),
+    Spec: { Availability: 'active' },
+    Status: { State },
+    Description: { Hostname: name, Engine: { EngineVersion: '0.7.0' } },
+    ManagerStatus: { Reachability: State === 'down' ? 'unreachable' : 'reachable' },
+  });
+  const nodes = [node('host1', 'down'), node('host3', 'ready')];
+  const tasks = nodes.map(({ ID }, at) => ({
+    ID: `${at}`.repeat(25),
+    ServiceID: 'abcdefghijklmnop',
+    Slot: 1,
+    NodeID: ID,
+    DesiredState: at === 0 ? 'shutdown' : 'running',
+    Status: { State: 'running', Timestamp: '2020-01-01', Err: at === 0 ? 'node host1 is down: state unknown' : '' },
+    Spec: { ContainerSpec: { Image: 'postgres:17' } },
+  }));
+  const daemon = (await startDaemon())
+    .on('GET', '/nodes', () => nodes)
+    .on('GET', '/tasks', () => tasks)
+    .on('GET', '/info', () => ({ Swarm: { NodeID: nodes[1].ID } }));
+  const [ps, ls] = [makeScreen(80), makeScreen(80)];
+  await daemon.run(['service', 'ps', 'db'], { stdout: ps });
+  expect(ps.shown).toMatchInlineSnapshot(`
+    "NAME      NODE   DESIRED STATE  CURRENT STATE
+    db.1      host3  Running        Running 6 years ago
+     \\_ db.1  host1  Shutdown       Unknown
+        ERROR: "node host1 is down: state unknown"
+    (no room for ID, IMAGE: add --format table)
+    "
+  `);
+  expect((await daemon.run(['service', 'ps', 'db'])).stdout).toMatch(/host1 +Shutdown +Running /);
+  await daemon.run(['node', 'ls'], { stdout: ls });
+  expect(ls.shown).toMatchInlineSnapshot(`
+    "ID              HOSTNAME  STATUS  AVAILABILITY  MANAGER STATUS  ENGINE VERSION
+    host1xxxxxxx    host1     Down    Active        Unreachable     0.7.0
+    host3xxxxxxx *  host3     Ready   Active        Reachable       0.7.0
+    "
+  `);
+});
+
 test('an explanation fits, and names each command once, on its own line', async () => {
   const node = { Hostname: 'n2', Filter: 'ready', Reason: 'the node is down', Remedy: 'start its daemon' };
   const head = { ID: 't', Name: 'db.1', State: 'pending', DesiredState: 'running', Hostname: '' };

@@ -1,7 +1,8 @@
-/** Groups the service flags by topic in the help, sorted by name. */
-import type { Command, Option } from 'commander';
+/** The topics of the service flags in the help. */
+import type { Command } from 'commander';
+import { type FlagGroups, groupFlags } from '../flag-groups.ts';
 
-const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
+const groups: FlagGroups = [
   [
     'Service',
     /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|detach|quiet|timeout)\b(?!-max)/,
@@ -14,16 +15,8 @@ const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
   ['Schedules and autoscaling', /^--(schedule|autoscale)/],
   ['Registry', /^--(no-resolve-image|with-registry-auth)/],
 ];
-const rest = 'Container';
-
-function placeOf({ long = '' }: Option): number {
-  const index = groups.findIndex(([, flags]) => flags.test(long ?? ''));
-  return index < 0 ? groups.length : index;
-}
 
 /** Call it after the last flag. */
 export function arrangeFlags(command: Command): void {
-  const options = command.options as Option[];
-  options.sort((a, b) => placeOf(a) - placeOf(b) || ((a.long ?? '') < (b.long ?? '') ? -1 : 1));
-  for (const option of options) option.helpGroup(`${groups[placeOf(option)]?.[0] ?? rest}:`);
+  groupFlags(command, groups, 'Container');
 }

@@ -6,6 +6,7 @@ import { taskName } from '../../live/select.ts';
 import type { ClusterState } from '../../live/state.ts';
 import type { TerminalSize } from '../../model/messages/node-stream.ts';
 import { type ClusterUsage, usageStepMs, usageStepsMax } from '../../model/messages/usage.ts';
+import { wrapText } from '../output/screen.ts';
 import { cellsOf, type Data, type Table, tableOf } from './table.ts';
 import { esc, selectedIndex, type View } from './view.ts';
 
@@ -22,6 +23,7 @@ const attributes: Partial<Record<Style, number>> = { heading: 1, idle: 2, select
 const colours: Partial<Record<Style, number>> = { critical: 31, warning: 33, busy: 36 };
 /** Below this width, TASKS comes before the usage, which is then cut first. */
 const narrowWidth = 70;
+const problemLinesMax = 3;
 const help = `j k, arrows   move; also Page Up, Page Down, g, G
 enter, esc    open the row, go back
 n             switch between services and nodes
@@ -79,7 +81,14 @@ function headOf(view: View, { state, usage }: Data, { width, height }: TerminalS
   const title: Line = [[pathOf(view, state), ...notes].filter(Boolean).join('  ·  '), 'heading'];
   if (height < 16) return [[text, level], title];
   const second = state.error || (state.loaded ? quorumText(state) : '');
-  return [[text, level], [second, 'idle'], [''], title, ...graphs(usage?.history ?? [], width), ['']];
+  const problem = wrapText(text, width).map((line): Line => [line, level]);
+  // The rest of a long text is cut with the last of its lines.
+  const rest = problem
+    .splice(problemLinesMax - 1)
+    .map(([line]) => line)
+    .join(' ');
+  if (rest !== '') problem.push([rest, level]);
+  return [...problem, [second, 'idle'], [''], title, ...graphs(usage?.history ?? [], width), ['']];
 }
 
 function pathOf({ list, subject, parent }: View, state: ClusterState): string {

@@ -2,6 +2,7 @@
 
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf, refused } from '../../lib/errors.ts';
+import { newRepositoryText } from '../../model/backup-settings.ts';
 import type { BackupRun, ClusterBackups } from '../../model/messages/backups.ts';
 import { adviseOnResticEnv } from '../../model/restic-advice.ts';
 import { getLocalFolder, parseResticEnv, type ResticEnv, readResticEnv } from '../../model/restic-env.ts';
@@ -64,7 +65,7 @@ export class RepositoryAccess implements ClusterBackups {
     const env = parseResticEnv(text, what);
     const { id, isNew } = await this.#openOrCreate(env);
     await this.#openOnOthers(text, env, id);
-    const made = `there was no repository at the address in ${what}, so a new, empty one was made. If you expected earlier backups there, correct RESTIC_REPOSITORY`;
+    const made = `${newRepositoryText} ${what}, so a new, empty one was made. If you expected earlier backups there, correct RESTIC_REPOSITORY`;
     return [...(isNew ? [made] : []), ...adviseOnResticEnv(text, env)];
   }
 
