@@ -47,14 +47,23 @@ test('a secret that a setting names is in use, and a config of that name is not'
   expect(await listUsers('configs')).toEqual([nobody, nobody, nobody]);
 });
 
-test('an image has its version and its age', async () => {
-  const image = {
-    name: 'docker.io/library/app:1',
-    digest: `sha256:${'a'.repeat(64)}`,
-    storedAt: 5_000,
-    sizeBytes: 1,
-    neededBy: [],
-  };
-  const { rows } = await lists.images({ images: { list: async () => ({ images: [image], warnings: [] }) } });
-  expect(rows).toMatchObject([{ cells: { Version: 'sha256:aaaaaaaaaaaa', Stored: { at: 5_000 } } }]);
+test('an image has its version, its age, and the name under which a task runs it', async () => {
+  const [good, bad, old] = [...'abc'].map((digit) => `sha256:${digit.repeat(64)}`);
+  const common = { nodeId: 'n1', storedAt: 5_000, sizeBytes: 1, neededBy: [] };
+  const images = [
+    { ...common, name: `docker.io/library/app@${good}`, digest: good },
+    { ...common, name: 'docker.io/library/app:latest', digest: bad },
+    { ...common, name: `docker.io/library/app@${old}`, digest: old },
+  ];
+  const Spec = { ContainerSpec: { Image: `app:latest@${good}` } };
+  const { rows } = await lists.images({
+    images: { list: async () => ({ images, warnings: [] }) },
+    tasks: { list: async () => [{ ServiceID: 's', NodeID: 'n1', Spec, Status: { State: 'running' } }] },
+    services: { list: async () => [{ ID: 's', Spec: { Name: 'web' } }] },
+  });
+  expect(rows).toMatchObject([
+    { name: 'app:latest', cells: { Version: 'sha256:aaaaaaaaaaaa', 'Run by': { text: 'web' }, Stored: { at: 5_000 } } },
+    { name: 'app:latest', cells: { 'Run by': { text: '' } } },
+    { name: 'app' },
+  ]);
 });

@@ -1,5 +1,6 @@
 /** The lists of what no event stream keeps up to date, in the words of the CLI's `ls` commands. */
 import type { ApiService, Client } from '../client/index.ts';
+import { groupBy } from '../lib/group-by.ts';
 import { humanSize } from '../lib/text.ts';
 import type { Level, Status } from '../live/health.ts';
 import { copiesText, originText, shortenDigest } from '../live/images.ts';
@@ -66,19 +67,39 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
     return { rows, notes: warn((Warnings ?? []).filter((text) => !Moves.includes(text))) };
   },
   async images(client) {
-    const { images, warnings } = await client.images.list();
+    const [{ images, warnings }, tasks, services] = await Promise.all([
+      client.images.list(),
+      client.tasks.list({ 'desired-state': ['running'] }),
+      client.services.list(),
+    ]);
+    const running = groupBy(
+      tasks.filter(({ Status }) => Status.State === 'running'),
+      ({ NodeID = '' }) => NodeID,
+    );
     const rows = images.map((image) => {
-      const { repository, tag = '<none>', digest = image.digest } = shownImageName(image.name);
+      const { repository, tag: ownTag, digest = image.digest } = shownImageName(image.name);
+      const users = (running.get(image.nodeId) ?? []).flatMap(({ ServiceID, Spec }) => {
+        const used = shownImageName(Spec.ContainerSpec.Image);
+        const isSame = used.digest === undefined ? (used.tag ?? 'latest') === ownTag : used.digest === digest;
+        return used.repository === repository && isSame ? { ServiceID, tag: used.tag } : [];
+      });
+      // An image that was pulled by its digest has a tag only in the tasks that run it.
+      const tag = ownTag ?? users[0]?.tag;
+      const name = tag === undefined ? repository : `${repository}:${tag}`;
       const cells = {
         Version: describeVersion(digest, image.kept?.commit),
         Node: image.hostname,
+        'Run by': usersOf(
+          services.filter(({ ID }) => users.some(({ ServiceID }) => ServiceID === ID)),
+          () => true,
+        ),
         Stored: age(new Date(image.storedAt).toJSON()),
         Size: { text: humanSize(image.sizeBytes), order: image.sizeBytes },
         Origin: originText(image),
         Copies: copiesText(image),
         'Needed by': image.neededBy.join(', '),
       };
-      return { id: `${image.name} ${image.digest} ${image.nodeId}`, name: `${repository}:${tag}`, cells };
+      return { id: `${image.name} ${image.digest} ${image.nodeId}`, name, cells };
     });
     return { rows, notes: warn(warnings) };
   },

@@ -30,7 +30,7 @@ export function coresText(cores: number): string {
 export interface Gauge {
   /** From 0 to 1. */
   readonly share: number;
-  /** `critical`: full. */
+  readonly isFull: boolean;
   readonly level: Level;
   readonly text: string;
 }
@@ -40,22 +40,26 @@ export type Gauges = Partial<Record<(typeof resources)[number], Gauge>>;
 
 export function gauge(used: number, total: number, text: string): Gauge {
   const share = total > 0 ? Math.min(1, used / total) : 0;
-  return { share, text, level: share >= 0.9 ? 'critical' : share >= 0.8 ? 'warning' : 'ok' };
+  const isFull = share >= 0.9;
+  return { share, text, isFull, level: isFull ? 'critical' : share >= 0.8 ? 'warning' : 'ok' };
 }
 
 /** What is not reported is absent. A disk is full when its node warns of it. */
 export function gaugesOf({ cores, memoryBytes }: Amount, rates: UsageRates | undefined): Gauges {
   if (rates === undefined) return {};
-  const CPU = gauge(rates.cpus, cores, `${rates.cpus.toFixed(2)} / ${coresText(cores)}`);
+  const cpu = gauge(rates.cpus, cores, `${rates.cpus.toFixed(2)} / ${coresText(cores)}`);
+  // Tasks share a full CPU and go on, so it is no trouble.
+  const CPU: Gauge = { ...cpu, level: cpu.isFull ? 'busy' : 'ok' };
   const Memory = gauge(rates.memoryBytes, memoryBytes, `${binarySize(rates.memoryBytes)} / ${binarySize(memoryBytes)}`);
   if (rates.disk === undefined) return { CPU, Memory };
   const { totalBytes, freeBytes } = rates.disk;
   const [used, free] = [totalBytes - freeBytes, freePercent(rates.disk)];
   const level = free < fullBelowPercent ? 'critical' : free < shortBelowPercent ? 'warning' : 'ok';
-  return { CPU, Memory, Disk: { ...gauge(used, totalBytes, `${humanSize(used)} / ${humanSize(totalBytes)}`), level } };
+  const disk = gauge(used, totalBytes, `${humanSize(used)} / ${humanSize(totalBytes)}`);
+  return { CPU, Memory, Disk: { ...disk, level, isFull: level === 'critical' } };
 }
 
 /** `CPU, Disk`: what is full. */
 export function fullText(gauges: Gauges): string {
-  return resources.filter((name) => gauges[name]?.level === 'critical').join(', ');
+  return resources.filter((name) => gauges[name]?.isFull).join(', ');
 }

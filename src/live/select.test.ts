@@ -14,9 +14,10 @@ test.each([
     ['failed', 'rejected', 'ready'],
     ['ready', 'rejected'],
   ],
+  [['running', 'failed'], ['running']],
   [
-    ['running', 'failed'],
-    ['running', 'failed'],
+    ['running', 'failed', 'ready'],
+    ['running', 'ready', 'failed'],
   ],
   [['failed', 'running'], ['running']],
   [['failed', 'complete'], []],

@@ -57,11 +57,21 @@ export function completedSlots(tasks: ClusterState['tasks'], serviceId: string):
   return newestPerSlot(own).filter(({ state, desired }) => state === 'complete' && desired !== 'remove').length;
 }
 
-/** The tasks that have not ended, and the last failure of each slot that has not run since. */
+/**
+ * The tasks that have not ended, and the last failure of each slot that has not run since. A slot
+ * in which only an older task goes on, as after a rollback, has left its failure behind.
+ */
 export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
   const started = tasks.filter((task) => failing.has(task.serviceId) && (task.state === 'running' || hasEnded(task)));
-  return [...tasks.filter((task) => !hasEnded(task)), ...newestPerSlot(started).filter(hasFailed)];
+  const live = tasks.filter((task) => !hasEnded(task));
+  const slots = groupBy(
+    live.filter(({ serviceId }) => failing.has(serviceId)),
+    slotKey,
+  );
+  const isSettled = (task: TaskRow) =>
+    slots.get(slotKey(task))?.every((one) => one.state === 'running' && !isStopping(one)) === true;
+  return [...live, ...newestPerSlot(started).filter((task) => hasFailed(task) && !isSettled(task))];
 }
 
 export function followsFailure(tasks: ClusterState['tasks'], task: TaskRow): boolean {

@@ -7,6 +7,8 @@ import { Dashboard } from '../../src/dashboard/server.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { apiNode, apiService, apiTask, MemorySource } from '../../src/live/testing/source.ts';
 import { noUsage } from '../../src/model/messages/usage.ts';
+import { makeWay } from '../../src/model/outline.ts';
+import type { Problem, Way } from '../../src/model/problem.ts';
 
 const formatHoursAgo = (hours: number) => new Date(Date.now() - hours * 3_600_000).toISOString();
 const database = { Name: 'shop_data', Node: 'n99', Slots: ['shop_db.1'], Size: 2.1e9, PausedMs: 400 };
@@ -93,6 +95,24 @@ export async function largeDashboard() {
       isMeasured: true,
     });
   };
+  const loseDatabase = () => {
+    const start = { text: 'start it again', steps: [{ on: 'n99', run: 'systemctl start tscluster' }] };
+    const describe = (code: Problem['code'], subject: Problem['subject'], text: string, way: Way): Problem => {
+      const outline = { summary: text, ways: [start, way] };
+      return { code, check: 'nodes', level: 'critical', subject, text, remedy: start.steps, outline };
+    };
+    const removal = makeWay('if it is gone for good', 'tscluster node rm n99');
+    const restore = makeWay('to go on with its last backup', 'tscluster volume restore shop_data');
+    source.clusterProblems = [
+      describe('node-down', { kind: 'node', id: 'n99', name: 'n99' }, 'node n99 is down', removal),
+    ];
+    const subject = { kind: 'service', id: 'app1', name: 'app1' } as const;
+    const Problems = [describe('volume-unavailable', subject, 'app1.1 waits for n99', restore)];
+    source.put('service', {
+      ...apiService('app1', 0, 1),
+      ServiceStatus: { RunningTasks: 0, DesiredTasks: 1, CompletedTasks: 0, Outcome: 'open', Problems },
+    });
+  };
   const backups = { list: async () => runs };
   const connect = () =>
     Object.assign(createClient({ socketPath: '/nonexistent' }), {
@@ -129,7 +149,7 @@ export async function largeDashboard() {
   /** Runs a task in place of one on the node that `sicken` takes down. */
   const replace = () =>
     source.put('task', { ...task(98), ID: 'next', NodeID: 'n1', CreatedAt: '2099-01-01T00:00:00Z' });
-  return { dashboard, fail, replace, sicken, backups, usage };
+  return { dashboard, fail, replace, sicken, loseDatabase, backups, usage };
 }
 
 /**

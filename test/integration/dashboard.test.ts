@@ -83,12 +83,17 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Addresses'), 'shop_web');
     await sees(region(page, 'Recent changes'), 'Created');
     await sees(page, 'Doctor checked');
-    await sees(region(page, 'Problems'), 'No backups are set up');
-    await sees(page.getByRole('heading'), /^All is well: 5 services on 5 nodes\.$/);
     await screenshot(page, 'overview');
     await click(page, 'button', 'Highlight the tasks of shop_api');
     const bright = `[...document.querySelectorAll('.tiles a')].filter((a) => getComputedStyle(a).opacity === '1').length`;
     expect(await page.evaluate(bright)).toBe(8);
+  });
+
+  test('advice has a card, and leaves the headline alone', async () => {
+    await ok('service create -d --name files --mount src=uploads,dst=/uploads nginx');
+    await sees(region(page, 'Problems'), 'No backups are set up');
+    await sees(page.getByRole('heading'), /^All is well: 6 services on 5 nodes\.$/);
+    await ok('service rm files');
   });
 
   test('the keyboard leads from stacks to a service', async () => {
@@ -294,6 +299,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('nodes show what is reserved and used, and activity shows who changed what', async () => {
     await page.keyboard.press('2');
     await sees(page.getByRole('table', { name: 'Services' }), 'MiB');
+    await sees(row('shop_api'), /shop.localhost.*\/api/);
     await screenshot(page, 'services');
     await page.keyboard.press('3');
     for (const text of [/\d \/ \d+ cores?/, /(128|256|384)MiB reserved/]) await sees(page, text);
@@ -550,7 +556,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await expect.poll(() => wide.locator('.troubles code').allInnerTexts()).toEqual(['n99# systemctl start tscluster']);
     await wide.keyboard.press('3');
     await click(wide, 'button', 'Disk');
-    await sees(wide.locator('tbody tr:first-child .critical'), '3.96 / 4 cores full');
+    await sees(wide.locator('tbody tr:first-child .busy'), '3.96 / 4 cores full');
     await wide.keyboard.press('6');
     await sees(wide.getByRole('row', { name: 'shop.example.com' }), "Let's Encrypt, until 2099-03-01");
     await expect.poll(() => wide.locator('[data-heading="Status"]').allInnerTexts()).toEqual(['503', '404', '200']);
@@ -562,6 +568,19 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(wide, 'button', 'Search');
     await wide.getByRole('dialog').getByRole('combobox').fill('8080');
     await sees(wide.getByRole('dialog').getByRole('option'), 'app7');
+    await wide.close();
+  });
+
+  test("a dead host's card shows its database's outage and restore before the host's removal", async () => {
+    const large = await largeDashboard();
+    onTestFinished(() => large.dashboard.close());
+    large.loseDatabase();
+    const wide = await newPage(browser, errors);
+    await wide.goto(large.dashboard.newLink());
+    await expect
+      .poll(() => wide.locator('.troubles code:visible').allInnerTexts())
+      .toEqual(['n99# systemctl start tscluster', 'tscluster volume restore shop_data', 'tscluster node rm n99']);
+    await screenshot(wide, 'dead-host');
     await wide.close();
   });
 

@@ -18,7 +18,9 @@ export function Events({ state, selection, latest }: { state: ClusterState; sele
   const rows = (isTimeline ? items : items.toReversed())
     .map((event) => {
       const { name = '', by = '' } = event.Actor?.Attributes ?? {};
-      return { event, by, name: name.replace(/\.\w{25}$/, ''), status: describeEvent(event) };
+      // Docker names every cluster "default".
+      const shown = event.Type === 'cluster' ? '' : name.replace(/\.\w{25}$/, '');
+      return { event, by, name: shown, status: describeEvent(event) };
     })
     .filter(({ event, name, by, status }) => matches(filter, name, by, status.text, event.Type ?? ''))
     .slice(0, latest);
@@ -30,7 +32,10 @@ export function Events({ state, selection, latest }: { state: ClusterState; sele
         </div>
       )}
       <Problem text={error} />
-      {rows.length === 0 && <Empty>No events.</Empty>}
+      {/* A stream does not say that it has no more, so none may mean none so far. */}
+      {rows.length === 0 && error === '' && (
+        <Empty>{items.length === 0 ? 'Waiting for events…' : 'No event matches the filter.'}</Empty>
+      )}
       {[...groupBy(rows, ({ event }) => dayFormat.format(timeOf(event)))].map(([day, ofDay]) => (
         <div key={day} class="events">
           <p class="muted">{day}</p>

@@ -3,23 +3,29 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { plural } from '../../../lib/text.ts';
-import { allProblems, health, problemStatus, quorumText } from '../../../live/health.ts';
+import { allProblems, health, problemStatus, quorumText, type Status } from '../../../live/health.ts';
 import type { ClusterState } from '../../../live/state.ts';
 import { isFault, type Problem, withMeasured } from '../../../model/problem.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Ago, Badge } from './basics.tsx';
 import { ProblemList } from './problems.tsx';
 
-/** Read-only access may not run `doctor`. */
-export function Health({ state }: { state: ClusterState }) {
-  return useAbout()?.canChange ? <Examined state={state} /> : <Problems state={state} measured={[]} />;
+interface Props {
+  state: ClusterState;
+  /** The names of the nodes whose memory is full. No problem says that. */
+  lackMemory: readonly string[];
 }
 
-function Examined({ state }: { state: ClusterState }) {
+/** Read-only access may not run `doctor`. */
+export function Health(props: Props) {
+  return useAbout()?.canChange ? <Examined {...props} /> : <Problems {...props} measured={[]} />;
+}
+
+function Examined(props: Props) {
   const [not, setNot] = useState('');
   const { data, error } = useCall('doctor', { not }, useTick(60_000));
   return (
-    <Problems state={state} measured={data?.problems ?? []}>
+    <Problems {...props} measured={data?.problems ?? []}>
       {data === undefined || `${data.at}` === not ? (
         `Doctor ${error === undefined ? 'is checking…' : `could not check: ${error}`}`
       ) : (
@@ -34,12 +40,20 @@ function Examined({ state }: { state: ClusterState }) {
   );
 }
 
+/** Describes a cluster without problems. "All is well" must not stand above a red node. */
+function describeCalm(state: ClusterState, lackMemory: readonly string[]): Status {
+  const status = health(state, { withAdvice: false });
+  if (status.level !== 'ok' || lackMemory.length === 0) return status;
+  const nodes = lackMemory.length === 1 ? lackMemory.join() : plural(lackMemory.length, 'node');
+  return { level: 'warning', text: `Nothing has failed, but the memory of ${nodes} is full.` };
+}
+
 function Problems({
   state,
+  lackMemory,
   measured,
   children,
-}: {
-  state: ClusterState;
+}: Props & {
   measured: readonly Problem[];
   children?: ComponentChildren;
 }) {
@@ -53,7 +67,7 @@ function Problems({
       <header class="health">
         <div>
           <h1 aria-live="polite">
-            <Badge status={isLive && level ? { level, text } : health(state, { withAdvice: false })} />
+            <Badge status={isLive && level ? { level, text } : describeCalm(state, lackMemory)} />
           </h1>
           <p class="muted">
             {isLive ? `${plural(running, 'task')} running. ${quorumText(state)}` : 'This is the last known state.'}

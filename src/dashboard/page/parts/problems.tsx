@@ -11,6 +11,7 @@ import { Badge } from './basics.tsx';
 import { Command } from './commands.tsx';
 
 const firstShown = 6;
+const effectsOpen = 3;
 
 export function ProblemList({ problems }: { problems: readonly Problem[] }) {
   const [shown, setShown] = useState(firstShown);
@@ -28,6 +29,7 @@ export function ProblemList({ problems }: { problems: readonly Problem[] }) {
   );
 }
 
+/** What waits for a dead node comes before the node's removal, which may give its data up. */
 function drawProblem({ problem, effects }: ProblemGroup) {
   const { summary, ways } = outlineProblem(problem);
   const status = problemStatus(problem);
@@ -41,19 +43,22 @@ function drawProblem({ problem, effects }: ProblemGroup) {
       </div>
       <div>
         <strong>{asSentence(summary)}</strong>
-        {ways.map(drawWay)}
-        {effects.map((effect) => drawEffect(effect, problem))}
+        {ways.slice(0, 1).map(drawWay)}
+        {effects.map((effect, at) => drawEffect(effect, problem, at < effectsOpen))}
+        {ways.slice(1).map(drawWay)}
       </div>
     </li>
   );
 }
 
-/** Shows one line, which opens to the ways on that its node's card does not have. */
-function drawEffect(effect: Problem, cause: Problem) {
+/** Shows one line, and below it the ways on that its node's card does not have. */
+function drawEffect(effect: Problem, cause: Problem, isOpen: boolean) {
   const { summary, ways } = outlineProblem(effect);
   return (
-    <details key={summary}>
-      <summary>{asSentence(summary)}</summary>
+    <details key={summary} open={isOpen}>
+      <summary>
+        <strong>{asSentence(summary)}</strong>
+      </summary>
       {ways.filter((way) => !isRemedyOf(cause, way)).map(drawWay)}
       <a class="name" href={linkToSubject(effect)}>
         {effect.subject.name}

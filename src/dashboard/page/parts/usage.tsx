@@ -10,12 +10,17 @@ interface Measure {
   readonly name: string;
   readonly read: (rates: UsageRates) => number;
   readonly text: (value: number) => string;
+  /** Labels the axis. Absent: `text`. */
+  readonly tick?: (value: number) => string;
   /** The smallest top of the scale, so that an idle task does not look busy. */
   readonly floor: number;
 }
 
+/** The scale doubles from its floor, so it meets 100%, which is one core. */
+const formatTick = (share: number): string => `${share * 100}%`;
+
 const measures: readonly Measure[] = [
-  { name: 'CPU', read: (rates) => rates.cpus, text: percent, floor: 0.05 },
+  { name: 'CPU', read: (rates) => rates.cpus, text: percent, tick: formatTick, floor: 0.125 },
   { name: 'Memory', read: (rates) => rates.memoryBytes, text: binarySize, floor: 2 ** 20 },
   {
     name: 'Network in + out',
@@ -52,7 +57,8 @@ function Chart({ measure, history }: { measure: Measure; history: ClusterUsage['
   useEffect(() => {
     const element = box.current;
     if (element === null || points.length === 0) return undefined;
-    const drawn = import('./plot.ts').then(({ plot }) => plot(element, { ...measure, points, onPoint: setPointed }));
+    const line = { floor: measure.floor, text: measure.tick ?? measure.text, points, onPoint: setPointed };
+    const drawn = import('./plot.ts').then(({ plot }) => plot(element, line));
     return () => void drawn.then((remove) => remove());
   }, [history]);
   const shown = points.at(pointed ?? -1);
@@ -73,10 +79,10 @@ function Chart({ measure, history }: { measure: Measure; history: ClusterUsage['
 
 /** What is used, above what tasks have reserved. The scheduler looks only at the latter. */
 export function Meter({ used, reserved }: { used: Gauge | undefined; reserved?: Gauge | undefined }) {
-  const bar = (name: string, { share, level, text }: Gauge) => (
+  const bar = (name: string, { share, isFull, level, text }: Gauge) => (
     <span class={`meter ${level}`}>
       <span class="spread">
-        {text} {level === 'critical' && <strong>full</strong>}
+        {text} {isFull && <strong>full</strong>}
       </span>
       <span class={`bar ${name}`}>
         <span style={{ width: `${100 * share}%` }} />

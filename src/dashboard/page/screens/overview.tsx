@@ -38,9 +38,11 @@ export function Overview({ state }: { state: ClusterState }) {
   const tasks = useMemo(() => groupBy(currentTasks([...state.tasks.values()]), ({ nodeId }) => nodeId), [state.tasks]);
   const usage = useUsage({}).data;
   const unplaced = tasks.get('');
+  const gauged = nodes.map((node) => ({ node, gauges: gaugesOf(node.capacity, usage?.nodes[node.id]) }));
+  const lackMemory = gauged.filter(({ gauges }) => gauges.Memory?.isFull).map(({ node }) => node.name);
   return (
     <>
-      <Health state={state} />
+      <Health state={state} lackMemory={lackMemory} />
       <Totals nodes={nodes} usage={usage} />
       <div class="overview">
         <Section title="Services" note={state.services.size}>
@@ -48,13 +50,14 @@ export function Overview({ state }: { state: ClusterState }) {
         </Section>
         <Section title="Nodes" note={nodes.length}>
           <div class="topology">
-            {nodes.map((node) => (
+            {gauged.map(({ node, gauges }) => (
               <NodeCard
                 key={node.id}
                 state={state}
                 node={node}
                 tasks={tasks.get(node.id) ?? []}
-                full={fullText(gaugesOf(node.capacity, usage?.nodes[node.id]))}
+                full={fullText(gauges)}
+                isShort={gauges.Memory?.isFull === true || gauges.Disk?.isFull === true}
               />
             ))}
             {unplaced && (
@@ -185,6 +188,8 @@ interface CardProps {
   node: NodeRow;
   /** Such as `CPU, Disk`. */
   full: string;
+  /** What is full is not only the CPU. */
+  isShort: boolean;
   tasks: readonly TaskRow[];
 }
 
@@ -201,7 +206,7 @@ class NodeCard extends Component<CardProps> {
     return tasks.length !== next.tasks.length || tasks.some(differs);
   }
 
-  override render({ state, node, tasks, full }: CardProps) {
+  override render({ state, node, tasks, full, isShort }: CardProps) {
     const status = nodeStatus(node, tasks, state.problems);
     return (
       <article class="card node-card" aria-label={node.name}>
@@ -213,7 +218,7 @@ class NodeCard extends Component<CardProps> {
           {status.level !== 'ok' && <Badge status={status} />}
         </header>
         <Tiles state={state} tasks={tasks} />
-        {full && <Badge status={{ level: 'critical', text: `${full} full` }} />}
+        {full && <Badge status={{ level: isShort ? 'critical' : 'busy', text: `${full} full` }} />}
       </article>
     );
   }

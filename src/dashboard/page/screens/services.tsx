@@ -15,7 +15,7 @@ import type { ClusterState, ServiceRow } from '../../../live/state.ts';
 import { clock } from '../clock.ts';
 import { useAbout, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Header, Section } from '../parts/basics.tsx';
+import { Header, Section, Site } from '../parts/basics.tsx';
 import { List, nameCell, Table } from '../parts/table.tsx';
 import { usageColumns } from '../parts/tasks.tsx';
 
@@ -75,6 +75,7 @@ export function StackScreen({ state, name }: { state: ClusterState; name: string
 }
 
 function useServiceTable(services: readonly ServiceRow[]): Parameters<typeof Table<ServiceRow>>[0] {
+  const routes = groupBy(useAbout()?.routes ?? [], ({ ServiceID }) => ServiceID);
   return {
     label: 'Services',
     rows: troubleFirst(sortedByName(services), serviceStatus),
@@ -87,7 +88,14 @@ function useServiceTable(services: readonly ServiceRow[]): Parameters<typeof Tab
           : `${replicasText(one)}${one.mode === 'replicated' ? '' : ` ${one.mode}`}`,
       ...usageColumns(useUsage({}).data?.services),
       Image: ({ image }) => image,
-      Ports: ({ ports }) => ({ text: ports.join(', '), view: ports.length > 3 ? `${ports[0]}, …` : undefined }),
+      Addresses: ({ id, ports }) => {
+        const urls = (routes.get(id) ?? []).map(({ URL }) => URL);
+        const all = [...urls, ...ports];
+        // An address is long, and the service's own page has them all.
+        const first = urls[0] === undefined ? undefined : <Site url={urls[0]} />;
+        const isCut = all.length > (first === undefined ? 3 : 1);
+        return { text: all.join(', '), view: isCut ? <>{first ?? all[0]}, …</> : first };
+      },
     },
   };
 }
