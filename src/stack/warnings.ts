@@ -77,7 +77,7 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
     security_opt: ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : [],
     extra_hosts: extraHostWarnings(entry),
     'unreachable-dns': host === undefined ? warnOfLoopbackServers(entry) : [],
-    cap_add: host === undefined ? noteWayOut(entry, file) : [],
+    ...(host === undefined && noteWayOut(entry, file)),
     gpus: gpuWarnings(entry),
     devices: hostWarnings(entry),
     runtime: runtimeWarnings(entry),
@@ -101,14 +101,16 @@ function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Re
   };
 }
 
-/** A VPN server masquerades on `eth0`, which under Compose is both its network and its way out. */
-function noteWayOut(entry: ServiceEntry, file: StackFile): string[] {
-  const isRouter = entry.cap_add?.some((name) => /^(cap_)?net_admin$/i.test(name)) === true;
-  if (!isRouter || publishedPorts(entry, file).length === 0) return [];
+/**
+ * Names the way out, because a VPN server masquerades on `eth0`, which is that under Compose. The
+ * kind has the link, since a plan joins the notes of one kind.
+ */
+function noteWayOut(entry: ServiceEntry, file: StackFile): Record<string, readonly string[]> {
+  const isRouter = entry.cap_add?.some((name) => /^((cap_)?net_admin|all)$/i.test(name)) === true;
+  if (!isRouter || publishedPorts(entry, file).length === 0) return {};
   const count = Math.max(1, Object.keys(entry.networks ?? {}).length);
-  return [
-    `published ports and the default route use eth${count}, as in Swarm, and eth0 leads only to a network of the service. If it masquerades or listens on eth0, make that eth${count}, or eth+ in iptables`,
-  ];
+  const text = `published ports and the default route use eth${count}, as in Swarm, and eth0 leads only to a network of the service. If it masquerades or listens on eth0, make that eth${count}, or eth+ in iptables`;
+  return { [`way-out eth${count}`]: [text] };
 }
 
 /** Compose's specification says otherwise, but Docker's engine takes an empty command for none. */

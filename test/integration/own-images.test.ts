@@ -244,6 +244,7 @@ describe('what runs is what was meant', () => {
     write('compose.yaml', JSON.stringify({ services: { web: { ...web, secrets: ['key'] } }, secrets }));
     const warnings = async () => (await ok('stack deploy --build --dry-run keys')).match(/^WARNING.*/gm);
     expect(await warnings()).toEqual([expect.stringContaining(`"key.txt" to ${dir}/.dockerignore`)]);
+    expect(await ok('stack deploy --build --dry-run keys')).toMatch(/^WARNING.*key\.txt.*\nBuilding /m);
     write('.dockerignore', 'key.txt');
     expect(await warnings()).toBeNull();
     write('Dockerfile.dockerignore', '');

@@ -4,6 +4,7 @@ import { isKind } from '../../lib/errors.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { defineInspect } from '../inspect.ts';
+import { nameHint } from '../service/name-hint.ts';
 
 /** Docker's lookup order. */
 const kinds: Readonly<Record<string, (client: Client, name: string) => Promise<unknown>>> = {
@@ -36,5 +37,6 @@ async function find(client: Client, name: string, asked: readonly string[]): Pro
       if (!isKind(error, 'not_found')) throw error;
     }
   }
-  throw new CliError(`No such ${asked.length === 1 ? asked[0] : 'object'}: ${name}`);
+  const hint = asked.includes('container') ? await nameHint(client, name) : '';
+  throw new CliError(`No such ${asked.length === 1 ? asked[0] : 'object'}: ${name}${hint}`);
 }

@@ -12,7 +12,6 @@ import { hasRegistryHost, withImage } from '../../model/image-pin.ts';
 import { constraintsMatch, type NodeFacts } from '../../model/values/constraint.ts';
 import { canonicalArchitecture } from '../../model/values/platform.ts';
 import { type Build, planBuilds } from '../../stack/index.ts';
-import type { Notice } from '../../stack/notices.ts';
 import type { Context, Output } from '../context.ts';
 import { manifestName, sendImage } from '../image/send.ts';
 import { registryAuth } from '../service/registry-auth.ts';
@@ -22,6 +21,7 @@ import { type Builder, buildImage, findBuilder, flagOf } from './builder.ts';
 import { readCommit } from './git.ts';
 import { readHistories, refuseIfOvertaken } from './overtaking.ts';
 import { type Deploy, inBatches, type PlanOptions, planDeploy, type StackSource } from './plan.ts';
+import { printNotices } from './print-notices.ts';
 import { askRegistry } from './registry-builds.ts';
 
 export interface BuildOptions extends PlanOptions {
@@ -40,13 +40,8 @@ interface Built {
   readonly planned: Deploy;
 }
 
-/** Builds, pushes and plans, and adds to `notices`. A dry run sends nothing. */
-export async function buildStack(
-  ctx: Context,
-  source: StackSource,
-  options: BuildOptions,
-  notices: Notice[],
-): Promise<Built> {
+/** Builds, pushes and plans. A dry run sends nothing. */
+export async function buildStack(ctx: Context, source: StackSource, options: BuildOptions): Promise<Built> {
   const builds = planBuilds(source.stack, source.loaded);
   if (builds.length === 0) return { source, planned: await planDeploy(ctx, source, options) };
   const client = await ctx.client();
@@ -56,8 +51,9 @@ export async function buildStack(
   await client.images.checkPush();
   const histories = await readHistories(ctx, source.stack);
   const [builder, nodes] = await Promise.all([findBuilder(ctx.env, options.builder), client.nodes.list()]);
-  for (const build of builds)
-    notices.push(...(await findExposedSecrets(source.loaded.file, build, builder, ctx.getAccessFile?.())));
+  const exposed = builds.map((build) => findExposedSecrets(source.loaded.file, build, builder, ctx.getAccessFile?.()));
+  // Before the build, while Ctrl-C still keeps the key out of the cluster.
+  printNotices(ctx, (await Promise.all(exposed)).flat());
   const commits = await readCommits(ctx, source, builds);
   const tags = await askRegistries(ctx, builds, options);
   const progress = options.quiet === true ? undefined : ctx.stderr;

@@ -484,12 +484,40 @@ describe('a deploy says little', () => {
   test.each<[object, RegExp[]]>([
     [{}, [/services.a.*the default route use eth1/]],
     [{ cap_add: ['CAP_NET_ADMIN'], networks: ['one', 'two'] }, [/the default route use eth2/]],
+    [{ cap_add: ['ALL'] }, [/use eth1/]],
     [{ cap_add: ['NET_RAW'] }, []],
     [{ ports: [] }, []],
   ])('and names the way out of a VPN server with %j', async (keys, lines) => {
     const a = { image: 'x', cap_add: ['NET_ADMIN'], ports: ['51820:51820/udp'], ...keys };
     const app = await project(file({ a }, { networks: { one: {}, two: {} } }));
     expect(linesOf((await app.deploy()).stderr)).toEqual(matching(...lines));
+  });
+
+  test('and joins that note only for servers with the same way out', async () => {
+    const server = (port: number, networks: string[]) => ({
+      image: 'x',
+      cap_add: ['NET_ADMIN'],
+      ports: [`${port}:1`],
+      networks,
+    });
+    const services = { a: server(1, ['one']), b: server(2, ['one', 'two']), c: server(3, ['two']) };
+    const app = await project(file(services, { networks: { one: {}, two: {} } }));
+    expect(linesOf((await app.deploy()).stderr)).toEqual(
+      matching(/services.a.*eth1.*Likewise: c$/, /services.b.*eth2/),
+    );
+  });
+
+  test('and blames the service that may write to an upload, not one that reads its settings there', async () => {
+    const a = { image: 'x', volumes: ['./init:/docker-entrypoint-initdb.d'] };
+    const app = await project({ ...file({ a, b: { image: 'x', volumes: ['./init:/srv/x'] } }), 'init/a.sql': '' });
+    app.track();
+    expect(linesOf((await app.deploy()).stderr)).toEqual(matching(/services.b.*read-only.*give it a named volume$/));
+  });
+
+  test('and inspect names the service of a container_name', async () => {
+    const app = await project(file({ a: { image: 'x', container_name: 'my_a' } }));
+    await app.deploy();
+    expect((await app.run('inspect my_a')).stderr).toBe('Error: No such object: my_a: did you mean app_a?\n');
   });
 
   test('and compares with docker stack deploy if a new service starts on a volume that a node has', async () => {

@@ -5,7 +5,8 @@ import { CliError } from '../failure.ts';
 import { getWidth } from '../output/screen.ts';
 import { describeUsageError } from '../usage.ts';
 import { addPlanOptions, type PlanOptions } from './plan.ts';
-import { prepareDeploy, printNotices } from './prepare.ts';
+import { prepareDeploy } from './prepare.ts';
+import { printNotices } from './print-notices.ts';
 import { summaryText } from './summary.ts';
 
 interface Options extends PlanOptions {

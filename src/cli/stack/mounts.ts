@@ -121,9 +121,14 @@ function nestingAdvice(source: MountSource, hollow: readonly MountSource[], all:
   return outers.flatMap((outer) => nestingProblems(source, outer)).map((text) => ({ kind: 'nested', text }));
 }
 
-function noticeOf(source: BoundPath, { kind, text }: Advice): Notice {
+function noticeOf(source: BoundPath, { kind, text, use = source.uses[0] }: Advice): Notice {
   const { uses } = source;
-  return { kind, text: about(source, text), subject: uses[0].origin.source, services: uses.map(({ key }) => key) };
+  return {
+    kind,
+    text: about({ ...source, uses: [use] }, text),
+    subject: use.origin.source,
+    services: uses.map(({ key }) => key),
+  };
 }
 
 function about({ uses: [{ key, origin }] }: BoundPath, text: string): string {

@@ -1,13 +1,12 @@
 /** All that comes before the first write of a deploy: its plan, and what to say beside it. */
 
-import { printable, printableLines } from '../../lib/text.ts';
+import { printable } from '../../lib/text.ts';
 import { listForeignNames } from '../../model/foreign-names.ts';
 import { stackLabel } from '../../model/service-labels.ts';
-import { comparesClients, isDue, linesOf, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
+import { comparesClients, isDue, mayExplainRefusal, type Notice } from '../../stack/notices.ts';
 import { networkNames } from '../../stack/operations.ts';
 import { warnOfPrunedRoutes } from '../../stack/pruned-routes.ts';
 import type { Context } from '../context.ts';
-import { getWidth } from '../output/screen.ts';
 import { type BuildOptions, buildStack } from './build.ts';
 import { warnOfAncestors } from './commits.ts';
 import { cachePushedImages } from './earlier-builds.ts';
@@ -15,6 +14,7 @@ import { findImageVolumes } from './image-volumes.ts';
 import { warnOfMovedTags } from './moved-tags.ts';
 import { changesOf, leaderNotices } from './notices.ts';
 import { type Deploy, planDeploy, type StackSource } from './plan.ts';
+import { printNotices } from './print-notices.ts';
 import { readStack } from './read.ts';
 import { adoptsVolume, findSavedVolumes } from './saved-volumes.ts';
 import { type Entry, summaryOf } from './summary.ts';
@@ -34,7 +34,7 @@ export async function prepareDeploy(ctx: Context, stack: string | undefined, opt
     const read = await readStack(ctx, stack, options, notices);
     const { source, planned } =
       options.build === true
-        ? await buildStack(ctx, read, options, notices)
+        ? await buildStack(ctx, read, options)
         : { source: read, planned: await planDeploy(ctx, read, options) };
     notices.push(...(planned.notices ?? []), ...(await warnOfAncestors(ctx, source.loaded, planned.commitChanges)));
     const listPushed = cachePushedImages(await ctx.client());
@@ -73,15 +73,6 @@ export function createImageVolumeWarner(ctx: Context, { source, planned, notices
     for (const { subject } of fresh) told.add(subject);
     printNotices(ctx, fresh);
   };
-}
-
-export function printNotices(ctx: Context, notices: readonly Notice[]): void {
-  const { first, last } = linesOf(notices, getWidth(ctx.stderr) !== undefined);
-  printLines(ctx, [...first, ...last]);
-}
-
-export function printLines(ctx: Context, lines: readonly string[]): void {
-  for (const line of lines) ctx.stderr.write(`${printableLines(line)}\n`);
 }
 
 /** Stacks meet only on external networks. */

@@ -9,10 +9,13 @@ import type { Notice } from '../notices.ts';
 import { refusals } from '../refusals.ts';
 import type { Choice, ClusterFacts, Content } from './choose.ts';
 import { holdersOf, holdsDatabase, linesToChoose, mountLine, nodesThatAre } from './choose.ts';
-import type { BoundPath, MountSource } from './sources.ts';
+import type { BoundPath, MountSource, SourceUse } from './sources.ts';
 import { contains, isWritten } from './sources.ts';
 
-export type Advice = Pick<Notice, 'kind' | 'text'>;
+export interface Advice extends Pick<Notice, 'kind' | 'text'> {
+  /** The mount that it is about. Default: the path's first. */
+  readonly use?: SourceUse;
+}
 
 /** `isHere`: this machine has the path. */
 export function bindAdvice(source: MountSource, choice: Choice, cluster: ClusterFacts, isHere: boolean): Advice[] {
@@ -98,7 +101,11 @@ export function filesAdvice(source: MountSource, content: Content): Advice[] {
   if (!isWritten(source)) return advice === undefined ? [] : [{ kind: 'covers-image', text: `is uploaded. ${advice}` }];
   const start = 'is uploaded read-only, so writes to it fail. Add :ro if the service only reads it';
   if (advice !== undefined) return [{ kind: 'source-code', text: `${start}. ${advice}` }];
-  if (source.uses.every(({ use }) => use.read_only || holdsSettings(use.target))) return [];
+  const writer = source.uses.find(({ use }) => !use.read_only && !holdsSettings(use.target));
+  if (writer === undefined) return [];
+  // A volume would also take the files from the service that reads its settings there.
+  if (source.uses.some(({ use }) => holdsSettings(use.target)))
+    return [{ kind: 'read-only', text: `${start}, or else give it a named volume`, use: writer }];
   const text = `${start}, or else write ${mountLine(source.uses[0], 'volume')} for a volume without these files`;
   return [{ kind: 'read-only', text }];
 }
