@@ -20,7 +20,11 @@ export interface SwarmUpdateOptions {
 /** The cluster as a whole: membership of this node, settings, backup and recovery. */
 type Addresses = Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined };
 
-type RepositoryOptions = Addresses & { readonly at?: string | undefined };
+type RepositoryOptions = Addresses & {
+  readonly at?: string | undefined;
+  /** Refuses a partial backup with the code `partial_backup`. Daemons up to 0.6.0 ignore it. */
+  readonly whole?: true | undefined;
+};
 type Restored = {
   readonly NodeID: string;
   readonly BackupID: string;
@@ -120,8 +124,11 @@ export class SwarmClient {
     return this.#startFrom('/tscluster/rehearsal', env, options);
   }
 
-  #startFrom(path: string, env: Buffer, { at, ...addresses }: RepositoryOptions): Promise<Restored> {
-    const call = { query: { at, ...addressQuery(addresses) }, headers: { 'Content-Type': 'application/octet-stream' } };
+  #startFrom(path: string, env: Buffer, { at, whole, ...addresses }: RepositoryOptions): Promise<Restored> {
+    const call = {
+      query: { at, whole, ...addressQuery(addresses) },
+      headers: { 'Content-Type': 'application/octet-stream' },
+    };
     return this.#firstHost.json('POST', path, { ...call, upload: Readable.from([env]), isSlow: true });
   }
 

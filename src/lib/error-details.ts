@@ -8,6 +8,7 @@ const errorCodes = [
   'in_use_by_task', // ends when the task has stopped
   'unknown_endpoint', // the daemon is older than its client
   'manager_disk', // the disk or log of a manager has held the change up
+  'partial_backup', // nothing has begun, and the same request without `whole` goes on
 ] as const;
 
 export interface ErrorDetails {

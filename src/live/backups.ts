@@ -3,8 +3,9 @@
 import type { Keep } from '../model/backup-settings.ts';
 import type { BackupOfVolume, BackupRun } from '../model/messages/backups.ts';
 
-export function formatOutcome({ Failed }: BackupRun): string {
-  return Failed === 0 ? 'complete' : `${Failed} not saved`;
+export function formatOutcome({ Failed, Removed }: BackupRun): string {
+  const lacks = [Failed > 0 && `${Failed} not saved`, Removed && 'partial', Removed?.Images && 'no images'];
+  return lacks.filter(Boolean).join(', ') || 'complete';
 }
 
 export function formatLongestPause(volumes: readonly BackupOfVolume[]): string {

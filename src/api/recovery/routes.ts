@@ -10,7 +10,7 @@ import { invalid } from '../../lib/errors.ts';
 import type { AddressRequest, RecoveryReport } from '../../model/messages/control.ts';
 import { time } from '../common.ts';
 import { type ApiContext, manager } from '../context.ts';
-import { param } from '../query.ts';
+import { flag, param } from '../query.ts';
 import { refuseMember } from '../swarm/member.ts';
 
 /** Ample: the state fits in a manager's memory, and backups are compressed. */
@@ -46,7 +46,11 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
       refuseMember(context);
       if (!Buffer.isBuffer(request.body)) throw invalid("restic's variables are missing");
       const asked = { text: request.body.toString(), at: param(request, 'at'), ...addressesOf(request) };
-      const { nodeId, run, warnings: Warnings = [] } = await node[method](asked);
+      const {
+        nodeId,
+        run,
+        warnings: Warnings = [],
+      } = await node[method]({ ...asked, mustBeWhole: flag(request, 'whole') });
       return respond.json(reply, {
         NodeID: nodeId,
         BackupID: run.id,

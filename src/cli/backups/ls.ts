@@ -47,10 +47,13 @@ export function define(command: Command, ctx: Context): void {
       printList(ctx, columns(ctx.clock.now(), volume !== undefined), rows, { format: format ?? (quiet && '{{.ID}}') });
       printWarnings(ctx, { Warnings: describeChangedFiles(volume === undefined ? rows.slice(0, 1) : rows) });
       // Scripts read the table, so the names stay out of it.
+      const notes = [...(runs.some(({ Removed }) => Removed) ? [partialNote] : []), ...names];
       if (volume === undefined && format === undefined && quiet === undefined && names.length > 0)
-        ctx.stderr.write(`\n${names.join('\n')}\n${nextSteps}${all === undefined ? ' with full access' : ''}.\n`);
+        ctx.stderr.write(`\n${notes.join('\n')}\n${nextSteps}${all === undefined ? ' with full access' : ''}.\n`);
     });
 }
+
+const partialNote = 'A partial backup stays for the sake of some volumes, and restores only those.';
 
 const nextSteps =
   '"tscluster backups ls VOLUME" lists the backups of one, and "tscluster volume restore VOLUME" brings it back';

@@ -141,6 +141,24 @@ test('a daemon that knows no rehearsal gets no request that it could take for a 
   expect(stderr).toMatch(/^This restore replaces the cluster.* use --rehearse\.\n/);
 });
 
+test.each([
+  ['a script goes on', undefined, ['true', undefined]],
+  ['a yes goes on', 'y', ['true', undefined]],
+  ['a no starts nothing', 'n', ['true']],
+])('a restore says what a partial backup lacks before it begins, and %s', async (_, answer, wholes) => {
+  writeFileSync(join(daemon.dir, 'restic.env'), 'RESTIC_REPOSITORY=/repository\nRESTIC_PASSWORD=x\n');
+  let shown = '';
+  const screen = { isTTY: answer !== undefined, write: (text) => void (shown += text) };
+  const terminal = { isTTY: true, read: () => [Buffer.from(`${answer}\n`)], size: () => undefined };
+  const refusal = { ...fail(412, 'it has lost its images'), details: { code: 'partial_backup' } };
+  daemon
+    .on('GET', '/_ping', () => ({}))
+    .on('POST', '/tscluster/restore/repository', ({ query }) => (query.whole ? refusal : fail(400, 'it began')));
+  await daemon.run(['restore', '--from', 'restic.env', '--at', 'old'], { stdout: screen, stderr: screen, terminal });
+  expect(daemon.posts().map(({ query }) => query.whole)).toEqual(wholes);
+  expect(shown).toMatch(answer === 'n' ? /lost its images.*Nothing was restored/s : /lost its images.*it began/s);
+});
+
 test.each([[['restore']], [['backup', 'verify']]])('%j refuses another file before it asks for a key', async (line) => {
   writeFileSync(join(daemon.dir, 'notes'), 'hello\n');
   const readLine = () => expect.fail('it asked');

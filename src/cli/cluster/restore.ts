@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
-import { isKind } from '../../lib/errors.ts';
+import { detailsOf, isKind, messageOf } from '../../lib/errors.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import { parseResticEnv } from '../../model/restic-env.ts';
 import { openBackup } from '../../pki/backup.ts';
 import { followJob } from '../backups/follow.ts';
+import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
@@ -83,6 +84,21 @@ async function readEnv(ctx: Context, file: string, { at }: Options): Promise<Buf
   return env;
 }
 
+/**
+ * Starts the cluster, but first says what a partial backup lacks. On a terminal it then asks, and a
+ * script goes on.
+ */
+async function startKnowingly<T>(ctx: Context, start: (whole?: true) => Promise<T>): Promise<T> {
+  try {
+    return await start(true);
+  } catch (error) {
+    if (detailsOf(error).code !== 'partial_backup') throw error;
+    if (isInteractive(ctx)) await confirm(ctx, [messageOf(error)], 'Restore from it?', 'Nothing was restored.');
+    else printWarnings(ctx, { Warnings: [messageOf(error)] });
+    return start();
+  }
+}
+
 async function startRehearsal(ctx: Context, file: string, options: Options): Promise<void> {
   const env = await readEnv(ctx, file, options);
   const client = await ctx.client();
@@ -91,7 +107,7 @@ async function startRehearsal(ctx: Context, file: string, options: Options): Pro
     CreatedAt,
     Warnings = [],
   } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
-    client.swarm.rehearse(env, { ...addressesOf(options), at: options.at }),
+    startKnowingly(ctx, (whole) => client.swarm.rehearse(env, { ...addressesOf(options), at: options.at, whole })),
   );
   ctx.stdout.write(`This node now runs a rehearsal of backup ${BackupID} from ${CreatedAt}.\n`);
   // The rehearsal runs by now, so the next steps and the warning hold also after a failure.
@@ -116,7 +132,7 @@ async function fromRepository(ctx: Context, file: string, options: Options): Pro
   ctx.stderr.write(`${replacesText} use --rehearse.\n`);
   const client = await ctx.client();
   const { NodeID, BackupID, CreatedAt } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
-    client.swarm.restoreFrom(env, { ...addressesOf(options), at: options.at }),
+    startKnowingly(ctx, (whole) => client.swarm.restoreFrom(env, { ...addressesOf(options), at: options.at, whole })),
   );
   ctx.stdout.write(
     `The cluster goes on as of backup ${BackupID} from ${CreatedAt}, with this node as its only manager.\n`,

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '../../client/index.ts';
 import type { Clock } from '../../lib/clock.ts';
+import { detailsHeader, type ErrorDetails, encodeDetails } from '../../lib/error-details.ts';
 import { realClock } from '../../lib/real.ts';
 import type { World } from '../context.ts';
 import { run } from '../run.ts';
@@ -23,7 +24,9 @@ export interface Recorded {
   readonly registryAuth?: unknown;
 }
 
-export type Reply = { readonly status: number; readonly body: unknown } | { readonly raw: Buffer };
+export type Reply =
+  | { readonly status: number; readonly body: unknown; readonly details?: ErrorDetails }
+  | { readonly raw: Buffer };
 export type Handler = (request: Recorded) => Reply | undefined;
 
 export interface CommandResult {
@@ -58,6 +61,7 @@ export class FakeDaemon {
         const reply = this.#answer(recorded);
         response.statusCode = 'raw' in reply ? 200 : reply.status;
         response.setHeader('Content-Type', 'application/json');
+        if ('details' in reply) response.setHeader(detailsHeader, encodeDetails(reply.details) ?? '');
         response.end('raw' in reply ? reply.raw : JSON.stringify(reply.body));
       });
     });

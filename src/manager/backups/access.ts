@@ -10,7 +10,7 @@ import type { ClusterView } from '../../model/view.ts';
 import type { Dialer } from '../../rpc/port.ts';
 import { getHostname } from '../../tasks/name.ts';
 import type { Consensus } from '../consensus.ts';
-import { filterOwnSnapshots, parseRuns } from './catalogue.ts';
+import { countRemovedVolumes, filterOwnSnapshots, parseRuns, type Run } from './catalogue.ts';
 import type { Repository } from './repository.ts';
 
 export interface AccessOptions {
@@ -38,22 +38,7 @@ export class RepositoryAccess implements ClusterBackups {
   async list(): Promise<readonly BackupRun[]> {
     const { view, repositoryOf } = this.#options;
     const snapshots = await repositoryOf(readResticEnv(view)).snapshots(this.#stopped.signal);
-    return parseRuns(filterOwnSnapshots(snapshots, view.cluster()?.id ?? '')).map(
-      ({ id, at, failed, images, volumes }) => ({
-        ID: id,
-        CreatedAt: new Date(at).toISOString(),
-        Size: volumes.reduce((sum, { bytes }) => sum + bytes, images?.bytes ?? 0),
-        Failed: failed,
-        Volumes: volumes.map(({ volume, hostname, slots, bytes, pausedMs, changedFiles }) => ({
-          Name: volume,
-          Node: hostname,
-          Slots: slots,
-          Size: bytes,
-          PausedMs: pausedMs,
-          ...defined({ ChangedFiles: changedFiles }),
-        })),
-      }),
-    );
+    return parseRuns(filterOwnSnapshots(snapshots, view.cluster()?.id ?? '')).map(toDocument);
   }
 
   /** Opens a repository for another manager's `prepare`, and returns its id. */
@@ -112,4 +97,23 @@ export class RepositoryAccess implements ClusterBackups {
     if (failure === undefined) this.#madeId = id;
     return { id, isNew: failure === undefined || (id === this.#madeId && (await repository.ids(signal)).length === 0) };
   }
+}
+
+function toDocument(run: Run): BackupRun {
+  const { id, at, failed, removed, hasLostImages, images, volumes } = run;
+  return {
+    ID: id,
+    CreatedAt: new Date(at).toISOString(),
+    Size: volumes.reduce((sum, { bytes }) => sum + bytes, images?.bytes ?? 0),
+    Failed: failed,
+    ...(removed > 0 && { Removed: { Volumes: countRemovedVolumes(run), Images: hasLostImages } }),
+    Volumes: volumes.map(({ volume, hostname, slots, bytes, pausedMs, changedFiles }) => ({
+      Name: volume,
+      Node: hostname,
+      Slots: slots,
+      Size: bytes,
+      PausedMs: pausedMs,
+      ...defined({ ChangedFiles: changedFiles }),
+    })),
+  };
 }

@@ -16,6 +16,8 @@ const formatTag = 'tscluster=1';
 const hostPrefix = 'tscluster-';
 const statePath = '/cluster.tar';
 const imagesPath = '/images.tar';
+/** The value of the tag `images` in a run that has saved none. */
+const noImages = 'none';
 /** Of one volume. Tags travel on restic's command line, and every listing has them all. */
 const labelCharsMax = 4_096;
 
@@ -53,6 +55,10 @@ export interface Run extends RunMark {
    * How many snapshots that its manifest names are gone. Retention removes none of the newest run.
    */
   readonly removed: number;
+  /** Whether the images are among those. Only a run that may lose its images can tell. */
+  readonly hasLostImages: boolean;
+  /** Whether its manifest has the tag `images`. Releases up to 0.6.0 wrote none. */
+  readonly mayLoseImages: boolean;
   /** The manifest. */
   readonly state: Snapshot;
   readonly images: Part | undefined;
@@ -84,11 +90,13 @@ export class RunWriter {
     return this.#header(imagesPath, { part });
   }
 
-  manifest(parts: readonly PartNote[], failed: number): Header {
+  /** `imagesPart`: the part that has the pushed images, if any. */
+  manifest(parts: readonly PartNote[], failed: number, imagesPart: number | undefined): Header {
     const contents = parts.map(({ part, bytes, pausedMs, changedFiles }) =>
       [part, bytes, pausedMs, changedFiles ?? []].flat().join(':'),
     );
-    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds: contents });
+    const images = imagesPart ?? noImages;
+    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, images, holds: contents });
   }
 
   #header(path: string, own: Tags): Header {
@@ -131,7 +139,11 @@ function parseRun(snapshots: readonly Snapshot[]): Run | undefined {
   const failed = Number(readTag(state, 'failed')) || 0;
   const removed = named.length - parts.length;
   const number = Number(readTag(state, 'number')) || 0;
-  return { ...run, clusterId: state.host.slice(hostPrefix.length), number, failed, removed, state, images, volumes };
+  const imagesPart = readTag(state, 'images');
+  const mayLoseImages = imagesPart !== '';
+  const hasLostImages = mayLoseImages && imagesPart !== noImages && images === undefined;
+  const clusterId = state.host.slice(hostPrefix.length);
+  return { ...run, clusterId, number, failed, removed, hasLostImages, mayLoseImages, state, images, volumes };
 }
 
 function parseVolumeNote(snapshot: Snapshot): VolumeNote {
@@ -165,6 +177,10 @@ function readTagValues({ tags }: Snapshot, key: string): readonly string[] {
 
 function readTag(snapshot: Snapshot, key: string): string {
   return readTagValues(snapshot, key)[0] ?? '';
+}
+
+export function countRemovedVolumes({ removed, hasLostImages }: Run): number {
+  return removed - Number(hasLostImages);
 }
 
 /** Groups the backups by volume and lineage, each group oldest first. */

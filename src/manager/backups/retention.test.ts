@@ -1,7 +1,7 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { backupSettings } from '../../model/backup-settings.ts';
-import { parseRuns } from './catalogue.ts';
+import { listNewestBackups, parseRuns } from './catalogue.ts';
 import { listExpiredSnapshots } from './retention.ts';
 import { Shelf } from './testing/shelf.ts';
 
@@ -108,4 +108,43 @@ test("whatever the clocks say, the newest run stays whole, and each volume's las
 
 test.each(['', '0d', '7', '7d,3d', '1000d', '7 days', '7d,'])('--backup-keep %j is refused', (text) => {
   expect(() => keepOf(text)).toThrow('such as 7d,8w');
+});
+
+describe('a run that stays only for a volume', () => {
+  /** The volumes of a night, if the year has `count` previews that live for three days each. */
+  const withPreviews = (count: number, day: number) => {
+    const born = Array.from({ length: count }, (_, index) => ({ volume: `pr${index}`, day: (365 * index) / count }));
+    return [{}, ...born.filter((one) => one.day <= day && day < one.day + 3).map(({ volume }) => ({ volume }))];
+  };
+  const withImages = ({ snapshots }: Shelf) => parseRuns(snapshots).flatMap(({ id, images }) => (images ? id : []));
+
+  test('keeps no images: a year with 500 previews has those of the same runs as a year without', () => {
+    const [without, year] = [0, 500].map((count) =>
+      nightly(365, '7d,8w', (day) => ({ volumes: withPreviews(count, day), hasImages: true })),
+    );
+    expect(withImages(without)).toHaveLength(13);
+    expect(withImages(year)).toEqual(withImages(without));
+    expect(listNewestBackups(parseRuns(year.snapshots))).toHaveLength(1 + 500);
+  });
+
+  test('keeps its images if 0.6.0 has written it', () => {
+    const shelf = nightly(9, '1d', (day) => ({ volumes: [{ volume: `pr${day}` }], hasImages: true, isOld: day <= 2 }));
+    expect(withImages(shelf)).toEqual(['01-01', '01-02', '01-09']);
+    expect(parseRuns(shelf.snapshots).map(({ hasLostImages }) => Number(hasLostImages))).toEqual([
+      0, 0, 1, 1, 1, 1, 1, 1, 0,
+    ]);
+  });
+
+  test('keeps them for a day, and for as long as they are the newest', () => {
+    const shelf = new Shelf();
+    for (const [at, id] of ['a', 'b', 'c'].entries())
+      shelf.run(id, at * hourMs, { volumes: [{ volume: id }], hasImages: id !== 'c' });
+    expect(withImages(prune(shelf, '1d', dayMs - 1))).toEqual(['a', 'b']);
+    expect(withImages(prune(shelf, '1d', 9 * dayMs))).toEqual(['b']);
+  });
+
+  test('does not stand alone for its month after a change of the rules', () => {
+    const shelf = nightly(41, '4w', (day) => ({ volumes: day === 31 ? [{ volume: 'pr' }] : [], hasImages: true }));
+    expect(withImages(prune(shelf, '2m', Date.UTC(2026, 1, 12)))).toEqual(['01-25', '02-10']);
+  });
 });

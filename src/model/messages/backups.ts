@@ -41,6 +41,8 @@ export interface BackupRun {
   readonly Size: number;
   /** How many volumes, and images as one, it could not save. */
   readonly Failed: number;
+  /** What it has saved and no longer has. Absent: nothing, or a manager up to 0.6.0 answers. */
+  readonly Removed?: { readonly Volumes: number; readonly Images: boolean };
   readonly Volumes: readonly BackupOfVolume[];
 }
 

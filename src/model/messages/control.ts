@@ -426,10 +426,10 @@ export interface NodeBackend {
   ): Promise<{ nodeId: string }>;
   /**
    * The same from the repository of this `restic.env`. `at`: the id of a run, or empty for the
-   * newest.
+   * newest. `mustBeWhole` refuses a partial backup.
    */
   restoreFrom(
-    request: AddressRequest & { readonly text: string; readonly at: string },
+    request: AddressRequest & { readonly text: string; readonly at: string; readonly mustBeWhole?: boolean },
   ): Promise<{ nodeId: string; run: RunMark; warnings?: readonly string[] }>;
   /**
    * Starts another cluster from that backup, which cannot affect the real one. Errors:

@@ -198,16 +198,16 @@ export class ClusterNode implements NodeBackend {
     return this.#startFrom(async () => openBackup(file, secret), request);
   }
 
-  async restoreFrom({ text, at, ...request }: RepositoryRequest): ReturnType<NodeBackend['restoreFrom']> {
+  async restoreFrom({ text, at, mustBeWhole, ...request }: RepositoryRequest): ReturnType<NodeBackend['restoreFrom']> {
     this.#assertNoMember();
-    const { run, ...state } = await fetchState(this.#repositoryOf(text), at);
+    const { run, ...state } = await fetchState(this.#repositoryOf(text), at, mustBeWhole);
     return { ...(await this.restore({ ...request, ...state })), run };
   }
 
-  async rehearse({ text, at, ...request }: RepositoryRequest): ReturnType<NodeBackend['rehearse']> {
+  async rehearse({ text, at, mustBeWhole, ...request }: RepositoryRequest): ReturnType<NodeBackend['rehearse']> {
     this.#assertNoMember();
     await refuseVolumes(this.#options);
-    const { run, file, secret } = await fetchState(this.#repositoryOf(text), at);
+    const { run, file, secret } = await fetchState(this.#repositoryOf(text), at, mustBeWhole);
     const backup = await buildRehearsalBackup(openBackup(file, secret), text, this.#options);
     return { ...(await this.#startFrom(async () => backup, request)), run, warnings: backup.warnings };
   }

@@ -11,6 +11,8 @@ interface Content {
   readonly failed?: number;
   /** It has no manifest. */
   readonly isCut?: boolean;
+  /** As releases up to 0.6.0 wrote it. */
+  readonly isOld?: boolean;
 }
 
 const data: VolumeNote = { volume: 'data', lineage: 'c', generation: 1, slots: ['db.1'], createdAt: 1, hostname: 'n1' };
@@ -23,13 +25,15 @@ export class Shelf {
     this.#clusterId = clusterId;
   }
 
-  run(id: string, at: number, { volumes = [{}], unnamed = [], hasImages, failed = 0, isCut }: Content = {}): this {
+  run(id: string, at: number, content: Content = {}): this {
+    const { volumes = [{}], unnamed = [], hasImages, failed = 0, isCut, isOld } = content;
     const writer = new RunWriter(this.#clusterId, { id, at }, this.snapshots);
     const headers = volumes.map((note, part) => writer.volume(part, { ...data, ...note }));
     if (hasImages) headers.push(writer.images(headers.length));
     const parts = headers.map((_, part): PartNote => ({ part, bytes: 100, pausedMs: 5 }));
     for (const note of unnamed) headers.push(writer.volume(headers.length, { ...data, ...note }));
-    if (!isCut) headers.push(writer.manifest(parts, failed));
+    const { tags, ...manifest } = writer.manifest(parts, failed, hasImages ? volumes.length : undefined);
+    if (!isCut) headers.push({ ...manifest, tags: tags.filter((tag) => !(isOld && tag.startsWith('images='))) });
     this.snapshots = [...this.snapshots, ...headers.map((header) => ({ ...header, id: `${id}${header.path}` }))];
     return this;
   }
