@@ -172,7 +172,8 @@ function decodeLabels(tags: readonly string[]): Labels | undefined {
 }
 
 function readTagValues({ tags }: Snapshot, key: string): readonly string[] {
-  return tags.filter((tag) => tag.startsWith(`${key}=`)).map((tag) => tag.slice(key.length + 1));
+  const prefix = `${key}=`;
+  return tags.filter((tag) => tag.startsWith(prefix)).map((tag) => tag.slice(prefix.length));
 }
 
 function readTag(snapshot: Snapshot, key: string): string {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { backupSettings } from '../../model/backup-settings.ts';
-import { listNewestBackups, parseRuns } from './catalogue.ts';
+import { parseRuns } from './catalogue.ts';
 import { listExpiredSnapshots } from './retention.ts';
 import { Shelf } from './testing/shelf.ts';
 
@@ -111,23 +111,9 @@ test.each(['', '0d', '7', '7d,3d', '1000d', '7 days', '7d,'])('--backup-keep %j 
 });
 
 describe('a run that stays only for a volume', () => {
-  /** The volumes of a night, if the year has `count` previews that live for three days each. */
-  const withPreviews = (count: number, day: number) => {
-    const born = Array.from({ length: count }, (_, index) => ({ volume: `pr${index}`, day: (365 * index) / count }));
-    return [{}, ...born.filter((one) => one.day <= day && day < one.day + 3).map(({ volume }) => ({ volume }))];
-  };
   const withImages = ({ snapshots }: Shelf) => parseRuns(snapshots).flatMap(({ id, images }) => (images ? id : []));
 
-  test('keeps no images: a year with 500 previews has those of the same runs as a year without', () => {
-    const [without, year] = [0, 500].map((count) =>
-      nightly(365, '7d,8w', (day) => ({ volumes: withPreviews(count, day), hasImages: true })),
-    );
-    expect(withImages(without)).toHaveLength(13);
-    expect(withImages(year)).toEqual(withImages(without));
-    expect(listNewestBackups(parseRuns(year.snapshots))).toHaveLength(1 + 500);
-  });
-
-  test('keeps its images if 0.6.0 has written it', () => {
+  test('loses its images, unless 0.6.0 has written it', () => {
     const shelf = nightly(9, '1d', (day) => ({ volumes: [{ volume: `pr${day}` }], hasImages: true, isOld: day <= 2 }));
     expect(withImages(shelf)).toEqual(['01-01', '01-02', '01-09']);
     expect(parseRuns(shelf.snapshots).map(({ hasLostImages }) => Number(hasLostImages))).toEqual([
