@@ -2,7 +2,7 @@
 
 import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
@@ -13,6 +13,7 @@ import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { MovePhase } from '../../model/move.ts';
 import { newJoinToken } from '../../pki/join-token.ts';
 import { pauseProblems } from '../../problems/backup-pauses.ts';
+import { backupProblems } from '../../problems/backups.ts';
 import { worldOf } from '../orchestrator/testing/world.ts';
 import { applyReport } from '../volumes/claims.ts';
 import { endHold } from '../volumes/holds.ts';
@@ -315,6 +316,80 @@ describe('the repository', () => {
     expect((await work({ kind: 'check' })).Failures.join()).toContain('cannot read the snapshot');
   });
 });
+
+describe('a run whose leader is lost', () => {
+  /** The store has not heard the end of a run, which was the first for the volume. */
+  async function withLeftRun({ failed = 0 } = {}) {
+    const { world, store, options, repository, folder } = await withBackup();
+    const running = { id: 'left', at: world.clock.now() };
+    repository.stored = [];
+    await store.transact((tx) => {
+      tx.update('cluster', { ...tx.cluster(), backups: { since: tx.now, running } });
+      tx.update('backup', { id: 'data', folders: tx.get('backup', 'data').folders.map(({ last, ...rest }) => rest) });
+    });
+    const { snapshots } = new Shelf('cluster').run('left', running.at, { volumes: [folder.stamp], failed });
+    const loop = new BackupLoop(options);
+    onTestFinished(() => loop.stop());
+    const problemsAfter = async (ms: number) => {
+      await world.advance(ms);
+      expect(store.view.cluster().backups.running).toBeUndefined();
+      return [...backupProblems({ view: store.view, now: world.clock.now() })].map(({ text }) => text);
+    };
+    return { store, repository, snapshots, loop, problemsAfter };
+  }
+
+  test.each([
+    [0, []],
+    [1, [expect.stringMatching(/has failed: it could not save 1 volume/)]],
+  ])('after a manifest with %i failures has that outcome, and is not repeated', async (failed, problems) => {
+    const { store, repository, snapshots, loop, problemsAfter } = await withLeftRun({ failed });
+    repository.stored = snapshots;
+    loop.start();
+    expect(await problemsAfter(1_000)).toEqual(problems);
+    expect(store.view.cluster().backups.last).toMatchObject({ id: 'left', cuts: 0 });
+    expect(store.view.get('backup', 'data').folders).toMatchObject([{ last: { id: 'left' } }]);
+  });
+
+  test.each([[[]], [['open']]])('has failed until its manifest shows, if %j is refused at first', async (refused) => {
+    const { repository, snapshots, loop, problemsAfter } = await withLeftRun();
+    repository.refused = refused;
+    loop.start();
+    expect(await problemsAfter(1_000)).toEqual([expect.stringMatching(/never saved.*its leader stopped leading/)]);
+    Object.assign(repository, { stored: snapshots, refused: [] });
+    expect(await problemsAfter(70_000)).toEqual([]);
+  });
+});
+
+test.each([false, true])(
+  'a run reads no more for each of 200 volumes than for each of 20 (away: %s)',
+  async (isAway) => {
+    const countReads = async (count: number) => {
+      const { world, store, options, folder, savedVolumes } = await withBackup();
+      await world.stop();
+      const names = Array.from({ length: count }, (_, index) => `v${index}`);
+      await store.transact((tx) => {
+        const claims = names.map((volume) => ({ volume, state: 'bound', slots: [`${volume}.1`], stamp: folder.stamp }));
+        const volumes = names.map((name) => ({ ...folder, name }));
+        tx.update('node', { ...tx.get('node', 'n1'), claims, volumes });
+      });
+      let reads = 0;
+      const get = store.view.get.bind(store.view);
+      store.view.get = (...which) => (reads++, get(...which));
+      const ask = async (_: string, { name }) => {
+        const volumes = (name ? [name] : names).map((one) => ({ ...folder, name: one, labels: {}, createdAt: 1 }));
+        reads += volumes.length;
+        return isAway ? undefined : { volumes };
+      };
+      const loop = new BackupLoop({ ...options, ask });
+      const { ID } = loop.begin({ kind: 'run' });
+      while (!loop.job(ID, 0).IsOver) await world.advance(1_000);
+      expect(savedVolumes().at(-1)).toHaveLength(isAway ? 0 : count);
+      return reads / count;
+    };
+    const [few, many] = [await countReads(20), await countReads(200)];
+    expect(many).toBeLessThanOrEqual(few);
+  },
+);
 
 describe('a second try', () => {
   test.each([

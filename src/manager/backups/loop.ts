@@ -45,6 +45,10 @@ interface Outcome {
 const lookMs = 5_000;
 /** A repository that has not listed its snapshots by then may be away. */
 const promptListingMs = 3_000;
+/** By then, the restic of a run that was cut has written its manifest or never will. */
+const lateManifestMs = 60_000;
+/** The schedule waits this long for the repository's word on the last run. */
+const settleLimitMs = 100_000;
 const idChars = 12;
 /** For the commands that wait. */
 const endedKeptMax = 16;
@@ -61,6 +65,8 @@ export class BackupLoop implements LeaderLoop {
   /** One of each kind at a time. */
   readonly #active = new Map<BackupRequest['kind'], Active>();
   #watching = Promise.resolve();
+  /** The last cut run for whose manifest this leader has looked once more. */
+  #settledId = '';
 
   constructor(options: BackupLoopOptions) {
     this.#options = options;
@@ -142,14 +148,47 @@ export class BackupLoop implements LeaderLoop {
    */
   async #beginIfDue(): Promise<void> {
     const { store, clock } = this.#options;
-    const { running } = store.view.cluster()?.backups ?? {};
     const isLeft = ({ by, isAbandoned }: VolumeHold) => by === 'restore' && !isAbandoned && !this.#active.has(by);
     if (listHolds(store.view).some(isLeft)) await store.transact((tx) => abandonHolds(tx, isLeft));
-    if (running !== undefined && !this.#active.has('run'))
-      await store.transact((tx) => endRun(tx, running, { failures: ['its leader stopped leading'], isCut: true }));
+    if (!this.#active.has('run')) await this.#settleLastRun();
     const cluster = store.view.cluster();
     const isDue = cluster !== undefined && computeNextBackupAt(cluster, clock.now()) <= clock.now();
     if (isDue && !this.#stopped.signal.aborted) this.#begin({ kind: 'run' }, patienceMs);
+  }
+
+  /**
+   * Makes the record of the last run agree with the repository. A run may have lost its leader after
+   * it wrote its manifest, and a manifest may arrive after its run has counted as cut.
+   */
+  async #settleLastRun(): Promise<void> {
+    const { store, clock } = this.#options;
+    const { running, last } = store.view.cluster()?.backups ?? {};
+    if (running !== undefined) {
+      const outcome = (await this.#findOutcome(running)) ?? { failures: ['its leader stopped leading'], isCut: true };
+      await store.transact((tx) => endRun(tx, running, outcome));
+    } else if (last?.cuts && last.id !== this.#settledId && clock.now() - last.endedAt >= lateManifestMs) {
+      this.#settledId = last.id;
+      const outcome = await this.#findOutcome(last);
+      if (outcome !== undefined) await store.transact((tx) => completeLastRun(tx, last, outcome));
+    }
+  }
+
+  /** Finds what the run's manifest says. Undefined: it has none, or the repository does not tell. */
+  async #findOutcome({ id }: RunMark): Promise<Outcome | undefined> {
+    const { store, clock, repositoryOf } = this.#options;
+    const ended = new AbortController();
+    const signal = AbortSignal.any([this.#stopped.signal, ended.signal]);
+    const read = async () => {
+      const [clusterId, repository] = [store.view.cluster()?.id ?? '', repositoryOf(readResticEnv(store.view))];
+      return readCatalogue({ ...this.#options, clusterId, repository, progress: new Progress(id), signal });
+    };
+    const catalogue = await deadline(clock, settleLimitMs, read(), makeLateError).catch(() => undefined);
+    ended.abort();
+    this.#stopped.signal.throwIfAborted();
+    const failed = catalogue?.runs.find((run) => run.id === id)?.failed;
+    if (failed === undefined) return undefined;
+    const text = `it could not save ${plural(failed, 'volume')}, or the images: the log of its leader says why`;
+    return { failures: failed === 0 ? [] : [text], isCut: false };
   }
 
   /** Carries out a restore or a check. */
@@ -215,13 +254,23 @@ async function openForRun({ clock, repository, signal: given }: BackupContext): 
   const signal = AbortSignal.any([given, ended.signal]);
   const unlocking = repository.unlock(signal).then(() => undefined, messageOf);
   const listing = repository.snapshots(signal);
-  const makeLateError = () => new ClusterError('deadline', 'the listing is late');
   try {
     await deadline(clock, promptListingMs, listing, makeLateError).catch(() => repository.open(signal));
     return { snapshots: await listing, lockError: await unlocking };
   } finally {
     ended.abort();
   }
+}
+
+function makeLateError(): ClusterError {
+  return new ClusterError('deadline', 'the listing is late');
+}
+
+/** Corrects the record of a run that counted as cut, unless another has ended since. */
+function completeLastRun(tx: Transaction, { id }: RunMark, { failures }: Outcome): void {
+  changeBackupStatus(tx, (status) =>
+    status.last?.id === id ? { ...status, last: { ...status.last, failures, cuts: 0 } } : status,
+  );
 }
 
 function endRun(tx: Transaction, run: RunMark, { failures, isCut, pruneError, pauses }: Outcome): void {

@@ -1,6 +1,8 @@
 /** Which group of volumes a run tries next, and which get a second try. Pure. */
 
+import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { formGroupToSave } from '../../volumes/backups.ts';
 import { orderGroupsToSave, type SaveGroup } from '../../volumes/stack-backups.ts';
 
 /** Why a later try may succeed. */
@@ -15,6 +17,8 @@ interface Postponed {
   readonly requests: number;
 }
 
+type DueGroup = SaveGroup & { readonly dueAt: number };
+
 export const patienceMs = 10 * 60_000;
 const lookAgainMs = 5_000;
 /** Only a request tells whether a node's export has ended. The gap doubles each time. */
@@ -26,6 +30,8 @@ export class SaveQueue {
   /** Each copy that has had its first try, by node and name. */
   readonly #tried = new Set<string>();
   readonly #postponed = new Map<string, Postponed>();
+  /** The copies that are left of this round, in their order. */
+  readonly #round = new Map<string, { readonly nodeId: string; readonly volume: string }>();
   /** When the first group got its second try. All share the patience from there. */
   #waitingSince: number | undefined;
 
@@ -34,19 +40,44 @@ export class SaveQueue {
   }
 
   /**
-   * Returns the group to try next, and when, or undefined if none is left. Groups are formed anew
-   * each time: a volume may move to a node that is done, or join a group.
+   * Returns the group to try next, and when, or undefined if none is left. The group is formed anew
+   * each time, since a volume may have joined it. All nodes are searched only between two rounds,
+   * which finds a volume that has moved to a node that was done.
    */
-  next(view: ClusterView, now: number): (SaveGroup & { readonly dueAt: number }) | undefined {
-    const waiting: (SaveGroup & { readonly dueAt: number })[] = [];
-    for (const { node, names } of orderGroupsToSave(view)) {
-      const keys = listKeys({ node, names });
-      if (keys.some((key) => !this.#tried.has(key))) return { node, names, dueAt: now };
-      const times = keys.flatMap((key) => this.#postponed.get(key)?.dueAt ?? []);
-      if (times.length > 0) waiting.push({ node, names, dueAt: Math.min(...times) });
+  next(view: ClusterView, now: number): DueGroup | undefined {
+    for (const [key, { nodeId, volume }] of this.#round) {
+      const node = view.get('node', nodeId);
+      const due = node && this.#findDue({ node, names: formGroupToSave(view, node, volume) }, now);
+      if (due !== undefined) return due;
+      this.#round.delete(key);
     }
-    if (waiting.length > 0) this.#waitingSince ??= now;
-    return waiting.sort((one, other) => one.dueAt - other.dueAt)[0];
+    return this.#beginRound(view, now);
+  }
+
+  /**
+   * Plans the first tries that are left, or else the further ones that are due soon. Returns the
+   * first of them.
+   */
+  #beginRound(view: ClusterView, now: number): DueGroup | undefined {
+    const left = orderGroupsToSave(view).flatMap((group) => this.#findDue(group, now) ?? []);
+    const untried = left.filter((group) => this.#isUntried(group));
+    if (untried.length === 0 && left.length > 0) this.#waitingSince ??= now;
+    const ordered = untried.length > 0 ? untried : left.sort((one, other) => one.dueAt - other.dueAt);
+    // A group that is postponed from now on is due after these.
+    for (const { node, names } of ordered.filter(({ dueAt }) => dueAt <= now + lookAgainMs))
+      for (const volume of names) this.#round.set(toKey(node, volume), { nodeId: node.id, volume });
+    return ordered[0];
+  }
+
+  /** Adds the time of the group's next try. Undefined: it needs none. */
+  #findDue(group: SaveGroup, now: number): DueGroup | undefined {
+    if (this.#isUntried(group)) return { ...group, dueAt: now };
+    const times = listKeys(group).flatMap((key) => this.#postponed.get(key)?.dueAt ?? []);
+    return times.length === 0 ? undefined : { ...group, dueAt: Math.min(...times) };
+  }
+
+  #isUntried(group: SaveGroup): boolean {
+    return listKeys(group).some((key) => !this.#tried.has(key));
   }
 
   /**
@@ -57,6 +88,7 @@ export class SaveQueue {
     for (const key of listKeys(group)) {
       this.#tried.add(key);
       this.#postponed.delete(key);
+      this.#round.delete(key);
     }
     for (const key of listKeys({ ...group, names: gone })) this.#tried.delete(key);
   }
@@ -76,5 +108,9 @@ export class SaveQueue {
 }
 
 function listKeys({ node, names }: SaveGroup): readonly string[] {
-  return names.map((name) => `${node.id} ${name}`);
+  return names.map((name) => toKey(node, name));
+}
+
+function toKey({ id }: Node, volume: string): string {
+  return `${id} ${volume}`;
 }
