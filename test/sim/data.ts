@@ -61,11 +61,14 @@ export class HostVolumes {
     this.#releaseEnded();
     this.paused.clear(); // a daemon that starts resumes what the last one has left paused
     const archives = new HostArchives(this.#world, this, process);
+    const list = (withSizes: boolean, only?: string) =>
+      process.outside(() => disk.list(withSizes, only).then((all) => archives.withArriving(all)));
     return {
       ...executor,
       ...(this.hasRsync && { describe: async () => ({ ...(await executor.describe()), movesVolumes: true }) }),
       volumes: {
-        list: (withSizes) => process.outside(() => disk.list(withSizes).then((all) => archives.withArriving(all))),
+        names: async () => (await list(false)).map(({ name }) => name),
+        list,
         remove: (...which) => process.outside(() => disk.remove(...which)),
         has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
         hasBindSource: async (path) => this.paths.has(path),

@@ -171,7 +171,7 @@ function adviseOnSurvivors(
     const which = `copy on node ${hostnameOf(node)}, which ${isLeft(copy) || isEarlier(copy) ? 'lacks what was written since' : 'may be the latest'}`;
     if (listOperations(view, volume, node.id).length > 0) return adviseOnStuckMove(view, volume);
     if (reported?.mark !== undefined)
-      return `to use the old ${which}, delete worker/volumes/${volume}/mark.json in that node's data directory`;
+      return `to use the old ${which}, delete worker/volumes/${volume}/mark.json in that node's data directory, and make the node notice with "tscluster volume ls"`;
     const command = offerCopy(context, consumer, copy);
     if (command !== undefined) return advise(`to use the ${which}`, command);
     // Once its home is removed, the slot adopts the copy, which can then move.

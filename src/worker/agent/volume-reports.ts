@@ -8,12 +8,20 @@ import type { GenerationStamp, VolumeStamp } from '../../model/claim.ts';
 import { isLater } from '../../model/claim.ts';
 import type { AgentMessage } from '../../model/messages/assignment.ts';
 import type { NodeReply, VolumeQuestion } from '../../model/messages/node-request.ts';
-import { isLocalVolume, type ReportedVolume, reportedVolumesMax, volumeFactsMax } from '../../model/volume.ts';
+import {
+  isLocalVolume,
+  type ReportedVolume,
+  reportedVolumesMax,
+  type VolumeFacts,
+  volumeFactsMax,
+} from '../../model/volume.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 
 export interface VolumeReportsOptions {
   /** Absent: this node has no volumes. */
   readonly volumes: NodeVolumes | undefined;
+  /** Lists the volumes of this node's tasks. */
+  readonly listUsed: () => readonly string[];
   readonly clock: Clock;
   readonly log: Log;
   readonly send: (message: AgentMessage) => boolean;
@@ -23,6 +31,8 @@ export interface VolumeReportsOptions {
 const reportMs = 2_000;
 /** Folders also come and go by hand, and with their disk. */
 const lookMs = 10_000;
+/** A node may have thousands of volumes that no task uses, and each has several files. */
+const readAllMs = 5 * 60_000;
 
 export class VolumeReports {
   readonly #options: VolumeReportsOptions;
@@ -34,11 +44,22 @@ export class VolumeReports {
   #cancel: (() => void) | undefined;
   #cancelLook = () => {};
   #stamps: ReadonlyMap<string, GenerationStamp> = new Map();
+  /** The volumes that need not be read again. A change removes its volume, also during the read. */
+  readonly #known = new Map<string, Promise<VolumeFacts | undefined>>();
+  #readAllAt = 0;
   #isStopped = false;
 
   constructor(options: VolumeReportsOptions) {
     this.#options = options;
-    options.volumes?.onChange((isUrgent) => (isUrgent === true ? void this.#report() : this.#soon()));
+    options.volumes?.onChange((isUrgent, names) => this.readAgain(isUrgent, names));
+  }
+
+  /** Reads these volumes again, or else all, and reports what has changed. */
+  readAgain(isUrgent = false, names?: readonly string[]): void {
+    if (names === undefined) this.#known.clear();
+    for (const name of names ?? []) this.#known.delete(name);
+    if (isUrgent) void this.#report();
+    else this.#soon();
   }
 
   /**
@@ -46,7 +67,7 @@ export class VolumeReports {
    */
   again(): void {
     this.#sent = '';
-    void this.#report();
+    this.readAgain(true);
   }
 
   setStamps(stamps: readonly VolumeStamp[]): void {
@@ -87,7 +108,7 @@ export class VolumeReports {
     if (volumes !== undefined) this.#cancelLook = clock.timer(lookMs, () => void this.#report());
     try {
       // A file system gets a claim, too, if the service that defined it is gone. It is not missing.
-      const local = ((await volumes?.list(false)) ?? []).filter(
+      const local = (volumes === undefined ? [] : await this.#list(volumes)).filter(
         (one) => (isLocalVolume(one) && one.taskId === undefined) || this.#stamps.has(one.name),
       );
       const known: readonly ReportedVolume[] = local
@@ -101,13 +122,37 @@ export class VolumeReports {
         .slice(0, reportedVolumesMax);
       const text = JSON.stringify(known);
       if (text !== this.#sent && send({ kind: 'volumes', volumes: known })) this.#sent = text;
-      for (const { name, stamp } of local) {
+      for (const { name, stamp, mark } of local) {
         const wanted = this.#stamps.get(name);
-        if (wanted !== undefined && isLater(wanted, stamp)) await this.stamp(name);
+        if (wanted !== undefined && mark === undefined && isLater(wanted, stamp)) await this.stamp(name);
       }
     } catch (error) {
+      this.#known.clear();
       log.warn('listing and stamping the volumes', { reason: messageOf(error) });
     }
+  }
+
+  /**
+   * Lists the volumes. It always reads those that tasks use, and the folders that had no volume,
+   * such as the mount point of a disk that is late.
+   */
+  async #list(volumes: NodeVolumes): Promise<readonly VolumeFacts[]> {
+    const { clock, listUsed } = this.#options;
+    const names = new Set(await volumes.names());
+    if (clock.monotonic() >= this.#readAllAt) this.#known.clear();
+    if (this.#known.size === 0) this.#readAllAt = clock.monotonic() + readAllMs;
+    for (const name of this.#known.keys()) if (!names.has(name)) this.#known.delete(name);
+    for (const name of listUsed()) this.#known.delete(name);
+    const found: VolumeFacts[] = [];
+    for (const name of names) {
+      const reading =
+        this.#known.get(name) ?? volumes.list(false, name).then((all) => all.find((one) => one.name === name));
+      this.#known.set(name, reading);
+      const facts = await reading;
+      if (facts === undefined) this.#known.delete(name);
+      else found.push(facts);
+    }
+    return found;
   }
 }
 

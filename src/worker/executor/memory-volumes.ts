@@ -17,7 +17,7 @@ import {
 } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import { listTaskVolumes } from '../../tasks/volumes.ts';
-import type { NodeVolumes, Transfer, VolumeMoves } from './port.ts';
+import type { NodeVolumes, Transfer, VolumeMoves, VolumesChanged } from './port.ts';
 
 export interface MemoryVolumesOptions {
   readonly clock: Clock;
@@ -29,7 +29,7 @@ export class MemoryVolumes implements NodeVolumes {
   readonly #volumes = new Map<string, VolumeFacts>();
   /** Names, by task. */
   readonly #used = new Map<string, readonly string[]>();
-  #changed: (isUrgent?: boolean) => void = () => {};
+  #changed: VolumesChanged = () => {};
   readonly contents = new Map<string, string>();
   /** What arrives beside old copies. */
   readonly #incoming = new Map<string, string>();
@@ -69,11 +69,9 @@ export class MemoryVolumes implements NodeVolumes {
       const uses = addUse({ usedBy: displayName(task, undefined), usedAt: now }, this.#volumes.get(name));
       this.#volumes.set(name, { ...before, ...uses });
     }
-    this.#used.set(
-      task.id,
-      own.map(({ name }) => name),
-    );
-    if (own.length > 0) this.#changed();
+    const names = own.map(({ name }) => name);
+    this.#used.set(task.id, names);
+    if (names.length > 0) this.#changed(false, names);
   }
 
   async has(name: string): Promise<boolean> {
@@ -84,7 +82,7 @@ export class MemoryVolumes implements NodeVolumes {
     const before = this.#volumes.get(name);
     if (before === undefined || before.mark !== undefined || !isLater(stamp, before.stamp)) return;
     this.#volumes.set(name, { ...before, stamp });
-    this.#changed(true);
+    this.#changed(true, [name]);
   }
 
   /** As `VolumeArchives.import`, with `text` for the archive. It keeps no old copy. */
@@ -116,8 +114,15 @@ export class MemoryVolumes implements NodeVolumes {
     this.#used.delete(taskId);
   }
 
-  async list(withSizes: boolean): Promise<readonly VolumeFacts[]> {
-    return [...this.#volumes.values()].map((one) => (withSizes ? { ...one, sizeBytes: 0 } : one));
+  async names(): Promise<readonly string[]> {
+    return [...this.#volumes.keys()];
+  }
+
+  async list(withSizes: boolean, only?: string): Promise<readonly VolumeFacts[]> {
+    const found = (only === undefined ? [...this.#volumes.keys()] : [only]).flatMap(
+      (name) => this.#volumes.get(name) ?? [],
+    );
+    return found.map((one) => (withSizes ? { ...one, sizeBytes: 0 } : one));
   }
 
   async #transfer({ name, sends, input, write }: Transfer): Promise<string> {
@@ -154,7 +159,7 @@ export class MemoryVolumes implements NodeVolumes {
     return isThere;
   }
 
-  onChange(handle: (isUrgent?: boolean) => void): void {
+  onChange(handle: VolumesChanged): void {
     this.#changed = handle;
   }
 }

@@ -158,6 +158,8 @@ export interface Copy extends Omit<Connection, 'destroy'> {
 
 /** This node's named volumes. */
 export interface NodeVolumes {
+  /** Lists the names that may be volumes, without reading any of them. */
+  names(): Promise<readonly string[]>;
   /** With `only`, it may leave the others out. */
   list(withSizes: boolean, only?: string): Promise<readonly VolumeFacts[]>;
   /**
@@ -177,9 +179,12 @@ export interface NodeVolumes {
   readonly moves?: VolumeMoves;
   /** Absent: they have no files. */
   readonly archives?: VolumeArchives;
-  /** Calls `handle` when a volume was made, used or removed. A move waits for an urgent change. */
-  onChange(handle: (isUrgent?: boolean) => void): void;
+  /** Calls `handle` when a volume was made, used or removed. */
+  onChange(handle: VolumesChanged): void;
 }
+
+/** A move waits for an urgent change. Without `names`, any volume may have changed. */
+export type VolumesChanged = (isUrgent?: boolean, names?: readonly string[]) => void;
 
 /** Local volumes as tar archives. */
 export interface VolumeArchives {

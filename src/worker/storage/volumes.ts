@@ -13,7 +13,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import type { GenerationStamp } from '../../model/claim.ts';
 import { isLater } from '../../model/claim.ts';
-import { checkVolumeName } from '../../model/values/volume-options.ts';
+import { checkVolumeName, isVolumeName } from '../../model/values/volume-options.ts';
 import {
   type CopyMark,
   checkMark,
@@ -22,7 +22,7 @@ import {
   isLocalVolume,
   type VolumeFacts,
 } from '../../model/volume.ts';
-import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
+import type { NodeVolumes, Transfer, VolumeMoves, VolumesChanged } from '../executor/port.ts';
 import { removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
 import { Archives } from './archives.ts';
@@ -96,7 +96,7 @@ export class Volumes implements NodeVolumes {
   readonly #programs: FilePrograms;
   /** Volume names by task id, for uses since this agent started. */
   readonly #used = new Map<string, Set<string>>();
-  #changed: (isUrgent?: boolean) => void = () => {};
+  #changed: VolumesChanged = () => {};
   readonly #mounts: VolumeMounts;
   readonly #plugins: PluginVolumes;
   readonly #records: VolumeRecords;
@@ -177,7 +177,7 @@ export class Volumes implements NodeVolumes {
     const facts = await this.#readFacts(name, false);
     if (facts === undefined || facts.mark !== undefined || !isLater(stamp, facts.stamp)) return;
     await this.#records.writeStamp(name, stamp);
-    this.#changed(true);
+    this.#changed(true, [name]);
   }
 
   /** Names of the volumes that the task has. */
@@ -199,21 +199,27 @@ export class Volumes implements NodeVolumes {
 
   /** Notices a folder that is put here by hand, before the next command can place its service. */
   watch(): Cancel {
-    const changed = () => {
-      this.#changed(true);
-      this.#changed(); // once more a moment later, when its `_data` has followed
+    const changed = (names: readonly string[]) => {
+      this.#changed(true, names);
+      this.#changed(false, names); // once more a moment later, when its `_data` has followed
     };
     return watchFolders(this.#options.clock, () => [this.#directory], changed, noticeMs);
   }
 
-  onChange(handle: (isUrgent?: boolean) => void): void {
+  onChange(handle: VolumesChanged): void {
     this.#changed = handle;
+  }
+
+  async names(): Promise<readonly string[]> {
+    await this.#swaps.recovered;
+    const arriving = this.archives.arriving().map(({ name }) => name);
+    return [...new Set([...arriving, ...(await this.#records.names())])];
   }
 
   async list(withSizes: boolean, only?: string): Promise<readonly VolumeFacts[]> {
     await this.#swaps.recovered;
     const arriving = this.archives.arriving();
-    const names = (await this.#records.names()).filter((name) => only === undefined || name === only);
+    const names = only === undefined ? await this.#records.names() : [only].filter(isVolumeName);
     const stored = (await this.#records.facts(names)).filter(({ name }) => !arriving.some((one) => one.name === name));
     const found = [...arriving, ...stored];
     const local = found.filter(isLocalVolume);
@@ -318,7 +324,7 @@ export class Volumes implements NodeVolumes {
   async #noteUse({ name, slot, isAnonymous }: VolumeRequest): Promise<void> {
     if (isAnonymous) return;
     await this.#records.writeUse(name, { usedBy: slot, usedAt: this.#options.clock.now() });
-    this.#changed();
+    this.#changed(false, [name]);
   }
 
   /** Releases the task, and removes its anonymous volumes. */
