@@ -74,7 +74,7 @@ const onDebian13 = ['test/contract/{acme,host-network,host-network-{state,tunnel
 const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
 
 /** They repeat what other files prove: in the words of the guides and the demo, and with a real earlier release. */
-const onlyInAll = ['test/e2e/{first-steps,week,month,ci,demo,restore-upgrade,stopped-upgrade}.test.ts'];
+const onlyInAll = ['test/e2e/{first-steps,week,month,ci,demo,backups-upgrade,restore-upgrade,stopped-upgrade}.test.ts'];
 
 /** These keep the default of three missed heartbeats, which a crowded machine would miss. */
 const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];

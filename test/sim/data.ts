@@ -61,14 +61,13 @@ export class HostVolumes {
     this.#releaseEnded();
     this.paused.clear(); // a daemon that starts resumes what the last one has left paused
     const archives = new HostArchives(this.#world, this, process);
-    const list = (withSizes: boolean, only?: string) =>
-      process.outside(() => disk.list(withSizes, only).then((all) => archives.withArriving(all)));
     return {
       ...executor,
       ...(this.hasRsync && { describe: async () => ({ ...(await executor.describe()), movesVolumes: true }) }),
       volumes: {
-        names: async () => (await list(false)).map(({ name }) => name),
-        list,
+        names: () =>
+          process.outside(async () => [...(await disk.names()), ...archives.withArriving([]).map(({ name }) => name)]),
+        list: (...which) => process.outside(() => disk.list(...which).then((all) => archives.withArriving(all))),
         remove: (...which) => process.outside(() => disk.remove(...which)),
         has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
         hasBindSource: async (path) => this.paths.has(path),

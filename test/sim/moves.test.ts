@@ -301,6 +301,23 @@ describe('after a restore', () => {
   });
 });
 
+test('a task that waits for its disk starts within seconds of a late mount', async () => {
+  const run = await withDb();
+  const host = run.host('a1');
+  host.powerOff();
+  const found = run.world.files.destroyed('data', host);
+  const mount = host.volumes.disk.vanish('data');
+  // The mount point stays, so the mount changes no name.
+  host.volumes.disk.names = async () => ['data'];
+  host.start();
+  await run.until('it waits', () => run.waits().includes('folder is missing on node a1'));
+  await run.world.pass(30_000);
+  mount();
+  found();
+  await run.world.pass(13_000);
+  expect(run.at()).toBe('a1');
+});
+
 test('services that share a volume move together with all their volumes, or are named', async () => {
   const run = await withDb();
   await run.put(specOf('reader', ['data', 'index'], ['node.hostname!=a3']));
