@@ -157,8 +157,8 @@ export class BackupLoop implements LeaderLoop {
   }
 
   /**
-   * Makes the record of the last run agree with the repository. A run may have lost its leader after
-   * it wrote its manifest, and a manifest may arrive after its run has counted as cut.
+   * Makes the record of the last run agree with the repository. A run may have lost its leader
+   * after it wrote its manifest, and a manifest may arrive after its run has counted as cut.
    */
   async #settleLastRun(): Promise<void> {
     const { store, clock } = this.#options;
@@ -173,7 +173,7 @@ export class BackupLoop implements LeaderLoop {
     }
   }
 
-  /** Finds what the run's manifest says. Undefined: it has none, or the repository does not tell. */
+  /** Finds what the run's manifest says. Undefined: it has none, or the listing fails. */
   async #findOutcome({ id }: RunMark): Promise<Outcome | undefined> {
     const { store, clock, repositoryOf } = this.#options;
     const ended = new AbortController();
