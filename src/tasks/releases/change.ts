@@ -12,7 +12,10 @@ import { type Dependency } from './dependencies.ts';
 import { hasBegun } from './hold.ts';
 import { hasRun, isMigration, sameCode, sentAt } from './migration.ts';
 
-/** Whether a task of the dependency's present spec meets the condition. A start takes any. */
+/**
+ * Whether a task of the dependency's present spec meets the condition. If the dependant is only
+ * being started (`isStart`), a task of an earlier spec will do too.
+ */
 export function meetsCondition(view: ClusterView, { service, condition }: Dependency, isStart = false): boolean {
   // A task with a health check reaches `running` only once it is healthy.
   const least = condition === 'service_started' ? TaskState.starting : TaskState.running;
@@ -46,7 +49,7 @@ export function listOutdatedTasks(view: ClusterView, service: Service): readonly
 export function awaitsFirstTask(view: ClusterView, service: Service): boolean {
   const tasks = listTasks(view, service).filter((task) => task.jobIteration === service.jobStatus?.iteration);
   if (tasks.some((task) => isSinceStart(task, service) && hasBegun(task))) return false;
-  // A start repeats no work that has come to its end.
+  // If all tasks have ended, none is awaited: a start repeats no work that has come to its end.
   return tasks.some(isLive) || (tasks.length === 0 && isJob(service));
 }
 
@@ -72,12 +75,15 @@ export function sameDeploy(one: Service, other: Service): boolean {
   return sameStack(one, other) && one.deployed !== undefined && one.deployed.Number === other.deployed?.Number;
 }
 
-/** Whether it is a job, or a migration that is not restarted after its success. */
+/** Whether the service is a job, or a migration that is not restarted after its success. */
 export function runsOnce(view: ClusterView, service: Service): boolean {
   return isJob(service) || (isOneShot(service.spec) && isMigration(view, service));
 }
 
-/** Whether a task of its present spec has completed, or has run since its last start. */
+/**
+ * Whether a task of the service's present spec has completed, or has run since the service's last
+ * start.
+ */
 export function hasWorked(view: ClusterView, service: Service): boolean {
   const isProof = (task: Task): boolean =>
     task.status.state === TaskState.complete ||
@@ -85,7 +91,10 @@ export function hasWorked(view: ClusterView, service: Service): boolean {
   return listTasks(view, service).some((task) => isProof(task) && isUpToDate(task, service, view));
 }
 
-/** Whether its spec has other code than the tasks that run or ran last, or a run that is due. */
+/**
+ * Whether the service's spec has other code than its tasks that run or ran last. A job or migration
+ * whose present spec has yet to run counts too.
+ */
 export function bringsNewCode(view: ClusterView, service: Service): boolean {
   const ran = listTasks(view, service).filter(hasRun);
   if (runsOnce(view, service) && !ran.some((task) => isUpToDate(task, service, view))) return true;
@@ -93,7 +102,10 @@ export function bringsNewCode(view: ClusterView, service: Service): boolean {
   return present.length > 0 && !present.some((task) => sameCode(task.spec, service.spec.TaskTemplate));
 }
 
-/** Returns the end of a period that still lasts. The clock may have been set back. */
+/**
+ * Returns the end of the period of `limitMs` that began at `since`, or undefined if it is over. It
+ * is also over if the clock was set back to `limitMs` or more before `since`.
+ */
 export function findDeadline(now: number, since: number, limitMs: number): number | undefined {
   return Math.abs(now - since) < limitMs ? since + limitMs : undefined;
 }

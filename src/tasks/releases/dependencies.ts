@@ -11,7 +11,7 @@ import { isJob } from '../slot.ts';
 export interface Dependency {
   readonly service: Service;
   readonly condition: StartCondition;
-  /** `required: false`: its failure holds nothing. */
+  /** Set by `required: false`. A failure of such a dependency does not hold the dependant. */
   readonly isOptional: boolean;
 }
 
@@ -34,8 +34,9 @@ export function mustComplete({ condition }: Pick<Dependency, 'condition'>): bool
 }
 
 /**
- * Lists the dependencies that can be met. Labels by hand may form a circle, whose members would
- * wait for ever. Its other conditions give way before a migration does.
+ * Lists the service's dependencies that can be met. Labels that were set by hand may form a circle,
+ * whose members would wait for ever, so dependencies in a circle are left out. One on a migration
+ * is left out only if the whole circle consists of migrations.
  */
 export function listDependencies(view: ClusterView, { spec }: Service): readonly Dependency[] {
   const optional = ownLabels.optionalDependencies.read(spec.Labels);

@@ -38,7 +38,8 @@ export function findLastServedVersion(
   { file, target }: { readonly file: FileVersion; readonly target: Revision },
   now: number,
 ): FileVersion | undefined {
-  // A stopped service has tried nothing, so all its revisions count as served.
+  // This may find a version that never ran: a stopped service has tried nothing, so all its
+  // revisions count as served.
   return listServedRevisions(view, service, now)
     .filter(({ number }) => number > target.number)
     .flatMap(({ spec }) => listRotated(service, target, spec))

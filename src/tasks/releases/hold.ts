@@ -5,8 +5,8 @@ import type { ClusterView } from '../../model/view.ts';
 import { endedByItself, isOnNode } from '../task.ts';
 
 /**
- * Returns the hold until the update or the first task of its code begins. A leader of an earlier
- * release leaves the record of a replaced revision behind.
+ * Returns the service's hold, which lasts until the update or the first task of its code begins.
+ * The hold of a replaced revision is ignored: a leader of an earlier release leaves it behind.
  */
 export function getHold(view: ClusterView, service: Service): Hold | undefined {
   const { id, hold, revision = 1, updateStatus, jobStatus } = service;

@@ -19,15 +19,18 @@ import { getHold } from './hold.ts';
 
 /** A client may send the migration's update this long after that of its dependant. */
 const reorderMs = 2_000;
-/** The same for a new image. Docker's client asks a registry between any two services. */
+/**
+ * Takes the place of `reorderMs` if the dependant has a new image. It is longer, because Docker's
+ * client asks a registry between any two services.
+ */
 const imageReorderMs = 30_000;
 
 /** Why a task may not start yet: a migration or another dependency comes first. */
 export interface StartWait {
   readonly text: string;
-  /** Waiting will not end it. */
+  /** Whether what the task waits for has failed, so that waiting alone will not help. */
   readonly hasFailed: boolean;
-  /** When it ends without any event, ms since the epoch. */
+  /** When the wait ends without any event, in ms since the epoch. */
   readonly until?: number;
 }
 
@@ -68,7 +71,7 @@ export function findMigrationWait(
 /** How long a changed service waits for a change of its migrations that is still to come. */
 function patienceMs(view: ClusterView, service: Service): number {
   const { id, spec, deployed, revision = 1 } = service;
-  // `tscluster stack deploy` sends them first.
+  // `tscluster stack deploy` sends the migrations first, so no change of them is still to come.
   if (deployed?.After.Revision === revision) return 0;
   const ran = [...view.tasksOfService(id)].filter(hasRun);
   const { Image } = spec.TaskTemplate.ContainerSpec;
@@ -78,7 +81,10 @@ function patienceMs(view: ClusterView, service: Service): number {
   return migrationsOf(spec.Labels).every((name) => hasArrived(view.serviceByName(name))) ? reorderMs : imageReorderMs;
 }
 
-/** Tells the client that has just changed `service` of a wait that it would notice. */
+/**
+ * Returns a notice for the client that has just changed `service`, if the service waits noticeably
+ * long for a new version of its migrations.
+ */
 export function orderNotice(view: ClusterView, service: Service, now: number): string[] {
   const { until = now } = findMigrationWait(view, service, now) ?? {};
   if (until - now <= reorderMs) return [];
@@ -97,7 +103,8 @@ export function findWaitForJob(
 ): StartWait | undefined {
   const text = `service ${job.spec.Name} has to complete first`;
   const never = (why: string) => ({ text: `${text}, but ${why}`, hasFailed: true });
-  // The success of the earlier migration does not prepare for the later code.
+  // A migration that was rolled back holds the dependant even if it has succeeded: its earlier
+  // version does not prepare for the later code.
   const isUndone = getHold(view, dependant)?.undone.includes(job.spec.Name) ?? isRolledBackUnder(job, dependant);
   if (isUndone) return never(`was rolled back: roll ${dependant.spec.Name} back too`);
   const completion = completionOf(view, job);
@@ -109,13 +116,14 @@ export function findWaitForJob(
 }
 
 /**
- * Whether it is a migration that must not run: its release was taken back, and nothing needs it.
+ * Whether `job` is a migration that must not run: its release was taken back, and no dependant
+ * needs it.
  */
 export function isSetAside(view: ClusterView, job: Service): boolean {
   const record = findTakenBack(job);
   if (record === undefined || completionOf(view, job) === 'succeeded') return false;
   return listDependants(view, job).every((dependant) => {
-    // It is a later migration of the same release.
+    // A dependant that was taken back too is a later migration of the same release.
     if (findTakenBack(dependant) !== undefined) return true;
     const { Name, TaskTemplate } = dependant.spec;
     return staysOffRelease(record, Name, TaskTemplate.ContainerSpec) || hasRunBefore(view, dependant, TaskTemplate);
@@ -142,7 +150,7 @@ export function sentAt(job: Service): number {
   return job.jobStatus?.lastExecution ?? revisedAt(job);
 }
 
-/** Its container was started. */
+/** Whether the task's container was started. */
 export function hasRun({ runningSince, status: { state } }: Task): boolean {
   return runningSince !== undefined || state === TaskState.complete || state === TaskState.failed;
 }
@@ -153,7 +161,10 @@ export function hasRunBefore(view: ClusterView, { id }: Service, spec: TaskSpec)
   return [...specs.values()].some((other) => sameCode(other, spec));
 }
 
-/** A restart, other limits or another placement bring no new code. */
+/**
+ * Whether two specs have the same code, which means the same container spec. A restart, other
+ * limits or another placement bring no new code.
+ */
 export function sameCode(one: TaskSpec, other: TaskSpec): boolean {
   return sameTaskSpec({ ContainerSpec: one.ContainerSpec }, { ContainerSpec: other.ContainerSpec });
 }

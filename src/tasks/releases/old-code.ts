@@ -46,7 +46,8 @@ export function findStoppedTask(
 export function findOldCodeTemplate(view: ClusterView, service: Service, now: number): Task | undefined {
   if (isJob(service) || findReleaseWait(view, service, now) === undefined) return undefined;
   const { id, spec, previousSpec = spec } = service;
-  // Replicas and nodes that come with the new code may not suit the old one.
+  // A change of the mode or the replicas that came with the new code may not suit the old code, so
+  // the slots that it adds get no copy.
   const isResized = !isScaled(previousSpec, spec) && !sameSpec(previousSpec.Mode, spec.Mode);
   if (isResized && autoscaleOf(spec) === undefined) return undefined;
   return [...view.tasksOfService(id)].findLast(

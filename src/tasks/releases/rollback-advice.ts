@@ -14,15 +14,19 @@ import { isMigration, isRolledBack, migrationsOf, sameCode } from './migration.t
 import { listHeldRotations, sameRelease } from './rotation.ts';
 import { findSkip, judgeRevisions } from './trial.ts';
 
-/** What a deploy has brought goes back with its stack, or the services would mix two releases. */
+/**
+ * Returns the rollback command to advise for the service, if any. What a deploy has brought goes
+ * back with its whole stack, or the services would mix two releases.
+ */
 export function adviseRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
   const stack = service.spec.Labels[stackLabel];
   if (stack !== undefined && goesBackWithStack(view, service, now))
     return [{ run: `tscluster stack rollback ${stack}` }];
-  // The same rollback again would end on the same code.
+  // After a rollback, advise a revision by its number: the same rollback again would end on the
+  // same code.
   const further = isRolledBack(service) && !keepsItsSpec(view, service) ? adviseAfterRollback(view, service, now) : [];
   if (further.length > 0) return further;
-  // The rollback of a held job would run its earlier version.
+  // A held job gets no advice, because its rollback would run its earlier version.
   const isHeldJob = keepsItsSpec(view, service) && service.updateStatus === undefined;
   return service.previousSpec === undefined || isHeldJob
     ? []
@@ -37,7 +41,8 @@ export function adviseAfterRollback(view: ClusterView, service: Service, now: nu
   const revisions = judgeRevisions(view, service, now);
   const failed = revisions.filter(({ trial }) => trial !== undefined);
   if (revisions.at(-1)?.trial === undefined) return [];
-  // A revision that was never tried has no trial, but its code or files may have failed elsewhere.
+  // A revision that was never tried has no trial, so also check that neither its code nor its files
+  // have failed elsewhere.
   const target = revisions.findLast(
     ({ number, spec: { TaskTemplate } }) =>
       failed.every((one) => one.number < number || !sameCode(one.spec.TaskTemplate, TaskTemplate)) &&
@@ -60,15 +65,20 @@ function goesBackWithStack(view: ClusterView, service: Service, now: number): bo
   const last = Math.max(...all.map(({ deployed }) => deployed?.Number ?? 0));
   const isUndone = (one: Service): boolean =>
     hasDeployedChange(view, one, now) && (one.deployed?.Number === last || getHold(view, one) !== undefined);
-  // The command refuses a deploy of nothing but jobs that have begun.
+  // `stack rollback` refuses a deploy that has changed nothing but jobs that have begun.
   const isWritten = (one: Service): boolean => !keepsItsSpec(view, one) || getHold(view, one) !== undefined;
-  // A rotation goes on once the migration that holds it is taken back.
+  // If a migration holds the service's rotation, taking that migration back helps too: the rotation
+  // then goes on.
   const migrations = listHeldRotations(view, service).length > 0 ? migrationsOf(service.spec.Labels) : [];
   const causes = [service, ...all.filter(({ spec }) => migrations.includes(spec.Name))];
   return causes.some(isUndone) && all.some((one) => isUndone(one) && isWritten(one));
 }
 
-/** Whether it has the spec of its last deploy, or nothing has served since before that one. */
+/**
+ * Whether the change that the service's last deploy made is still there to be taken back. It is if
+ * the service has that deploy's spec, or if there was no rollback since, and neither that spec nor
+ * a later one has served.
+ */
 function hasDeployedChange(view: ClusterView, service: Service, now: number): boolean {
   const { deployed, revision = 1 } = service;
   if (deployed?.Before === undefined) return false;

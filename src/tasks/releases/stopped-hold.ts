@@ -11,7 +11,7 @@ import { type Dependency, listAwaited } from './dependencies.ts';
 import { getHold } from './hold.ts';
 import { findReleaseWait, isInterrupted } from './order.ts';
 
-/** Returns the service's hold, unless only its stop keeps that. */
+/** Returns the service's hold, unless that is left only because the service is stopped. */
 export function getOpenHold(view: ClusterView, service: Service, now: number): Hold | undefined {
   return isOutlived(view, service, now) ? undefined : getHold(view, service);
 }
@@ -29,8 +29,9 @@ export function isOutlived(
 ): boolean {
   const { stopped, ...asIfOn } = service;
   if (stopped !== true || getHold(view, service) === undefined || runsOnce(view, service)) return false;
-  // Nothing waits for a stopped dependency. But its held code is still due, and so may be its
-  // update if one stop has interrupted both.
+  // `findReleaseWait` waits for no stopped dependency, so two cases are checked here: the
+  // dependency's own held code is still due, or one stop has interrupted both services, and the
+  // dependency's update may be due.
   const isDue = ({ service: other, isOptional }: Dependency): boolean =>
     !isOptional &&
     ((isStopped(other) && isInterrupted(view, service)) ||

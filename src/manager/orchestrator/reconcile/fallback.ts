@@ -1,6 +1,7 @@
 /**
- * A release that cannot start must not keep a slot down whose old task has ended meanwhile. But old
- * code must not meet data that new code has changed, so every doubt leaves it to a rollback. Pure.
+ * Finds the earlier release that a slot goes back to by itself. A release that cannot start must
+ * not keep a slot down whose old task has ended meanwhile. But old code must not meet data that new
+ * code has changed, so in any doubt the slot waits for a rollback. Pure.
  */
 import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
@@ -29,7 +30,8 @@ export function findFallback(kept: readonly Task[], context: SlotContext): Task 
   if (lastStarted === undefined || !(endedByItself(lastStarted) ? shouldRestart(lastStarted) : mayMove(lastStarted)))
     return undefined;
   const { old, fresh, standby } = assignRoles(kept, context);
-  // Both releases were withdrawn, so the slot still has the one that they were to replace.
+  // If other tasks have the roles, go back only if the task that ran last is the old or the standby
+  // one. After two withdrawn releases, it is still the one that they were to replace.
   if ((fresh ?? old) !== undefined && fresh !== rejected && ![old, standby].includes(lastStarted)) return undefined;
   return mayHaveNewData(lastStarted, service, view) ? undefined : lastStarted;
 }
@@ -51,7 +53,7 @@ export function findLastRelease(kept: readonly Task[], service: Service): Task |
 function mayHaveNewData(lastStarted: Task, service: Service, view: ClusterView): boolean {
   // A recovered store may have forgotten the releases that followed.
   if ((lastStarted.runningSince ?? 0) < (view.cluster()?.recoveredAt ?? 0)) return true;
-  // The new task got its node only after its migrations.
+  // The service's migrations may have changed the data: the new task got its node only after them.
   if (migrationsOf(service.spec.Labels).length > 0) return true;
   if ([...view.tasksOfService(service.id)].some((task) => supersedes(task, lastStarted))) return true;
   // The same release may have reached the files through another service.

@@ -35,7 +35,7 @@ const stuckAfterFailures = 3;
 /** Whether a handover cannot go on: no node takes the new task, or its attempts keep failing. */
 export function isStuck(fresh: Task): boolean {
   const wait = waitOf(fresh);
-  // A move may take hours, but it comes to an end by itself.
+  // A wait for the move of a volume is not stuck: it may take hours, but ends by itself.
   if (wait !== undefined) return wait.code !== 'move';
   return (fresh.failures ?? 0) >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
 }
@@ -60,15 +60,19 @@ export function decideHandover(kept: readonly Task[], roles: Roles, context: Slo
 }
 
 /**
- * Placement lets two tasks share a volume or a place only if one names the other. The task that the
- * new one was created for may have given way to another of the old release.
+ * Records in the new task which task it replaces, unless one of the two names the other already.
+ * Only then does placement let them share a volume or a place. The task that the new one was
+ * created for may have given way to another of the old release.
  */
 function recordPair({ old, fresh }: Pair): readonly Action[] {
   const isRecorded = fresh.replaces === old.id || old.replaces === fresh.id;
   return isRecorded ? [] : [{ kind: 'pair', taskId: fresh.id, replaces: old.id }];
 }
 
-/** One side acts at a time, because a slot gets at most one new task in a write. */
+/**
+ * Decides for the new task, and for the old one only if the new one needs no action. They take
+ * turns because a slot gets at most one new task in a write.
+ */
 function decideBoth(pair: Pair, context: SlotContext): SlotDecision {
   const ofNew = decidePair(pair, context);
   if (ofNew.actions.length > 0) return ofNew;
@@ -81,27 +85,30 @@ function wakeBy(decision: SlotDecision, at = Number.POSITIVE_INFINITY): SlotDeci
   return Number.isFinite(wakeAt) ? { ...decision, wakeAt } : decision;
 }
 
-/** The first case that applies decides. */
+/** Decides the next step of the handover itself. The first case that applies decides. */
 function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
   const { now, service } = context;
-  // The old task has opened a port since the handover began, or the new one has closed it again.
+  // Wait also for ports that are open on the old task and refused by the new one. The old task has
+  // opened them since the handover began, or the new one has closed them again.
   const ports = listRefusedPorts(fresh, listOpenPorts(old)).filter((port) => !listOwedPorts(fresh).includes(port));
   if (ports.length > 0) return { actions: [{ kind: 'await', taskId: fresh.id, ports }] };
 
-  // The old task need not go, so the new one has to prove itself.
+  // In a rebalancing the old task need not go, so the new one has to prove itself.
   if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideRebalancing(pair, context);
 
   // A paused update stops its new tasks that do not serve yet.
   const serves = mayTakeOver(pair, context);
   if (wasCreatedByUpdate(pair) && !serves && isPaused(service)) {
-    // One on a silent node stands by until the old release serves again, or has to move.
+    // A new task on a silent node may still serve. It stands by until the old task serves again, or
+    // has to leave its node.
     const stopsAt = !isServing(old) && mayServeUnseen(fresh, context) ? givesUpAt(pair, context) : now;
     return stopsAt > now ? wakeBy({ actions: [] }, stopsAt) : { actions: [stop(fresh, context)] };
   }
 
-  // The update was taken back, or only the placement has changed since a move began. No update
-  // replaces the new task, because the old one meets the spec, so the move begins again.
+  // Stop a new task that is outdated while the old one is not: the update was taken back, or only
+  // the placement has changed since a move began. No update would replace it, because the old one
+  // meets the spec. A move then begins again.
   const isCurrent = (task: Task) => !isOutdated(task, service, context.nodeOf(task.nodeId));
   if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
 
@@ -112,24 +119,32 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   return wakeBy(proceed(pair, context), leavesAt);
 }
 
-/** Nothing forces a rebalancing, so its new task gets one attempt, and has to prove itself. */
+/**
+ * Decides the next step of a rebalancing's handover. Nothing forces that move, so its new task gets
+ * one attempt, and has to prove itself.
+ */
 function decideRebalancing({ old, fresh }: Pair, context: SlotContext): SlotDecision {
   const { now, service, nodeOf } = context;
   const giveUp = { actions: [desire(fresh, TaskState.shutdown)] };
   const isElsewhere = fresh.nodeId !== '' && fresh.nodeId !== fresh.rebalancesTo;
-  // It has failed, or the move would not even out the nodes.
+  // Give up if the new task has failed, or is on another node than planned, where it would not even
+  // out the nodes.
   if (!canStay(fresh, context) || fresh.status.unhealthy || isStuck(fresh) || isElsewhere) return giveUp;
   const deadline = moveDeadline(fresh.meta.createdAt, service);
-  // It may take as long to start as in an update.
+  // The new task may take as long to start as in an update.
   if (!mayTakeOver({ old, fresh }, context)) return deadline <= now ? giveUp : wakeBy({ actions: [] }, deadline);
-  // A crash soon after the start must find the old task still running.
+  // The old task outlives the monitor period, so that it still runs if the new one crashes soon.
   const at = (workedSince(fresh) ?? 0) + updateConfigOf(service).monitorMs;
   if (at > now) return { actions: [], wakeAt: at };
-  // A node that is not connected cannot report such a crash.
+  // Stop the old task only while the new one's node is connected, and so could report a crash.
   return { actions: nodeOf(fresh.nodeId)?.status.state === 'ready' ? [stop(old, context)] : [] };
 }
 
-/** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
+/**
+ * Returns when an old task that has to leave its node stops although its successor has not taken
+ * over. Infinity: it keeps waiting. The limit exists because a user who drains a node wants it
+ * empty, whether or not the task can run elsewhere.
+ */
 function givesUpAt(pair: Pair, context: SlotContext): number {
   const { old, fresh } = pair;
   const { service, view, nodeOf } = context;
@@ -137,9 +152,10 @@ function givesUpAt(pair: Pair, context: SlotContext): number {
   // The drain was cancelled, and its request is about to be withdrawn.
   if (old.leave?.reason === 'drain' && nodeOf(old.nodeId)?.spec.Availability !== 'drain')
     return Number.POSITIVE_INFINITY;
-  // The move of its volume stops it, when little is left to copy.
+  // The old task need not leave, or the move of its volume will stop it when little is left to
+  // copy.
   if (since === undefined || awaitsMove(fresh)) return Number.POSITIVE_INFINITY;
-  // Its volume could not follow, so stopping it would only cause an outage.
+  // The old task's volume could not follow, so stopping the task would only cause an outage.
   if (findFailedMove(view, old, old.nodeId) !== undefined) return Number.POSITIVE_INFINITY;
   // The update has its own deadline. If its release fails, the old one moves instead.
   const isOnTrial = wasCreatedByUpdate(pair) && fresh.handover === 'start-first' && waitOf(fresh) === undefined;
@@ -154,19 +170,20 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
   // The old task still serves, so the new one is tried again beside it.
   if (isTerminal(fresh.status.state)) return retryEnded(pair, context);
   if (isLost(fresh, node) || leavingSince(fresh) !== undefined) {
-    // It alone serves, so it takes over first, and then leaves as any task does.
+    // Only the new task serves, so it takes over first, and then leaves as any task does.
     if (isServing(fresh) && !isServing(old)) return { actions: [stop(old, context)] };
-    // The fault is its node's, and costs no attempt.
+    // The fault lies with the new task's node, so it costs no attempt.
     return retryElsewhere(pair, context);
   }
   // The restart delay of an earlier attempt has not passed.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
-  // The outage is shortest once the image is pulled and the container made.
+  // Stop-first stops the old task once the new one is prepared. The outage is shortest if the image
+  // is pulled and the container made by then.
   if (fresh.handover === 'stop-first')
     return { actions: fresh.status.state >= TaskState.ready ? [stop(old, context)] : [] };
-  // A further attempt was created without being started.
+  // A further attempt is created without being started, so start it now.
   if (fresh.desired < TaskState.running) return { actions: [desire(fresh, TaskState.running)] };
-  // It is not healthy yet, or a port is still closed.
+  // The new task is not healthy yet, or one of its ports is still closed.
   if (!mayTakeOver(pair, context)) return { actions: [] };
   const at = provedAt(pair, context);
   return at > now ? { actions: [], wakeAt: at } : { actions: [stop(old, context)] };
@@ -182,17 +199,22 @@ function provedAt({ old, fresh }: Pair, { service, now }: SlotContext): number {
   return (workedSince(fresh) ?? now) + updateConfigOf(service).monitorMs;
 }
 
-/** The new task terminated before it took over. The restart policy decides whether to retry. */
+/**
+ * Decides what follows a new task that ended before it took over. The restart policy says whether
+ * to try again.
+ */
 function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   const { fresh } = pair;
   const { now, service } = context;
   const end = desire(fresh, TaskState.shutdown);
   if (!endedByItself(fresh)) return mayMove(fresh) ? retryElsewhere(pair, context) : { actions: [end] };
-  // The leader may hear of a task's start so late that its monitor period is over by then.
+  // A new task that has done its work and ended with 0 takes over all the same. The leader may hear
+  // of its start so late that its monitor period is over by then.
   if (findRenewal(fresh, service)?.taskId === fresh.id) return { actions: [stop(pair.old, context)] };
   const isEarly = measureWorkMs(fresh, now) <= updateConfigOf(service).monitorMs;
   if (isEarly && awaitsUpdateLoop(fresh, context)) return { actions: [] };
-  // Ending the last attempt of a move would only begin the next move.
+  // No attempt is left. The failed one stays wanted while the old task has to leave, because ending
+  // it would only begin the next move.
   if (!shouldRestart(fresh)) return { actions: canStay(pair.old, context) ? [end] : [] };
   // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot loop.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
@@ -227,7 +249,10 @@ function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creatio
   };
 }
 
-/** The update loop decides first whether this failure ends the update. */
+/**
+ * Whether the update loop has yet to count a failure of this new task. The slot waits for that
+ * before it tries again, because the failure may end the update.
+ */
 export function awaitsUpdateLoop(fresh: Task, { service }: SlotContext): boolean {
   if (fresh.updateBegunAt === undefined || !isUpdating(service)) return false;
   if (updateConfigOf(service).failureAction === 'continue') return false;

@@ -20,7 +20,10 @@ export function findPredecessor(
   return ongoing.findLast(ends) ?? ongoing.at(-1);
 }
 
-/** Gives `next` the slot's room, and the reason for its back-off. */
+/**
+ * Gives `next` what it takes over from `last`: the room that is kept for the slot, and the services
+ * whose return ends its back-off.
+ */
 export function inherit(view: ClusterView, last: Task, next: Omit<Task, 'meta'>): Omit<Task, 'meta'> {
   const awaitedServiceIds = endedByItself(last) ? last.absentServiceIds : last.awaitedServiceIds;
   return {

@@ -29,7 +29,7 @@ export interface JobSlot {
 export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined): JobSlot {
   const kept = tasks.filter(isKept);
   const current = kept.filter((task) => task.jobIteration === iteration);
-  // Tasks of an earlier execution: any decision about the slot removes them.
+  // Tasks of an earlier execution need a decision about the slot. Any intent removes them.
   const hasOutdated = current.length < kept.length;
   if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'pause' : undefined };
   const isDone = current.some((task) => task.status.state === TaskState.complete);

@@ -33,14 +33,17 @@ export function decideLeave(wanted: readonly Task[], context: SlotContext, next?
  */
 export function findInterrupted(wanted: readonly Task[], { service }: SlotContext): Task | undefined {
   if (!wanted.every((task) => leaveRuleOf(task)?.order === 'at-once')) return undefined;
-  // Its command must not run twice.
+  // A job or a one-off gets no successor here, because its command must not run twice.
   if (isJob(service) || isOneOff(service.spec.Labels)) return undefined;
-  // An update may have made a later task, which has never run.
+  // Prefer the last task that ran: an update may have made a later one, which never has.
   const task = wanted.findLast(({ runningSince }) => runningSince !== undefined) ?? wanted.at(-1);
   return task === undefined || endedByItself(task) ? undefined : task;
 }
 
-/** An update tries each slot once, so an attempt that never ran leaves no history. */
+/**
+ * Stops a task at once, and removes it if it is a handover's attempt that never ran. An update
+ * tries each slot once, so as history that attempt would keep it from trying again.
+ */
 function interrupt(task: Task): Action {
   const isUntried = task.handover !== undefined && task.runningSince === undefined;
   return desire(task, isUntried ? TaskState.remove : TaskState.shutdown);
@@ -48,13 +51,17 @@ function interrupt(task: Task): Action {
 
 function stopAtOnce(task: Task, wanted: readonly Task[]): Action {
   const isHandover = wanted.some((old) => old.id === task.replaces && leaveRuleOf(old)?.order !== 'at-once');
-  // No task follows a handover that was shut down, or one with the restart condition "none". So
-  // these leave no history, except those whose command must not run twice.
+  // Remove a task that would end its slot if it stayed as history: none follows a handover that was
+  // shut down, or a task with the restart condition "none". A one-off's task stays, because its
+  // command must not run twice.
   const isLast = isHandover || (!mayMove(task) && !endedByItself(task));
   return desire(task, isLast && !isOneOff(task.serviceLabels) ? TaskState.remove : TaskState.shutdown);
 }
 
-/** The request ends here, so that a successor that fails gets no second attempt. */
+/**
+ * Creates the task that takes over in a rebalancing, unless the slot is busy. Either way the
+ * request to leave ends here, so that a successor that fails gets no second attempt.
+ */
 function beginRebalancing(task: Task, wanted: readonly Task[], context: SlotContext): readonly Action[] {
   const stay: Action = { kind: 'stay', taskId: task.id };
   const to = task.leave?.to;
@@ -80,16 +87,19 @@ function beginRebalancing(task: Task, wanted: readonly Task[], context: SlotCont
  */
 export function leaveInTurn(task: Task, next: Creation, context: SlotContext): SlotDecision {
   const end = desire(task, TaskState.shutdown);
-  // Its restart policy allows no successor.
+  // The task's restart policy allows no successor.
   if (!mayMove(task)) return { actions: [end] };
-  // It serves nobody, so there is nothing to hand over.
+  // A task that does not run, or belongs to a job, serves nobody. So there is nothing to hand over.
   if (task.status.state !== TaskState.running || isJob(context.service)) return { actions: [end, next] };
   // A service gives up only as many tasks at a time as in an update.
   if (context.turn !== 'drain') return { actions: [], queue: 'drain' };
   return { actions: [beside({ ...nonEmpty({ awaitedPorts: listOpenPorts(task) }), ...next }, context)] };
 }
 
-/** Turns the creation into a handover. Earlier failures of the slot must not count against it. */
+/**
+ * Turns the creation into the handover of a move. It drops the count of failures and the delay,
+ * because earlier failures of the slot must not count against the move.
+ */
 function beside({ failures: _, notBefore: __, ...next }: Creation, { service, view, now }: SlotContext): Creation {
   const handover = moveOrder(service, view);
   const start = handover === 'stop-first' ? { notBefore: now } : { desired: TaskState.running };

@@ -28,7 +28,10 @@ export function intentAt(service: Service, slot: Slot, node: Node | undefined, v
   return 'keep';
 }
 
-/** As many slots as replicas: those with tasks first, then the lowest free numbers. */
+/**
+ * Keeps as many slots as there are replicas, and removes the rest. Slots with tasks come first,
+ * then the lowest free numbers.
+ */
 function decideReplicated(service: Service, tasks: Iterable<Task>, view: ClusterView): Intents {
   const replicas = replicasOf(service.spec);
   const { kept, surplus } = rank(
@@ -46,7 +49,7 @@ function decideReplicated(service: Service, tasks: Iterable<Task>, view: Cluster
   return intents;
 }
 
-/** One task on every node that fits. The slots are nodes, so the tasks never move. */
+/** Keeps one slot on every node that fits. The slots are nodes, so the tasks never move. */
 function decideGlobal(service: Service, tasks: Iterable<Task>, view: ClusterView): Intents {
   const intents = new Map<Slot, Intent>();
   for (const task of tasks) {

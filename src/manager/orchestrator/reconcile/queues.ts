@@ -21,7 +21,7 @@ import type { SlotItem } from './apply.ts';
 import { isStuck, moveDeadline } from './handover.ts';
 
 export class Queues {
-  /** By service. */
+  /** The slots that wait, each with its queue, by service id. */
   readonly #waiting = new Map<string, Map<Slot, Queue>>();
   /** Services that may have a free turn. */
   readonly #changed = new Set<string>();
@@ -36,7 +36,10 @@ export class Queues {
     });
   }
 
-  /** Call for every slot that was checked. Undefined: it waits in no queue. */
+  /**
+   * Records in which queue the slot waits, or with undefined that it waits in none. Call it for
+   * every slot that was checked, since any change may free a turn.
+   */
   set(serviceId: string, slot: Slot, queue: Queue | undefined): void {
     const slots = this.#waiting.get(serviceId);
     if (queue === undefined) slots?.delete(slot);
@@ -75,7 +78,7 @@ export function confirmTurn(tx: Transaction, item: SlotItem): SlotItem {
   const { turn, ...withoutTurn } = item;
   const service = turn && tx.get('service', item.serviceId);
   if (turn === undefined || service === undefined) return item;
-  // All slots of such a drain go at once, and each would count all the others.
+  // Without a limit, skip the count: all slots go at once, and each would count all the others.
   if (turn === 'drain' && effectiveUpdateConfig(service.spec.UpdateConfig).parallelism === 0) return item;
   return turnsOf(service, tx, tx.now).free[turn] > 0 ? item : withoutTurn;
 }
@@ -84,7 +87,10 @@ function hasArrived(task: Task): boolean {
   return task.status.state === TaskState.running && !isEnding(task) && listOwedPorts(task).length === 0;
 }
 
-/** A start-first task that runs alone with a closed port has followed one that refused, too. */
+/**
+ * Whether a move's new task still takes up a turn after its old task has gone. Under start-first it
+ * does only until it runs: if a port is closed then, the old task refused that port too.
+ */
 function isAwaitedAlone(task: Task): boolean {
   return (task.handover === 'start-first' ? task.runningSince : workedSince(task)) === undefined;
 }
@@ -96,8 +102,9 @@ interface Turns {
 }
 
 /**
- * A drain moves `parallelism` tasks at a time. The brake lets one task pass if no other task of its
- * service is on a reachable node, or on its way to one.
+ * Counts the service's free turns in each queue. A drain moves `parallelism` tasks at a time. The
+ * brake lets one task pass if no other task of its service is on a reachable node, or on its way to
+ * one.
  */
 function turnsOf(service: Service, view: ClusterView, now: number): Turns {
   let isReachable = false;

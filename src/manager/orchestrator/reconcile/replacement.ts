@@ -40,7 +40,8 @@ export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
 /** Returns the task whose spec a new slot copies. Undefined: it gets that of the service. */
 export function templateTaskOf(view: ClusterView, service: Service, now: number): Task | undefined {
   if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return findOldCodeTemplate(view, service, now);
-  // A step up is to carry load, which the spec that has failed would not.
+  // While the update is paused, a slot that autoscaling adds copies an old task that serves. It is
+  // to carry load, which the spec that has failed would not.
   return [...view.tasksOfService(service.id)].findLast(
     (task) => isServingOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),
   );

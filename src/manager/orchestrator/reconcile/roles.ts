@@ -23,9 +23,9 @@ export interface Roles {
   readonly fresh: Task | undefined;
   /** The task that hands over. Outside a handover: the best one that is outdated. */
   readonly old: Task | undefined;
-  /** It served when its node fell silent, and may be back before `old` serves. */
+  /** A task that served when its node fell silent, and may be back before `old` serves. */
   readonly standby: Task | undefined;
-  /** These have to stop, because a later change has overtaken their handover. */
+  /** The tasks that have to stop, because a later change has overtaken their handover. */
   readonly overtaken: readonly Task[];
   readonly isHandover: boolean;
 }
@@ -33,7 +33,10 @@ export interface Roles {
 type Nodes = Pick<SlotContext, 'nodeOf'>;
 
 interface RoleContext extends Pick<SlotContext, 'service' | 'nodeOf'> {
-  /** The update loop brings its own test, which also knows the limit of replicas per node. */
+  /**
+   * Replaces the usual test of whether a task is outdated. The update loop brings its own, which
+   * also knows the limit of replicas per node.
+   */
   isOutdated?(task: Task, node: Node | undefined): boolean;
 }
 
@@ -50,7 +53,8 @@ export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles
     );
     return { old: pair.old, fresh: pair.fresh, standby, overtaken, isHandover: true };
   }
-  // A lost task may meet a new placement, while the successor that waits has the old one.
+  // Leave out lost tasks, unless they are the newest. One may meet a new placement, and would then
+  // win against its waiting successor, which has the old placement.
   const present = wanted.filter((task) => task === wanted.at(-1) || !isLost(task, context.nodeOf(task.nodeId)));
   const upToDate = present.filter((task) => isCurrent(task, context));
   const outdated = present.filter((task) => !upToDate.includes(task));
@@ -86,7 +90,9 @@ function listOldTasks(fresh: Task, wanted: readonly Task[]): readonly Task[] {
   return wanted.filter((task) => task.specVersion < specVersion);
 }
 
-/** Lists the tasks that could do the work of one that `fresh` moves and that does not serve. */
+/**
+ * Lists the tasks that could fill in for the one that `fresh` moves, if that one does not serve.
+ */
 function listSpares(fresh: Task, wanted: readonly Task[]): readonly Task[] {
   const moved = wanted.find(({ id }) => id === fresh.replaces);
   if (fresh.handover !== 'start-first' || fresh.moveBegunAt === undefined || moved === undefined || isServing(moved))
@@ -105,12 +111,17 @@ export function mayServeUnseen(task: Task, { nodeOf }: Nodes): boolean {
   return node !== undefined && isLost(task, node) && isServing(task);
 }
 
-/** The new task goes, since it has not passed its monitor period, unless it alone serves. */
+/**
+ * Lists the tasks to stop because a later change has overtaken a start-first update. That is the
+ * update's new task, which has not passed its monitor period. If it alone serves, the old tasks
+ * stop instead.
+ */
 function listOvertaken(wanted: readonly Task[], context: RoleContext): readonly Task[] {
   const fresh = wanted.findLast((task) => listOldTasks(task, wanted).length > 0);
   if (fresh === undefined || isCurrent(fresh, context)) return [];
   const old = listOldTasks(fresh, wanted);
-  // A task on a silent node may still serve, which is more than one that has crashed does.
+  // A task that served on a node that is now silent ranks above one that has crashed, because it
+  // may still serve.
   const rank = (task: Task) => Number(isServing(task)) + Number(isServingOn(task, context.nodeOf(task.nodeId)));
   return old.every((task) => rank(task) < rank(fresh)) ? old : [fresh];
 }
@@ -152,7 +163,8 @@ export function wasCreatedByUpdate({ old, fresh }: Pair): boolean {
 }
 
 /**
- * Whether the new task serves wherever the old one does. An update also has to prove its release.
+ * Whether the new task may take over: it serves on each port that the old one has open. In an
+ * update, it also has to have opened all ports that the update awaits.
  */
 export function mayTakeOver(pair: Pair, { nodeOf }: Nodes): boolean {
   const { old, fresh } = pair;

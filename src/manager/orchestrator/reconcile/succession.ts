@@ -20,15 +20,16 @@ import { leaveInTurn } from './leave.ts';
 import { failoverAt } from './replacement.ts';
 
 /**
- * It ran when its node went down, and could continue if the node returned. `next`: the task that
- * its slot goes on with meanwhile.
+ * Whether the task ran when its node went down, and could continue if the node returned. `next`:
+ * the task that its slot goes on with meanwhile.
  */
 export function mayReturn(task: Task, { service, view, nodeOf }: SlotContext, next = task): boolean {
   const node = nodeOf(task.nodeId);
   if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
   if (leavingSince(task) !== undefined) return false;
   if (!isOutdated(task, service, node) || ownsVolume(view, service.spec) || coversFor(task, next, service)) return true;
-  // The update has not got past this slot, and lets both releases run together.
+  // An outdated task may return only if the update has not got past its slot, and lets both
+  // releases run together.
   const awaitsUpdate = isOutdated(next, service, nodeOf(next.nodeId)) && !isUpdated(service);
   return awaitsUpdate && updateConfigOf(service).order === 'start-first';
 }
@@ -67,20 +68,21 @@ export function replace(last: Task, context: SlotContext): SlotDecision {
 
   if (isLost(last, node)) {
     const dueAt = node === undefined ? now : failoverAt(last, node, service);
-    // Its host shuts down, and may be back soon with its data.
+    // The task's host shuts down, and may be back soon with its data.
     if (dueAt === undefined) return { actions: [] };
     // The failover delay gives the node time to return.
     if (dueAt > now) return { actions: [], wakeAt: dueAt };
-    // It gets no successor, so it stays wanted for as long as its node may return.
+    // A task that may not move gets no successor, so it stays wanted while its node may return.
     if (!mayMove(last)) return { actions: node === undefined ? [end] : [] };
-    // Draining a braked node says that it will not return.
+    // The brake does not hold a task that was asked to leave: draining a braked node says that the
+    // node will not return.
     const isBraked = node?.status.braked === true && leavingSince(last) === undefined;
     if (isBraked && context.turn !== 'brake') return { actions: [], queue: 'brake' };
     const next = successor(last, context, isDelayed ? { dueAt: notBefore } : {});
     return { actions: mayReturn(last, context) ? [next] : [end, next] };
   }
 
-  // It was asked to leave its node.
+  // The task has not ended and is not lost, so it was asked to leave its node.
   return leaveInTurn(last, successor(last, context, { after: last }), context);
 }
 
@@ -94,7 +96,8 @@ interface Succession {
 
 function successor(last: Task, context: SlotContext, { dueAt, after, counts }: Succession = {}): Creation {
   const { service, now } = context;
-  // The slot keeps its spec until the update reaches it. One that has completed does not come back.
+  // The slot keeps its spec until the update reaches it. An update that has completed will not come
+  // back to it, so the successor then gets the service's spec.
   const awaitsUpdate = !isJob(service) && !isUpdated(service) && !isSettled(last, service);
   const alike = awaitsUpdate && isOutdated(last, service, context.nodeOf(last.nodeId));
   const specVersion = alike ? last.specVersion : service.specVersion;
@@ -118,7 +121,10 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
   };
 }
 
-/** If the update's task has worked, its successor owes nothing, and gets a fresh deadline. */
+/**
+ * Returns the record of the update that the successor of `last` takes over. If `last` has worked,
+ * the successor owes no ports, and gets a fresh deadline.
+ */
 function begunAfter(last: Task, now: number): Pick<Creation, 'updateBegunAt' | 'awaitedPorts' | 'stopWait'> {
   const { updateBegunAt, awaitedPorts, stopWait } = last;
   if (updateBegunAt === undefined) return {};
