@@ -1,6 +1,6 @@
 /**
- * Ends the back-off of tasks whose slots failed without a dependency, once that serves again. The
- * delay of the restart policy stays.
+ * Ends the back-off of tasks whose slots failed while a dependency was absent, once that dependency
+ * serves again. The delay of the restart policy stays.
  */
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -75,7 +75,10 @@ function getDelayEnd(task: Task): number {
   return task.meta.createdAt + restartPolicyOf(task).delayMs;
 }
 
-/** The wait ends now at the earliest, because deadlines count from its end. */
+/**
+ * Cuts the task's wait down to the delay of its restart policy. The wait never ends in the past,
+ * because deadlines count from its end.
+ */
 function endBackOff(tx: Transaction, id: string): void {
   const task = tx.get('task', id);
   if (task === undefined || !backsOff(task)) return;

@@ -34,31 +34,32 @@ export type Finding =
   | 'resources';
 
 export function examine(task: Task, view: ClusterView, now: number): Finding {
-  // It has no container that could be in the wrong place.
+  // A task without a node, or one that has ended, has no container in the wrong place.
   if (task.nodeId === '' || isTerminal(task.status.state)) return 'fine';
   const node = view.get('node', task.nodeId);
-  // No agent will ever report its end.
+  // The node is gone, so no agent will ever report the task's end.
   if (node === undefined) return 'node removed';
   const service = view.get('service', task.serviceId);
   const isDown = node.status.state === 'down';
-  // A slot with a volume waits without limit, and its container may still run.
+  // A task whose slot waits for its volume is not orphaned after a day: the slot waits without
+  // limit, and the container may still run.
   const isAwaited = () => isWanted(task) && service !== undefined && waitsForData(view, service.spec);
   if (isDown && now >= node.status.since + orphanAfterMs && !isAwaited()) return 'node down too long';
-  // This holds on a node that is down, too: a drain says that its tasks are not to return.
+  // A drain also applies to a node that is down: it says that the node's tasks are not to return.
   if (node.spec.Availability === 'drain') return mayDrain(task) ? 'drain' : 'fine';
   if (task.leave?.reason === 'drain' && isWanted(task)) return 'drain cancelled';
   // A pause keeps tasks where they are, and nothing is known of a node that is down.
   if (isDown || node.spec.Availability !== 'active' || !mayEvict(task)) return 'fine';
   // An outdated task is left to the update loop.
   if (service === undefined || !isSettled(task, service)) return 'fine';
-  // The task's copy of the constraints may be older than the service's.
+  // Check the service's constraints, because the task's copy of them may be older.
   return constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, node) ? 'fine' : 'constraints';
 }
 
 function mayDrain(task: Task): boolean {
   // A global task has nowhere to go: its slot ends with the drain.
   if (task.pinned === true) return false;
-  // Its volume failed to leave, so it runs here again before the next attempt.
+  // The task's volume failed to leave, so the task runs here again before the next attempt.
   if (task.returnsTo !== undefined && task.runningSince === undefined) return false;
   return isWanted(task) && acceptsLeave(task, 'drain');
 }
@@ -111,7 +112,7 @@ export class NodesLoop extends CommitLoop {
       if (node !== undefined) this.#nodes.add(node.id);
       if (event.table !== 'task' || event.after === undefined) continue;
       this.#markStray(event.after);
-      // A task that may stay after all has yet to meet the constraints.
+      // A task whose request to leave has ended must be checked against the constraints again.
       if (event.before?.leave !== undefined && event.after.leave === undefined) this.#nodes.add(event.after.nodeId);
     }
     return this.#nodes.size > 0;

@@ -10,7 +10,7 @@ export interface OrchestratorOptions {
   readonly log: Log;
 }
 
-/** For the loops that read stop deadlines. */
+/** The options of the loops that read stop deadlines. */
 export interface DeadlineOptions extends OrchestratorOptions {
   /** Since when this manager has led without a break. */
   readonly tenure: { readonly since: number };

@@ -6,7 +6,7 @@ import { CommitLoop } from '../store/commit-loop.ts';
 import type { Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
 
-/** At most 4 MiB together. */
+/** The most tasks that keep their output. Together that is at most 4 MiB. */
 export const outputsMax = 256;
 
 /**

@@ -34,9 +34,10 @@ const historyDefault = 5;
  */
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
   const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isKept(task)));
-  // A pending task's addresses rest from its end on, which the reconciler has yet to write.
+  // Of a deleted service, keep the wanted tasks that have addresses. The quarantine of those counts
+  // from the task's end, which the reconciler has yet to write.
   if (service === undefined) return unwanted.filter((task) => !isWanted(task) || !task.attachments?.length);
-  // The reconciler removes the earlier runs of a scheduled job.
+  // The earlier runs of a scheduled job do not count as history: the reconciler removes them.
   const isEarlierRun = ({ jobIteration }: Task) =>
     service.jobStatus?.schedule !== undefined && jobIteration !== service.jobStatus.iteration;
   const history = tasks.filter((task) => isKept(task) && !isEarlierRun(task));
@@ -45,11 +46,12 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   if (max < 0) return unwanted;
   const excess = Math.max(0, history.length - max);
   const evidence = evidenceOf(history, service);
-  // It shows that its code need not wait for a migration or another dependency.
+  // Keep the last task that ran. It shows that its code need not wait for a migration or another
+  // dependency.
   const ran = history.findLast(
     (task) => hasRun(task) && [service.spec.Labels, task.serviceLabels].some(hasDependencies),
   );
-  // The slot may have to go on with its spec.
+  // Keep the last task of the earlier release, since the slot may have to go on with its spec.
   const fallback = isUpdating(service) || isPaused(service) ? findLastRelease(history, service) : undefined;
   const isNeeded = (task: Task) => task === ran || task === fallback || evidence.has(task);
   const old = history.slice(0, -1).filter((task) => isHistory(task) && !isNeeded(task));

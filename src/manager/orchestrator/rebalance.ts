@@ -28,7 +28,10 @@ type Next =
   | { readonly kind: 'begin'; readonly run: Rebalancing; readonly task: Task }
   | { readonly kind: 'record'; readonly run: Rebalancing };
 
-/** Undefined: there is nothing to do now. */
+/**
+ * Decides the next step of the rebalancing: to begin a move, or to record how one has ended.
+ * Undefined: there is nothing to do now.
+ */
 function decideNext(view: ClusterView): Next | undefined {
   const current = view.cluster()?.rebalancing;
   const move = current?.Moves[current.Done];
@@ -46,11 +49,11 @@ function decideNext(view: ClusterView): Next | undefined {
     const why = whyStays(view, service);
     return why === undefined ? { kind: 'begin', run, task: old } : fail(why);
   }
-  // The orchestrator has yet to act on the request.
+  // The reconciler has yet to act on the old task's request to leave.
   if (old?.leave?.to?.taskId === freshId && isWanted(old)) return undefined;
   const fresh = view.get('task', freshId);
   const isOldThere = old !== undefined && mayRunOn(old, view.get('node', old.nodeId));
-  // The trial goes on, or the old task is stopping.
+  // The move is not over: the new task is still proving itself, or the old one is stopping.
   if (fresh !== undefined && isWanted(fresh) && isOldThere) return undefined;
   if (fresh !== undefined && fresh.nodeId !== move.NodeID) return fail('that node takes it no longer');
   if (fresh === undefined || !isHealthyOn(fresh, view.get('node', fresh.nodeId))) return fail(describeFailure(fresh));
@@ -64,7 +67,10 @@ function describeFailure(fresh: Task | undefined): string {
   );
 }
 
-/** A single replica gains no safety from a move, and may keep something in its memory. */
+/**
+ * Whether the service's tasks may move in a rebalancing that no user has asked for. A single
+ * replica never does: it gains no safety from a move, and may keep something in its memory.
+ */
 function movesUnasked(view: ClusterView, { id, spec }: Service): boolean {
   const mode = rebalanceMode(view.cluster());
   if (mode === 'off' || replicasOf(spec) < 2) return false;
@@ -111,13 +117,19 @@ export class RebalanceLoop extends CommitLoop {
     return true;
   }
 
-  /** A new leader does not know since when the nodes are active. */
+  /**
+   * Treats every node as if it had just begun to take tasks, because a new leader does not know
+   * since when they do.
+   */
   #markAll(): [] {
     for (const { id } of this.#options.store.view.list('node')) this.#mark(id);
     return [];
   }
 
-  /** Keeps the map in the order of time. */
+  /**
+   * Begins the node's wait until it is steady. Deleting it first keeps the map in the order of
+   * time.
+   */
   #mark(nodeId: string): void {
     this.#recent.delete(nodeId);
     this.#recent.set(nodeId, this.#options.clock.monotonic() + steadyAfterMs);
@@ -127,7 +139,7 @@ export class RebalanceLoop extends CommitLoop {
     const { store, clock } = this.#options;
     if (this.#isUnderWay) {
       const next = decideNext(store.view);
-      // Once more after a conflict, although nothing needs marking.
+      // The empty `again` makes the loop run once more after a conflict. Nothing needs marking.
       return this.work([next && [next]], { write: (tx) => this.#advance(tx), again: () => {} });
     }
     for (const [id, at] of this.#recent) {

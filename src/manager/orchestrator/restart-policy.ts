@@ -1,7 +1,8 @@
 /**
- * The restart policy. `reconcile/slot.ts` consults it when a task terminates, and creates the
- * replacement. The node prepares the replacement at once, and the leader starts it after a delay: 5
- * s by default, doubled from the fourth quick failure in a row, up to 5 min.
+ * The restart policy. `reconcile/succession.ts` and `reconcile/handover.ts` consult it when a task
+ * terminates, and create the replacement. The node prepares the replacement at once, and the leader
+ * starts it after a delay. That is 5 s by default, and doubles from the fourth quick failure in a
+ * row, up to 5 min.
  *
  * Each replacement carries the restart history, which therefore survives a leader change. Pure.
  */
@@ -59,7 +60,7 @@ export function restartsAfter(task: Task, specVersion: number, now: number): rea
   // A worker's renewals are no part of a crash loop. Only a limit on attempts counts them.
   const isFirstCrash = task.renews !== undefined && task.status.state !== TaskState.complete && maxAttempts === 0;
   const past = task.specVersion === specVersion && !isFirstCrash ? task.restarts : [];
-  // Under a limit, each entry is an attempt.
+  // Under a limit, each entry uses up an attempt, so a failure for want of a dependency adds none.
   if (maxAttempts > 0 && task.failedWithout === 'dependency') return past;
   return [...past, now].slice(-Math.max(maxAttempts, crashLoopRestarts));
 }

@@ -20,18 +20,18 @@ const quickStopMs = 1_000;
 
 interface Change {
   readonly taskId: string;
-  /** Undefined: its wait is over. */
+  /** The task for whose stop it waits. Undefined: the wait is over. */
   readonly awaited: Task | undefined;
 }
 
-/** The tasks that use their time for stopping, at one moment. */
+/** A snapshot of the tasks that are slow to stop, which tells who waits for one of them. */
 class SlowStops {
   readonly #view: ClusterView;
   readonly #byId: ReadonlyMap<string, Task>;
   readonly #byNode: ReadonlyMap<string, readonly Task[]>;
   /** The nodes as they will be after the stops. */
   readonly #infos = new Map<string, NodeInfo>();
-  /** Equal tasks get one answer, since thousands may be pending. */
+  /** Caches `#findRoomHolder`. Equal tasks share one answer, since thousands may be pending. */
   readonly #roomHolders = new Map<string, Task | undefined>();
 
   constructor(view: ClusterView, tasks: readonly Task[]) {
@@ -50,7 +50,10 @@ class SlowStops {
     return tasksInSlot(this.#view, task.serviceId, slotOf(task)).find(({ id }) => this.#byId.has(id));
   }
 
-  /** `onlyNode`: empty if any node will do. */
+  /**
+   * Finds a stopping task on a node that will have room for `task` once the stops are over.
+   * `onlyNode`: empty if any node will do.
+   */
   #findRoomHolder(task: Task, onlyNode: string): Task | undefined {
     const predecessor = task.handover === 'stop-first' ? (task.replaces ?? '') : '';
     const key = `${groupKey(task)}/${onlyNode}/${predecessor}`;
@@ -127,7 +130,10 @@ export class StopWaitsLoop extends CommitLoop {
     this.#options = options;
   }
 
-  /** Collects the changes of a second for one look, and so never asks for a run at once. */
+  /**
+   * Notes the changed tasks, and sets a timer for the next run. It never asks for a run at once, so
+   * that one run covers the changes of a second.
+   */
   #record(events: readonly ChangeEvent[]): boolean {
     let matters = this.#stopping.size > 0;
     for (const { table, before, after } of events) {

@@ -35,7 +35,10 @@ function earlierVersions(view: ClusterView, now: number): readonly Candidate[] {
   return found.map(({ isRemoved, ...one }) => ({ ...one, isNeeded: (isRemoved ? inUse : needed).has(one.id) }));
 }
 
-/** A node ends the task of a one-off that has no client. */
+/**
+ * Lists the one-offs. Each is needed while its task may run. That cannot last for ever, because a
+ * node ends the task of a one-off that has no client.
+ */
 function oneOffs(view: ClusterView): readonly Candidate[] {
   return [...view.list('service')]
     .filter(({ spec }) => isOneOff(spec.Labels))

@@ -54,7 +54,7 @@ export interface NewTask
 export function newTask({ slot, now, template, ...rest }: NewTask): Draft<'task'> {
   const { spec, specVersion, endpoint, serviceName, serviceLabels } = template;
   return {
-    // V8 is slow to extend an object that begins with a spread.
+    // `spec` comes first, because V8 is slow to extend an object that begins with a spread.
     spec,
     ...rest,
     ...(typeof slot === 'number' ? { slot, nodeId: '' } : { slot: 0, nodeId: slot, pinned: true as const }),

@@ -10,22 +10,25 @@ import { slotsOf } from '../../../tasks/slot.ts';
 import { isLive, isPending } from '../../../tasks/task.ts';
 
 const calmMs = 5 * 60_000;
-/** What a program uses while it starts says nothing about its load. */
+/**
+ * How long a new task is not measured. What a program uses while it starts says nothing about its
+ * load.
+ */
 const warmUpMs = 30_000;
 
 export interface Load {
-  /** Of each measured task, in per cent of its reservation or limit. */
+  /** The CPU use of each measured task, in per cent of its reservation or limit. */
   readonly percents: readonly number[];
   /** Replicas that no node has room for. They must not keep the number up for ever. */
   readonly unplaced: number;
 }
 
-/** `at`: monotonic. */
+/** The replicas that the load asked for at one moment. `at` is monotonic time. */
 type Need = { readonly at: number; readonly replicas: number };
 
 export interface Scaling {
   readonly replicas: number;
-  /** With its figures. */
+  /** Why the service gets this number, with the figures behind it. */
   readonly reason: string;
   /** What the load asked for in the last five minutes. */
   readonly needs: readonly Need[];
@@ -42,7 +45,8 @@ export function loadOf(
     const [cpus, base] = [cpusOf(running), cpuBaseOf(running.spec)];
     if (cpus === undefined || base === 0) return [];
     const percent = (100 * cpus) / base;
-    // Overload may end each task before it has warmed up.
+    // An overloaded task that keeps crashing counts at once: overload may end each task before it
+    // has warmed up.
     const isOverloaded = keepsCrashing(running, now) && percent > (autoscaleOf(service.spec)?.cpu ?? 100);
     return isOverloaded || now - (running.runningSince ?? 0) >= warmUpMs ? [percent] : [];
   });
@@ -53,7 +57,7 @@ export interface ScalingInput {
   readonly range: ScaleRange;
   readonly load: Load;
   readonly at: number;
-  /** Absent under a new leader, whose calm minutes therefore begin now. */
+  /** The last decision. Absent under a new leader, whose calm minutes therefore begin now. */
   readonly last: Scaling | undefined;
 }
 
@@ -72,7 +76,7 @@ export function decideScaling(service: Service, { range, load, at, last }: Scali
 
 function needOf(service: Service, { cpu }: ScaleRange, { percents, unplaced }: Load): [number, string] {
   const present = replicasOf(service.spec);
-  // New tasks come and old ones go, so the figures say little.
+  // An update keeps the number: new tasks come and old ones go, so the figures say little.
   if (isUpdating(service)) return [present, 'an update is in progress'];
   if (percents.length === 0) return [present, 'no task is measured: they are starting, or their nodes are silent'];
   const sum = Math.round(percents.reduce((all, one) => all + one));
@@ -80,9 +84,9 @@ function needOf(service: Service, { cpu }: ScaleRange, { percents, unplaced }: L
   const figures = `CPU at ${Math.round(mean)}% in ${percents.length} of ${present} tasks, target ${cpu}%`;
   // For a step up, tasks without a figure count as idle: they may soon take their share.
   if (sum / present > cpu * (1 + tolerance)) return [Math.ceil(sum / cpu), figures];
-  // A step down might remove the last tasks of the spec that works.
+  // A paused update allows no step down, which might remove the last tasks of the spec that works.
   if (isPaused(service)) return [present, 'an update is paused'];
-  // The tasks without a figure may be busy.
+  // Take no step down while tasks have no figure, since they may be busy.
   if (percents.length + unplaced < present) return [present, `${figures}; the others are starting or silent`];
   return [mean < cpu * (1 - tolerance) ? Math.ceil(sum / cpu) : present, figures];
 }

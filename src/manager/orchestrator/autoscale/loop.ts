@@ -15,7 +15,7 @@ import type { OrchestratorOptions } from '../options.ts';
 import { decideScaling, loadOf, type Scaling } from './decide.ts';
 
 export interface AutoscaleOptions extends Omit<OrchestratorOptions, 'random'> {
-  /** Rejects for a node that is silent. */
+  /** Asks a node for its latest samples. Rejects if the node is silent. */
   readonly usageOf: (node: Node) => Promise<NodeUsage>;
 }
 
@@ -84,7 +84,10 @@ function follows(service: Service | undefined): boolean {
   return service !== undefined && !isStopped(service) && autoscaleOf(service.spec) !== undefined;
 }
 
-/** The revision and the previous spec stay: a rollback undoes what a user did. */
+/**
+ * Writes the new number of replicas, unless the service has changed meanwhile. The revision and the
+ * previous spec stay, so that a rollback undoes what a user did.
+ */
 function write(tx: Transaction, { service, replicas, reason }: Item): void {
   if (tx.get('service', service.id)?.meta.version !== service.meta.version) return;
   const spec = { ...service.spec, Mode: { Replicated: { Replicas: replicas } } };

@@ -13,7 +13,10 @@ import type { DueAfter } from '../../../model/values/cron.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { endOfRun } from './outcome.ts';
 
-/** Counting takes time, and a clock can be wrong by decades. */
+/**
+ * The most missed due times that are counted. Counting takes time, and a clock can be wrong by
+ * decades.
+ */
 const missedMax = 1_000;
 const spansMax = 16;
 
@@ -44,7 +47,10 @@ export function decideSchedule(service: Service, view: ClusterView, now: number)
   return status === jobStatus.schedule ? { wakeAt } : { wakeAt, jobStatus: jobStatusWith(jobStatus, status) };
 }
 
-/** A run ends in a write of its own, so that each end is an event. */
+/**
+ * Returns the schedule's next status. A run that is over ends in a write of its own, so that each
+ * end is an event.
+ */
 function advanced(stored: ScheduleStatus, context: Context): ScheduleStatus {
   const { service, view, now } = context;
   const { suspended, ...resumed } = stored;
@@ -62,7 +68,10 @@ function advanced(stored: ScheduleStatus, context: Context): ScheduleStatus {
   return end === undefined ? serve(status, context) : withEnd(status, end, now);
 }
 
-/** A clock that was ahead must neither silence the job nor lengthen its time limit. */
+/**
+ * Corrects the status after the clock was set back. A clock that was ahead must neither silence the
+ * job nor lengthen its time limit.
+ */
 function rewound(status: ScheduleStatus, { service, now, dueAfter }: Context): ScheduleStatus {
   const run = openRun(status);
   if (run !== undefined && run.startedAt > now)
@@ -74,7 +83,7 @@ function rewound(status: ScheduleStatus, { service, now, dueAfter }: Context): S
   return { ...status, after: mayMakeUp ? lastDue(dueAfter, first, now) - 1 : now };
 }
 
-/** Only the latest of the due times that have come can run. */
+/** Serves the due times that have come. Only the latest can run, and the others count as missed. */
 function serve(status: ScheduleStatus, context: Context): ScheduleStatus {
   const { now, dueAfter } = context;
   const next = (after: number) => nextDue(dueAfter, { after, served: status.served });

@@ -7,7 +7,10 @@ import type { Transaction } from '../../store/port.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { decideSchedule } from './decide.ts';
 
-/** Timers notice neither a step of the wall clock nor a lost node, so none is longer than this. */
+/**
+ * The longest wait between two looks at a job. Timers notice neither a step of the wall clock nor a
+ * lost node.
+ */
 const sleepMaxMs = 30_000;
 /** A decision costs as much as this many steps of a `Pace`. */
 const decisionSteps = 50;

@@ -52,7 +52,8 @@ function isOver(slots: readonly SlotTasks[], iteration: number, { service, view 
     slots.filter(({ tasks }) => jobSlotOf(tasks, iteration).state === 'over').map(({ slot }) => slot),
   );
   if (!isGlobal(service)) return over.size >= Math.max(slots.length, jobSizeOf(service.spec).totalCompletions);
-  // A node that has not found the new leader yet gets its task later.
+  // A global run also waits for a node that is neither ready nor down. It may not have found the
+  // new leader yet, and gets its task later.
   const isAwaited = (node: Node) =>
     node.status.state !== 'down' && node.spec.Availability === 'active' && globalIntent(service, node, view) !== 'stop';
   return (

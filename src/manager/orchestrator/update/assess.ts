@@ -54,7 +54,7 @@ export interface AssessContext {
   /** When the running update started; undefined if there is none. */
   readonly startedAt: number | undefined;
   readonly monitorMs: number;
-  /** Its tasks are meant to complete. */
+  /** Whether the service is a migration, whose tasks are meant to complete. */
   readonly isMigration: boolean;
   isOutdated(task: Task, node: Node | undefined): boolean;
   nodeOf(id: string): Node | undefined;
@@ -73,7 +73,8 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
     ...defined({ failure }),
   };
   const { fresh, old } = assignRoles(kept, context);
-  // The old task of a handover is up to date in a move, or if the update was taken back.
+  // The old task of a handover may be the current one: it is up to date in a move, or if the update
+  // was taken back.
   const current = [fresh, old].find((task) => task && !isOutdated(task, context) && !isStateUnknown(task, context));
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
   const last = currentTask(kept);
@@ -81,7 +82,8 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   if (done !== undefined) return { ...common, isOverlapping, ...done };
   if (current !== undefined && !common.running && context.service.updateStatus?.state === 'rollback_started')
     return { ...common, isOverlapping, ...progressOfMissing(current, context) };
-  // A task that returns with its node may meet a new placement. The reconciler has yet to choose.
+  // A new task that has no node yet keeps the slot under way, even beside a current one. That one
+  // may have returned with its node and meet a new placement, and the reconciler has yet to choose.
   const unplaced = kept.find((task) => isWanted(task) && isPending(task) && isUntried(task, context));
   if (current !== undefined) return { ...common, isOverlapping, ...progressOf(unplaced ?? current, context) };
   if (fresh !== undefined && isUntried(fresh, context))
@@ -92,9 +94,13 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
   return { ...common, isOverlapping, stage: 'outdated', ...defined({ begunAt }) };
 }
 
-/** A new task that has lost its node before it worked has proved nothing. */
+/**
+ * Whether the update made this task, and it has not worked yet. Its slot then stays under way even
+ * if its node is lost, because it has proved nothing.
+ */
 function isUntried(task: Task, { service }: AssessContext): boolean {
-  // A global slot has no other node to try, and a rollback must reach the other slots.
+  // Two cases do not wait: a global slot has no other node to try, and a rollback must reach the
+  // other slots.
   if (task.pinned === true || isRollback(service) || task.specVersion !== service.specVersion) return false;
   return task.updateBegunAt !== undefined && workedSince(task) === undefined;
 }
@@ -109,8 +115,9 @@ function progressOfWorker(task: Task | undefined, context: AssessContext): Progr
 }
 
 /**
- * In a rollback, of a slot in which nothing runs. One that fits no node is no fault of the earlier
- * spec, and must not keep the other slots on the bad one. Its time counts from its last step.
+ * Returns the progress of a rollback in a slot where nothing serves. If its task fits no node, the
+ * slot counts as settled: that is no fault of the earlier spec, and must not keep the other slots
+ * on the bad one. The deadline of a starting task counts from its last step.
  */
 function progressOfMissing(current: Task, context: AssessContext): Progress {
   const owesEarlierUpdate = current.specVersion !== context.service.specVersion && listOwedPorts(current).length > 0;
@@ -132,7 +139,7 @@ function progressOf(current: Task, context: AssessContext): Progress {
     return { stage: 'updated', begunAt: updateBegunAt, since };
   }
   if (updateBegunAt === undefined) return { stage: 'settled' };
-  // Copying a volume may take longer than any progress deadline.
+  // Without `begunAt` no deadline runs, since copying a volume may take longer than any.
   if (awaitsMove(current)) return { stage: 'underway', taskId: current.id, err: current.status.err };
   const underway = { stage: 'underway', taskId: current.id } as const;
   const begunAt = since === undefined ? skipStopWait(updateBegunAt, current) : getLatestEnd(current);
@@ -146,7 +153,7 @@ function getLatestEnd(task: Task): number {
   return (task.runningSince ?? 0) + measureRunMs(task, endOf(task)) + getStopLimitMs(task);
 }
 
-/** It was healthy, and its node is stopping it, which may take long. */
+/** Whether the task was healthy and no longer is. Its node is stopping it, which may take long. */
 function hasTurnedUnhealthy({ status }: Task): boolean {
   return status.state === TaskState.running && status.unhealthy === true;
 }

@@ -29,7 +29,7 @@ export interface BeginContext {
  */
 export function decideBegin(kept: readonly Task[], context: BeginContext): readonly Action[] {
   const { now, order } = context;
-  // The same change has scaled the slot away.
+  // The slot has no tasks, because the same change has scaled it away.
   if (kept.length === 0) return [];
   const roles = assignRoles(kept, { ...context, isOutdated: (task) => !isCurrent(task, context) });
   if ([roles.fresh, roles.old].some((task) => task !== undefined && isCurrent(task, context))) return [];
@@ -47,16 +47,16 @@ export function decideBegin(kept: readonly Task[], context: BeginContext): reado
   const awaitedPorts = listPortsToAwait(kept, context.service, context.view);
   const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
   if (old !== undefined) return [...stops, beside(old, order, creation)];
-  // No wanted task is running, so the new one waits only for tasks that are still stopping.
-  // It takes the room of one that has started, since a prepared one is gone at once.
+  // No wanted task is running, so the new one waits only for tasks that are still stopping. It
+  // takes the room of one that has started, since one that is only prepared is gone at once.
   const last = kept.filter(hasContainer).findLast(mayRun) ?? kept.findLast(mayRun);
   if (last === undefined) return [...stops, { ...creation, desired: TaskState.running }];
   return [...stops, { ...creation, desired: TaskState.ready, notBefore: now, replaces: last.id }];
 }
 
 /**
- * A changed `MaxReplicas` counts as outdated here: the caller passes only slots that need an
- * update.
+ * Whether the task needs no update. A changed `MaxReplicas` always counts as outdated here, because
+ * the caller passes only slots that need an update.
  */
 function isCurrent(task: Task, { service, nodeOf }: BeginContext): boolean {
   return !isOutdated(task, service, nodeOf(task.nodeId)) && !hasOtherLimit(task, service.spec);

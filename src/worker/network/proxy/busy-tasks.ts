@@ -6,14 +6,17 @@ import { busyTasksOf } from './plan.ts';
 import type { ProxySocket } from './socket.ts';
 
 const readEveryMs = 250;
-/** A request that is still connecting is not among the sessions of its server. */
+/**
+ * How long the readings go on after a server was disabled, even if it seems idle. A request that is
+ * still connecting is not among the sessions of its server.
+ */
 const connectSeconds = 2;
 
 export class BusyTasks {
   ids: readonly string[] = [];
   readonly changed = new Listeners<[]>();
   readonly #clock: Clock;
-  /** An earlier reading must not replace a later one. */
+  /** Runs one reading at a time, so that an earlier one cannot replace a later one. */
   readonly #readings = new SerialQueue();
   #socket: ProxySocket | undefined;
   #cancel: Cancel | undefined;
@@ -22,7 +25,7 @@ export class BusyTasks {
     this.#clock = clock;
   }
 
-  /** Reads now, and again until no task is busy. */
+  /** Reads from HAProxy which tasks are busy: now, and again until none is. */
   follow(socket: ProxySocket): Promise<void> {
     this.#socket = socket;
     return this.#readings.run(() => this.#read(socket));
@@ -42,7 +45,7 @@ export class BusyTasks {
     this.#cancel?.();
     const hasJustLeft = [...servers.values()].some(({ isEnabled, seconds }) => !isEnabled && seconds <= connectSeconds);
     if (ids.length === 0 && !hasJustLeft) return;
-    // A proxy that has ended, or hangs, finishes no request.
+    // If a reading fails, no task is busy: a proxy that has ended, or hangs, finishes no request.
     this.#cancel = this.#clock.timer(readEveryMs, () => void this.follow(socket).catch(() => this.#set([])));
   }
 

@@ -6,15 +6,18 @@ import { digest, wildcardOf } from './rules.ts';
 import type { ProxySocket } from './socket.ts';
 
 export interface SiteCertificate {
-  /** HAProxy's name for it, which changes with the content. A file only while HAProxy starts. */
+  /**
+   * HAProxy's name for the certificate, which changes with the content. A file of that name exists
+   * only while HAProxy starts.
+   */
   readonly path: string;
   readonly host: string;
   readonly pem: string;
-  /** In HAProxy's list of certificates. */
+  /** The certificate's line in HAProxy's list of certificates. */
   readonly line: string;
 }
 
-/** A command and its payload must fit HAProxy's buffer. */
+/** The longest chain and key that are sent: a command and its payload must fit HAProxy's buffer. */
 const pemCharsMax = 30_000;
 const digests = new WeakMap<SiteRecord, string>();
 
@@ -37,7 +40,10 @@ async function servedCertificates(socket: ProxySocket): Promise<ReadonlyMap<stri
   return new Map(lines.map((words) => [words[0] ?? '', words.at(-1) ?? '']));
 }
 
-/** Returns the reasons for refusals by host. Such a host keeps its earlier certificate. */
+/**
+ * Gives HAProxy the wanted certificates, and removes the others. Returns, by host, why it refused
+ * any. Such a host keeps its earlier certificate.
+ */
 export async function syncCertificates(
   socket: ProxySocket,
   wanted: readonly SiteCertificate[],
@@ -45,7 +51,8 @@ export async function syncCertificates(
   const served = await servedCertificates(socket);
   const refused = new Map<string, string>();
   const kept = new Set(wanted.map(({ path }) => path));
-  // A daemon that was killed may have left a transaction open, which blocks all others.
+  // Discard the certificates that are stored but not served. A daemon that was killed may have left
+  // a transaction open, which blocks all others.
   const stored = (await socket.list('show ssl cert')).map(([path = '']) => path.replace(/^\*/, ''));
   await socket.tell(stored.filter((path) => !served.has(path)).flatMap(discard));
   for (const certificate of wanted.filter(({ path }) => !served.has(path))) {
@@ -64,7 +71,7 @@ function discard(path: string): readonly string[] {
   return [`abort ssl cert ${path}`, `del ssl cert ${path}`];
 }
 
-/** Returns why it failed, if so. */
+/** Adds a certificate to the running HAProxy. Returns why that failed, if it did. */
 async function add(socket: ProxySocket, { path, line, pem }: SiteCertificate): Promise<string | undefined> {
   if (pem.length > pemCharsMax) return `chain and key have more than ${pemCharsMax} bytes`;
   const steps = [

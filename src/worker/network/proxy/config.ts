@@ -9,13 +9,14 @@ export interface ProxySetup {
   readonly addresses: readonly string[];
   readonly ports: { readonly http: number; readonly https: number };
   readonly threads: number;
-  /** How many it may have open. */
+  /** How many files HAProxy may have open. */
   readonly files: number;
   /** A request ends after this much silence, however long it has lasted. */
   readonly silenceMs: number;
 }
 
 /**
+ * HAProxy's maps, and what their rows hold:
  * - `trusted`: block → `proxy` if it speaks the PROXY protocol, else `headers`.
  * - `challenges`: host → thumbprint.
  * - `allowed`: `LIST/DIGITS/PREFIX`, for addresses of so many hex digits.
@@ -26,8 +27,9 @@ export const mapNames = ['trusted', 'challenges', 'allowed', 'routes', 'hashed']
 export type MapName = (typeof mapNames)[number];
 
 /**
- * HAProxy ignores `target` and `counted`: they tell the next daemon what the backend stands for.
- * New fields go last, because the process of an earlier release serves on if a hand-over fails.
+ * The fields of a row in the map `routes`. HAProxy ignores `target` and `counted`: they tell the
+ * next daemon what the backend stands for. New fields go last, because the process of an earlier
+ * release serves on if a hand-over fails.
  */
 export const routeFields = [
   'backend',
@@ -47,22 +49,31 @@ export const routeFields = [
 export type RouteRow = Readonly<Record<(typeof routeFields)[number], string>>;
 /** The value of a field that does not apply. */
 export const unset = '-';
-/** In place of the value of a header that answers must not have. */
+/** Stands in a row for the value of a header that is to be removed from answers. */
 export const removed = '_';
 
-/** Backends cannot be added at run time. A route that changes its target needs a spare one. */
+/**
+ * The fixed pool of backends, since HAProxy cannot add any at run time. It has more than there can
+ * be routes, because a route that changes its target needs a spare one.
+ */
 export const backendNames = Array.from({ length: routesMax + 128 }, (_, at) => `b${at}`);
-/** Each has a twin with this suffix, which chooses a task by hash instead of in turn. */
+/** Each backend has a twin with this suffix, which chooses a task by hash instead of in turn. */
 export const twinSuffix = 'h';
 export const twinNames = backendNames.map((name) => name + twinSuffix);
-/** Gets no requests. While one of its servers is up, this proxy can serve. */
+/** A backend that gets no requests. While one of its servers is up, this proxy can serve. */
 export const probeBackend = 'probe';
-/** Counts WebSockets and event streams by server. */
+/** The table in which HAProxy counts WebSockets and event streams by server. */
 export const streamsTable = 'streams';
-/** Failures have a ring of their own, so that other requests do not push them out. */
+/**
+ * The ring buffers of HAProxy's log. Failures have their own, so that other requests do not push
+ * them out.
+ */
 export const logRings = ['requests', 'failures'] as const;
 export type LogRing = (typeof logRings)[number];
-/** Balancers in a row before the proxy, and lines of their `X-Forwarded-For`. */
+/**
+ * The most balancers in a row before the proxy, and the most lines of their `X-Forwarded-For`, that
+ * are read.
+ */
 const forwardersMax = 4;
 
 export function pathsIn(dir: string) {
@@ -71,7 +82,7 @@ export function pathsIn(dir: string) {
     socket: `${dir}/haproxy.sock`,
     jail: `${dir}/empty`,
     certificates: `${dir}/certificates.list`,
-    /** Its one row `closing` is `true` while the host shuts down. No plan changes it. */
+    /** A map whose one row, `closing`, is `true` while the host shuts down. No plan changes it. */
     hostMap: `${dir}/host.map`,
     map: (name: MapName) => `${dir}/${name}.map`,
   };
@@ -85,16 +96,28 @@ const hasBody = `  acl has_body req.hdr_val(content-length) gt 0
 const isSafe = '{ method GET HEAD OPTIONS } !has_body';
 /** An edge that has handed over sends first tries to the router "last", with this header. */
 const onlyTryMark = 'x-tscluster-only-try';
-/** The key is used once. Otherwise two tasks that refuse would get all tries of their visitors. */
+/**
+ * Makes a twin choose its task by the visitor's key. The key is unset after the first try, or two
+ * tasks that refuse would get all tries of their visitors.
+ */
 const byHash = ['  balance hash var(txn.visitor),unset-var(txn.visitor)', '  hash-type consistent'];
-/** In a request, the edge offers to compress. Before an answer's type, the router asks for it. */
+/**
+ * Marks what is to be compressed. As a header of a request, it is the edge's offer to compress. In
+ * front of an answer's content type, it is the router's wish for that.
+ */
 const gzipMark = 'x-tscluster-gzip';
 const textTypes = String.raw`^(text/(html|css|plain|xml|csv|javascript)|application/((x-)?javascript|wasm|([\w.-]+\+)?(json|xml))|image/svg\+xml) *(;|$)`;
-/** With a lifetime, `private` would still let a browser keep a failure. */
+/**
+ * Matches a `Cache-Control` that forbids caching, which a route may therefore set on failures too.
+ * `private` counts only without a lifetime, with which a browser would keep the failure.
+ */
 const forbidsCaching = '(^|,) *no-(store|cache) *(,|$)|^(?!.*age="?0*[1-9]).*(private|max-age=0)';
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
-/** `stamp` comes back in `show info`. `servers`: by backend, those that the process starts with. */
+/**
+ * Returns HAProxy's configuration. `stamp` comes back in `show info`. `servers`: by backend, those
+ * that the process starts with.
+ */
 export function configText(setup: ProxySetup, stamp: string, servers: ReadonlyMap<string, readonly string[]>): string {
   const paths = pathsIn(setup.dir);
   const backend = (name: string) => [`backend ${name}`, ...(servers.get(name) ?? []).map((one) => `  server ${one}`)];
@@ -137,8 +160,8 @@ ${twinNames.flatMap((name) => [...backend(name), ...byHash]).join('\n')}
 const http2Version = '2.8.15';
 
 /**
- * Holds the clients' connections, and passes each request to a router. A client takes up to four
- * files, and `maxconn` leaves the routers their share.
+ * Returns the edge: the frontend that holds the clients' connections, and passes each request to a
+ * router. A client takes up to four files, and `maxconn` leaves the routers their share.
  */
 function edge({ dir, addresses, ports, silenceMs, files }: ProxySetup): string {
   const { map, certificates } = pathsIn(dir);
@@ -181,10 +204,11 @@ ${hasBody}
 }
 
 /**
- * If a task closes without an answer, HAProxy sends 502 only where both connections are new.
- * Otherwise it closes too, which invites the client to repeat the request. So only the first try of
- * a safe request uses kept connections, and all others get new ones. Those also lead from a process
- * that has handed over, and hears of no more changes, to the current one.
+ * Returns the backend that leads from the edge to the routers. If a task closes without an answer,
+ * HAProxy sends 502 only where both connections are new. Otherwise it closes too, which invites the
+ * client to repeat the request. So only the first try of a safe request uses kept connections, and
+ * all others get new ones. New connections also lead from a process that has handed over, and hears
+ * of no more changes, to the current one.
  */
 function hop({ silenceMs }: ProxySetup, scheme: string): string {
   return `backend to_${scheme}
@@ -204,7 +228,10 @@ function hop({ silenceMs }: ProxySetup, scheme: string): string {
 .endif`;
 }
 
-/** `log.ts` reads the lines of the log. */
+/**
+ * Returns the two routers, which choose a request's route and log it: `first` for a try that the
+ * edge may repeat, and `last` for all others. `log.ts` reads the lines of the log.
+ */
 function routers({ dir, silenceMs }: ProxySetup): string {
   const router = (name: string, prefix: string) => `frontend ${name}
   bind ${pathsIn(dir).jail}/${prefix}http.sock name http accept-proxy mode 666
@@ -242,8 +269,8 @@ ${router('first', 'first-')}
 }
 
 /**
- * The client is the last address in the chain that is no trusted proxy. It may have made up the
- * others.
+ * Returns the rules that find the client's address and set the forwarding headers. The client is
+ * the last address in the chain that is no trusted proxy. It may have made up those before it.
  */
 function clientRules(dir: string): string {
   const isTrusted = `map_ip(${pathsIn(dir).map('trusted')}) -m found`;
@@ -283,7 +310,10 @@ function choiceRules(dir: string): string {
   http-request return status 404 content-type text/plain string "No service has this address.\n" if !{ var(txn.route) -m found } || { path /.well-known/acme-challenge/${trialToken} }`;
 }
 
-/** `hashing.ts` decides which routes have a row. */
+/**
+ * Returns the rules that send a request to its backend's twin, if the backend has a row in the map
+ * `hashed`. `hashing.ts` decides which have one.
+ */
 function hashRules(dir: string): string {
   return `  http-request set-var(txn.hashed) ${field('backend')},map_str(${pathsIn(dir).map('hashed')})
   http-request set-var(txn.twin) ${field('backend')},concat(${twinSuffix}) if { var(txn.hashed) -m found }
@@ -291,7 +321,10 @@ function hashRules(dir: string): string {
   http-request set-var-fmt(txn.visitor) %[var(txn.client)]/%[req.fhdr(user-agent),crc32] if { var(txn.hashed) -m str browser }`;
 }
 
-/** They also cover the proxy's own answers. No failure is cached, and HSTS is only for HTTPS. */
+/**
+ * Returns the rules that set and remove a route's headers in answers, also in the proxy's own. They
+ * let no failure be cached, and set HSTS only for HTTPS.
+ */
 function headerRules(): string {
   const readHeader = (name: HeaderName): string => `${field('headers')},field(${headerNames.indexOf(name) + 1},:)`;
   const conditions: Partial<Record<HeaderName, string>> = {
@@ -308,7 +341,10 @@ function headerRules(): string {
 ${rules.join('\n')}`;
 }
 
-/** Marks an answer for the edge. These come last, because `allow` skips all later rules. */
+/**
+ * Returns the rules that mark an answer for the edge to compress. They must come last, because
+ * `allow` skips all later rules.
+ */
 function gzipRules(): string {
   return `  http-response allow if !{ var(txn.gzip) -m found }
   http-response allow if !{ status 200 } || { res.hdr_val(content-length) lt 1024 } || !{ res.fhdr(content-type) -i -m reg '${textTypes}' }
@@ -323,7 +359,10 @@ function gzipRules(): string {
   http-response replace-header content-type (.*) '${gzipMark}\\1'`;
 }
 
-/** These rules run in the route's backend, so that it counts their answers. */
+/**
+ * Returns the settings and rules that all routes' backends share. The rules run there, and not in
+ * the router, so that the backend counts their answers.
+ */
 function backendDefaults({ dir, silenceMs }: ProxySetup): string {
   const strip = (count: number) =>
     String.raw`  http-request replace-path '^(/+[^/]*){${count}}/*(.*)' '/\2' if { ${field('strip')} -m str ${count} }`;

@@ -27,15 +27,18 @@ import { digest } from './rules.ts';
 import { type ProxyInfo, ProxySocket } from './socket.ts';
 
 export interface ProxyOptions {
-  /** Tells the daemons of one machine apart. Nothing is written there. */
+  /**
+   * The daemon's folder, which only tells the proxies of one machine apart. Nothing is written
+   * there.
+   */
   readonly stateDir: string;
   readonly clock: Clock;
   readonly log: Log;
   /** Requests a full sync. */
   readonly again: () => void;
-  /** Absent: requests stay in HAProxy's memory. */
+  /** Where the log of requests is stored. Absent: requests stay in HAProxy's memory. */
   readonly pastFolder?: PastFolder | undefined;
-  /** For tests. */
+  /** Tests replace the program and parts of the set-up with these two. */
   readonly program?: string;
   readonly setup?: Partial<ProxySetup>;
 }
@@ -43,12 +46,21 @@ export interface ProxyOptions {
 const watchEveryMs = 1_000;
 /** A process that has run this long was not a failed start. */
 const steadyMs = 60_000;
-/** For the requests under way when this node stops being a proxy. Then its keys are gone. */
+/**
+ * How long requests under way may go on when this node stops being a proxy. Then HAProxy is killed,
+ * so that the keys in its memory are gone.
+ */
 const lastRequestsMs = 10_000;
-/** The manual's keepalived needs two checks and three missed announcements to move an address. */
+/**
+ * How long a shutdown waits for balancers to turn away from this host. The manual's keepalived
+ * needs two checks and three missed announcements to move an address.
+ */
 const balancerMs = 8_000;
 const examineEveryMs = 5_000;
-/** After these in a row the process counts as hung. One alone may be a pause of the whole host. */
+/**
+ * After this many unanswered questions in a row, HAProxy counts as hung. One alone may be a pause
+ * of the whole host.
+ */
 const silencesMax = 2;
 const filesMax = 80_000;
 const roundsMax = 3;
@@ -68,7 +80,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   #leftovers: Leftovers;
   #socket: ProxySocket | undefined;
   #pid: number | undefined;
-  /** Of the program, at the last sync. */
+  /** The `programIdentity` of HAProxy's program at the last sync. */
   #identity = '';
   #startedAt = 0;
   #nextStartAt = 0;
@@ -122,7 +134,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     }
   }
 
-  /** Empty while no proxy runs. */
+  /** Returns the counts of answers by route. Empty while no proxy runs. */
   async answers(): Promise<RouteAnswers> {
     const socket = this.#socket;
     if (socket === undefined || this.#pid === undefined) return {};
@@ -180,7 +192,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
     return all.map((message) => ({ kind: 'proxy', message: proxyProblemPrefix + message }));
   }
 
-  /** Undefined: this host has no file system in memory. */
+  /** Returns HAProxy's command socket. Undefined: this host has no file system in memory for it. */
   async #open(): Promise<ProxySocket | undefined> {
     const { stateDir, clock } = this.#options;
     const parent = this.#socket === undefined ? await sharedMemory() : undefined;
@@ -198,7 +210,8 @@ export class ProxyPart implements DriverPart, RouteProxy {
       throw new ClusterError('failed_precondition', 'keys must not reach a disk: mount a tmpfs on /run');
     await privateDirectory(socket.dir);
     this.#watch(socket);
-    // What a running process has from a leader may be newer than this node's own copy.
+    // A state from the disk leaves a running process alone: what that has from a leader may be
+    // newer.
     const kept = isFromDisk ? await socket.info() : undefined;
     if (kept !== undefined) {
       this.#pid = kept.pid;
@@ -235,9 +248,11 @@ export class ProxyPart implements DriverPart, RouteProxy {
       this.#failure ??= 'HAProxy has ended, and is started again: see "dmesg" for a crash or a lack of memory';
     else this.#failure ??= 'HAProxy is out of date, and about to hand over';
     if (clock.monotonic() < this.#nextStartAt) return running;
-    // One whose socket was deleted would keep the ports for ever.
+    // End any process that does not answer on the socket. One whose socket was deleted would keep
+    // the ports for ever.
     if (running === undefined) await signalProxies(await this.#pids(), socket.dir, 'SIGUSR1');
-    // A hand-over leaves out what the running process refuses, since that would fail the start.
+    // A hand-over leaves out the certificates that the running process refuses, since they would
+    // fail the start.
     const all = certificatesOf(state, socket.dir);
     const refused = running && (await syncCertificates(socket, all));
     const certificates = all.filter(({ host }) => !refused?.has(host));
@@ -258,7 +273,10 @@ export class ProxyPart implements DriverPart, RouteProxy {
     return socket.info();
   }
 
-  /** HAProxy is no child of this process, so nothing tells of its end. */
+  /**
+   * Checks every second whether HAProxy needs a sync, and keeps its requests recorded. It has to
+   * poll: HAProxy is no child of this process, so nothing tells of its end.
+   */
   #watch(socket: ProxySocket): void {
     const { clock, again } = this.#options;
     const isDue = async () => {
@@ -277,7 +295,9 @@ export class ProxyPart implements DriverPart, RouteProxy {
     });
   }
 
-  /** Ends a process that hangs. True: a new one is needed. */
+  /**
+   * Checks HAProxy's condition, and kills it if it hangs. Returns whether a new process is needed.
+   */
   async #examine(socket: ProxySocket): Promise<boolean> {
     const { clock, log } = this.#options;
     const pid = this.#pid;
@@ -349,7 +369,10 @@ function hostSetup(dir: string): ProxySetup {
   };
 }
 
-/** Records that have not changed are the same objects. */
+/**
+ * Whether two states are the same in all that the proxy uses. It compares by identity, since
+ * records that have not changed are the same objects.
+ */
 function isSameForProxy(before: NetworkState, after: NetworkState): boolean {
   if (before.sites !== after.sites) return false;
   if (after.sites === undefined) return true;
@@ -360,7 +383,10 @@ function isSameForProxy(before: NetworkState, after: NetworkState): boolean {
   return isIn(before, after) && isIn(after, before);
 }
 
-/** Reads, and changes what differs, until nothing does. */
+/**
+ * Brings HAProxy's maps and servers in line with the state. It reads them and changes what differs,
+ * until nothing does.
+ */
 async function syncRoutes(socket: ProxySocket, state: NetworkState, leftovers: Leftovers): Promise<void> {
   leftovers.beginSync();
   for (let round = 0; ; round++) {

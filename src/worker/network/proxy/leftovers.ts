@@ -10,9 +10,14 @@ const keptMs = 10_000;
 
 export class Leftovers {
   readonly #clock: Clock;
-  /** By list key or server name: when it may go. Undefined: a row may still lead to it. */
+  /**
+   * When each leftover may go, by list key or server name. Undefined: a row may still lead to it.
+   */
   #ends: ReadonlyMap<string, number | undefined> = new Map();
-  /** When the sync began. If leftovers ended between its rounds, it might never find rest. */
+  /**
+   * When the sync began. All its rounds go by this time: if leftovers ended between them, each
+   * round might find another change.
+   */
   #now = 0;
 
   constructor(clock: Clock) {
@@ -23,7 +28,7 @@ export class Leftovers {
     return this.#ends.size === 0;
   }
 
-  /** One of them may go. */
+  /** Whether the time of a leftover is up. */
   get isDue(): boolean {
     return [...this.#ends.keys()].some((name) => this.#hasEnded(name, this.#clock.monotonic()));
   }
@@ -43,7 +48,7 @@ export class Leftovers {
     };
   }
 
-  /** Starts the time of the new ones. Call it once HAProxy has all rows of the plan. */
+  /** Starts the time of the new leftovers. Call it once HAProxy has all rows of the plan. */
   endSync(): void {
     const end = this.#clock.monotonic() + keptMs;
     this.#ends = new Map([...this.#ends].map(([name, earlier]) => [name, earlier ?? end]));

@@ -9,7 +9,10 @@ import {
   type RouteLogQuery,
 } from '../../../model/route-log.ts';
 
-/** By HAProxy's termination state: who ended the request, and in which phase (its manual, 8.5). */
+/**
+ * Why a request failed, by HAProxy's termination state. That says who ended the request, and in
+ * which phase (HAProxy's manual, 8.5).
+ */
 const reasons: Readonly<Record<string, string>> = {
   SC: 'the task refused the connection, or cannot be reached',
   sC: 'the task did not accept the connection in time',
@@ -26,10 +29,13 @@ const reasons: Readonly<Record<string, string>> = {
   K: 'the node of the task is down',
   R: 'the proxy is out of memory, files or ports',
 };
-/** As in nginx. HAProxy logs -1 or 400, and sends neither to anybody. */
+/**
+ * The status of a request whose client has left, as in nginx. HAProxy logs -1 or 400, and sends
+ * neither to anybody.
+ */
 const clientLeftStatus = 499;
 
-/** `id` is the first word of its line: `PID.NUMBER`. */
+/** A request with its `id`, which is the first word of its line in the log: `PID.NUMBER`. */
 export type NumberedRequest = LoggedRequest & { readonly id: string };
 
 /** What the files have for a query. */
@@ -88,10 +94,11 @@ export function parseRequest(line: string): NumberedRequest | [] {
 function requestOf(line: string): LoggedRequest | [] {
   const [, router, at = '', ms, code, state = '', server = '', client = '', host = '', method = '', path = ''] =
     line.split(' ');
-  // The client got the answer of the second try, which has a line of its own.
+  // Drop a first try that got no answer. The client got that of the second try, which has a line of
+  // its own.
   if (router === 'first' && code === '502' && state.endsWith('H')) return [];
   const taskId = server.includes(':') ? server.split(':')[0] : undefined;
-  // On a kept connection, HAProxy's date is the end of the request before.
+  // Add the idle time: on a kept connection, HAProxy's date is the end of the request before.
   const [date, idleMs = 0] = at.split('+');
   return defined({
     at: Number(date) + Math.max(0, Number(idleMs)),
@@ -100,14 +107,14 @@ function requestOf(line: string): LoggedRequest | [] {
     client,
     host,
     method: method.slice(0, 32),
-    // Some servers put the id of a session behind a semicolon.
+    // Cut the path at a semicolon too, because some servers put the id of a session behind one.
     path: path.replace(/[?;].*/, '').slice(0, loggedPathCharsMax),
     taskId,
     reason: reasonOf(state, Number(code), taskId),
   });
 }
 
-/** A code below 100 says that no answer was sent. */
+/** Returns the status to show for a request. A code below 100 says that no answer was sent. */
 function statusOf(state: string, code: number): number {
   if (/^C[RQCH]/.test(state)) return clientLeftStatus;
   if (code >= 100) return code;

@@ -40,23 +40,23 @@ export interface Plan {
 export interface ObservedServer {
   readonly id: number;
   readonly isEnabled: boolean;
-  /** It is enabled, and has not failed its check. */
+  /** Whether the server is enabled, and has not failed its check. */
   readonly isUp: boolean;
   readonly sessions: number;
-  /** Since it was enabled or disabled. */
+  /** The time since the server last changed its state, as when it was enabled or disabled. */
   readonly seconds: number;
 }
 
 export interface Observed {
   readonly maps: Maps;
   readonly servers: ReadonlyMap<string, ObservedServer>;
-  /** The configuration of an earlier release, which has neither probes nor `allow`. */
+  /** Whether HAProxy runs an earlier release's configuration, without probes and `allow`. */
   readonly isOlder?: boolean;
   /** The maps that the configuration of an earlier release does not have. */
   readonly lacks?: readonly MapName[];
 }
 
-/** By backend, since HAProxy started. */
+/** The counts of answers by backend, since HAProxy started. */
 export type Counts = ReadonlyMap<string, AnswerCounts>;
 
 export const nothingObserved: Observed = {
@@ -64,16 +64,25 @@ export const nothingObserved: Observed = {
   servers: new Map(),
 };
 
-/** A request between two tries still refers to its server, though it is not among its sessions. */
+/**
+ * How long a disabled server stays before it is deleted. A request between two tries still refers
+ * to its server, though it is not among that one's sessions.
+ */
 const deleteAfterSeconds = 120;
-/** It only connects. */
+/** The options of a server's health check, which only opens a connection. */
 const check = 'check inter 2s fastinter 1s downinter 1s fall 2 rise 1';
 const lastResortSuffix = ':last';
 const probesMax = 64;
-/** Gives a server 128 points on the ring, which spread the visitors evenly. */
+/**
+ * The weight of a twin's server. It gives 128 points on the hash ring, which spread the visitors
+ * evenly.
+ */
 const ringWeight = 8;
 
-/** A route keeps its backend while it keeps its target. One row switches it to another. */
+/**
+ * Returns the maps and servers that HAProxy should have. A route keeps its backend while it keeps
+ * its target. Otherwise it gets a free backend, to which the change of one row switches it.
+ */
 export function planOf(state: NetworkState, observed: Observed, counts: Counts): Plan {
   const sites = [...(state.sites?.values() ?? [])];
   const tasksOf = new Map(sites.flatMap((site) => site.routes.map(({ serviceId }) => [serviceId, [] as TaskRecord[]])));
@@ -87,12 +96,13 @@ export function planOf(state: NetworkState, observed: Observed, counts: Counts):
   const observedIn = groupBy([...observed.servers], ([name]) => backendOf(name));
   const withChoice = hostsWithChoice(sites);
   for (const { key, host, route: given } of routesIn(sites)) {
-    // Without its guard, a route lets nobody in.
+    // An older configuration cannot check addresses, so drop the guard. A route that has lost its
+    // guard lets nobody in.
     const route = observed.isOlder ? defined({ ...given, guard: undefined }) : given;
     const old = rowAt(observed.maps.routes, key);
     const target = targetOf(route);
     const backend = old?.target === target ? old.backend : (free.shift() ?? old?.backend);
-    // The next round finds the backends of the routes that this one removes.
+    // No backend is free. The next round finds those of the routes that this one removes.
     if (backend === undefined) continue;
     const counted = backend === old?.backend ? old.counted : countText(counts.get(backend));
     const anyPath = withChoice.has(host) ? unset : 'yes';
@@ -116,13 +126,19 @@ export function planOf(state: NetworkState, observed: Observed, counts: Counts):
   return { maps: { trusted, challenges, allowed, routes, hashed }, servers };
 }
 
-/** Only then does `planOf` use the counts, which are long to read. */
+/**
+ * Whether a route is new or has another target, and so needs a backend. Only then does `planOf` use
+ * the counts, which take long to read.
+ */
 export function needsBackend({ sites }: NetworkState, { maps }: Observed): boolean {
   const routes = routesIn([...(sites?.values() ?? [])]);
   return routes.some(({ key, route }) => rowAt(maps.routes, key)?.target !== targetOf(route));
 }
 
-/** Longest first, so that `/` never serves for a moment what `/admin` is about to guard. */
+/**
+ * Lists the sites' routes, those of wildcards last, and otherwise the longest first. Rows are added
+ * in this order, so `/` never serves for a moment what `/admin` is about to guard.
+ */
 function routesIn(sites: readonly SiteRecord[]) {
   const all = sites.flatMap(({ host, routes }) =>
     routes.map((route) => ({ key: `${host}${route.path}/`, host, route })),
@@ -139,12 +155,16 @@ function targetOf({ serviceId, port = 0, protocol }: SiteRoute): string {
 }
 
 function chooseTasks({ port }: SiteRoute, active: readonly TaskRecord[]): readonly TaskRecord[] {
-  // A new server gets requests until its first check, and several could use up a request's tries.
+  // Leave out tasks that have yet to open the port, unless there are no others. A new server gets
+  // requests until its first check, and several could use up a request's tries.
   const proven = active.filter(({ owedPorts = [] }) => !owedPorts.includes(port ?? 0));
   return proven.length > 0 ? proven : active;
 }
 
-/** `place` gives the options that decide which requests a server gets. */
+/**
+ * Returns the names and options of the servers for a route's tasks. `place` gives the options that
+ * decide which requests a server gets.
+ */
 function serversOf(
   { port, protocol }: SiteRoute,
   tasks: readonly TaskRecord[],
@@ -161,7 +181,11 @@ function serversOf(
   return [...tasks.map((task) => server(task, '', check)), ...lastResort];
 }
 
-/** Ids are random, so the first ones are a fair sample. Without tasks there is nothing to miss. */
+/**
+ * Returns the servers of the probe backend, for a sample of the tasks. Ids are random, so the first
+ * ones are a fair sample. Without tasks there is nothing to miss, so one server without a check
+ * keeps the backend up.
+ */
 function probesOf(servers: Rows): readonly [string, string][] {
   const targets = new Set([...servers.keys()].map((name) => `${taskOf(name)}:${addressOf(name)}`));
   if (targets.size === 0) return [[`${probeBackend}/none`, '127.0.0.1:1 weight 1']];
@@ -169,7 +193,7 @@ function probesOf(servers: Rows): readonly [string, string][] {
   return sample.map((name) => [`${probeBackend}/${name}`, `${addressOf(name)} weight 1 ${check}`]);
 }
 
-/** Servers are named `[BACKEND/]TASK:ADDRESS:PORT…`. */
+/** Returns the task's id from a server's name, which is `[BACKEND/]TASK:ADDRESS:PORT…`. */
 function taskOf(server: string): string {
   return server.replace(/^[^/]*\//, '').split(':')[0] ?? '';
 }
@@ -182,7 +206,10 @@ function addressOf(server: string): string {
   return server.split(':').slice(1, 3).join(':');
 }
 
-/** Packets to an address outside the nodes' subnets would take the host's default route. */
+/**
+ * Whether the task's address lies in the subnet of its node. No other task gets requests, because
+ * packets to an address outside the nodes' subnets would take the host's default route.
+ */
 function isOnItsNode({ nodeId, gateway }: TaskRecord, { self, peers }: NetworkState): boolean {
   return gateway !== undefined && has(nodeId === self?.nodeId ? self : peers.get(nodeId), gateway);
 }
@@ -192,7 +219,10 @@ function has(node: { readonly gatewaySubnet: string } | undefined, address: stri
   return block !== undefined && contains(block, address);
 }
 
-/** Those that still have servers come last: a request may be under way there. */
+/**
+ * Lists the backends that no route uses. Those that still have servers come last, because a request
+ * may be under way there.
+ */
 function freeBackends({ maps, servers }: Observed): string[] {
   const used = usedBackends(maps);
   const draining = new Set([...servers.keys()].map(backendOf));
@@ -206,8 +236,8 @@ function usedBackends({ routes, hashed }: Maps): ReadonlySet<string | undefined>
 }
 
 /**
- * The lists and servers to which no row of the plan leads. A task that has left is not among them,
- * because it stops once this node has disabled it.
+ * Returns the lists and servers to which no row of the plan leads. The server of a task that has
+ * left is not among them, because the task stops only once this node has disabled it.
  */
 export function leftoversOf(
   plan: Plan,
@@ -234,7 +264,9 @@ function countText(counts: AnswerCounts | undefined): string {
   return statusClasses.map((name) => counts?.[name] ?? 0).join(',');
 }
 
-/** Leaves out what a backend has counted for earlier routes. */
+/**
+ * Returns the counts of answers by route, without what a backend has counted for earlier routes.
+ */
 export function answersOf(routes: Rows, counts: Counts): RouteAnswers {
   const of = (key: string) => {
     const { backend = '', counted = '' } = rowAt(routes, key) ?? {};
@@ -244,7 +276,7 @@ export function answersOf(routes: Rows, counts: Counts): RouteAnswers {
   return Object.fromEntries([...routes.keys()].map((key) => [key.slice(0, -1), of(key)]));
 }
 
-/** By route: the tasks that pass their check. */
+/** Counts, by route, the tasks that pass their check. */
 export function acceptingOf(routes: Rows, servers: Observed['servers']): Readonly<Record<string, number>> {
   const counts = new Map<string | undefined, number>();
   for (const [name, { isUp }] of servers) {
@@ -255,7 +287,10 @@ export function acceptingOf(routes: Rows, servers: Observed['servers']): Readonl
   return Object.fromEntries([...routes.keys()].map((key) => [key.slice(0, -1), of(key)]));
 }
 
-/** Tasks that get no more requests, but still have some. `streams`, by server, do not count. */
+/**
+ * Lists the tasks that get no more requests, but still have some open. WebSockets and event streams
+ * do not count: `streams` has their numbers by server.
+ */
 export function busyTasksOf(servers: Observed['servers'], streams: ReadonlyMap<string, number>): readonly string[] {
   const open = new Map<string, number>();
   const add = (name: string, count: number) => open.set(taskOf(name), (open.get(taskOf(name)) ?? 0) + count);
@@ -266,8 +301,9 @@ export function busyTasksOf(servers: Observed['servers'], streams: ReadonlyMap<s
 }
 
 /**
- * Servers and lists come before the rows that lead to them, and leave after those. A twin takes
- * over before its backend has a second release, and gives back after that has only one.
+ * Returns the commands that lead from what HAProxy has to the plan. Servers and lists come before
+ * the rows that lead to them, and leave after those. A twin takes over before its backend has a
+ * second release, and gives back after that has only one.
  */
 export function changes(plan: Plan, observed: Observed, dir: string): readonly string[] {
   const enable = (inTwins: boolean) =>
@@ -287,7 +323,7 @@ export function changes(plan: Plan, observed: Observed, dir: string): readonly s
   const disable = (isUsed: boolean) =>
     leaving.filter(([name]) => used.has(backendOf(name)) === isUsed).map(([name]) => `disable server ${name}`);
   return [
-    // Their backend may be about to serve another route.
+    // Disable the servers of unused backends first: those may be about to serve another route.
     ...disable(false),
     ...enable(true),
     ...hashed.writes,
@@ -308,7 +344,10 @@ function rowChanges(path: string, wanted: Rows, observed: Rows) {
   };
 }
 
-/** A disabled server keeps its sessions until its task ends, or its node is down or gone. */
+/**
+ * Returns the commands that delete disabled servers that are idle, and cut the sessions of those
+ * whose node is down or gone. Other disabled servers keep their sessions until their task ends.
+ */
 export function cleanUp({ self, peers }: NetworkState, { servers }: Observed): readonly string[] {
   const alive = [self, ...[...peers.values()].filter(({ down }) => down !== true)];
   return [...servers].flatMap(([name, { isEnabled, sessions, seconds }]) => {

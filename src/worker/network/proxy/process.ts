@@ -19,18 +19,24 @@ export interface Start {
   readonly replaces: number | undefined;
 }
 
-/** With less, glibc keeps returning HAProxy's buffers to the kernel, which slows every request. */
+/**
+ * How much free memory glibc keeps for HAProxy. With less, it keeps returning HAProxy's buffers to
+ * the kernel, which slows every request.
+ */
 const keptFreeBytes = 16 * 1024 * 1024;
 
-/** Changes when the package is upgraded. Empty: the program is not installed. */
+/**
+ * Returns a text that changes when the program's package is upgraded. Empty: the program is not
+ * installed.
+ */
 export async function programIdentity(program: string): Promise<string> {
   const file = await stat(findProgram(program) ?? '').catch(() => undefined);
   return file === undefined ? '' : `${file.ino} ${file.size} ${file.mtimeMs}`;
 }
 
 /**
- * The process has every route before its first connection. Errors: `failed_precondition` for the
- * program or a port; `invalid` for the files.
+ * Writes HAProxy's files and starts it, so that it has every route before its first connection.
+ * Errors: `failed_precondition` for the program or a port; `invalid` for the files.
  */
 export async function startProxy(setup: ProxySetup, start: Start): Promise<void> {
   const { program, replaces } = start;
@@ -77,7 +83,10 @@ async function removeKeyFiles(dir: string): Promise<void> {
   for (const name of await namesIn(dir)) if (/\.(pem|map)$/.test(name)) await rm(`${dir}/${name}`, { force: true });
 }
 
-/** Leaves out HAProxy's process id, so that the same failure is the same problem. */
+/**
+ * Turns a failed start into an error for the user. It leaves out HAProxy's process id, so that the
+ * same failure is always the same problem.
+ */
 function explain(cause: unknown): ClusterError {
   const said = messageOf(cause);
   const port = /Address already in use.*:(\d+)\]/.exec(said)?.[1];
@@ -94,19 +103,25 @@ export async function isProxy(pid: number, dir: string): Promise<boolean> {
   return words.includes(`\0-D\0-f\0${pathsIn(dir).config}\0`);
 }
 
-/** An upgrade has replaced one, OpenSSL for instance, and the process still runs the old code. */
+/** Whether the process still runs a library that an upgrade has replaced, such as OpenSSL. */
 export async function hasOldLibraries(pid: number): Promise<boolean> {
   return /\.so[.\d]* \(deleted\)$/m.test(await readFile(`/proc/${pid}/maps`, 'utf8').catch(() => ''));
 }
 
-/** Also those that have handed over, and finish their connections. */
+/**
+ * Lists the HAProxy processes of this folder, also those that have handed over and are finishing
+ * their connections.
+ */
 export async function proxyPids(dir: string): Promise<readonly number[]> {
   const pids: number[] = [];
   for (const pid of (await readdir('/proc')).map(Number)) if (pid > 1 && (await isProxy(pid, dir))) pids.push(pid);
   return pids;
 }
 
-/** After `SIGUSR1` a process frees its ports, and finishes its requests. */
+/**
+ * Sends the signal to those of the processes that are still this folder's HAProxy. After `SIGUSR1`
+ * a process frees its ports, and finishes its requests.
+ */
 export async function signalProxies(
   pids: readonly number[],
   dir: string,
@@ -116,7 +131,7 @@ export async function signalProxies(
     try {
       if (await isProxy(pid, dir)) process.kill(pid, signal);
     } catch {
-      // It has just ended by itself.
+      // The process has just ended by itself.
     }
   }
 }

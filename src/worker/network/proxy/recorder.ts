@@ -19,13 +19,16 @@ const groupsByRing: Readonly<Record<LogRing, readonly string[]>> = {
 const fullRingChars = 1_000_000;
 /** After a smaller read the reader rests, so that it does not wake for each request. */
 const gather = { chars: 16 * 1024, ms: 100 };
-/** How long a process that has handed over is still read. It cannot end meanwhile. */
+/**
+ * How long the rings of a process that has handed over are still read. It is limited because the
+ * process cannot end while it has a reader.
+ */
 const lastRequestsMs = 10_000;
 
 export class RequestRecorder {
   readonly files: RequestFiles;
   readonly #folder: PastFolder;
-  /** By process. */
+  /** The readings under way, by the id of the HAProxy process. */
   readonly #readings = new Map<number, { readonly stop: AbortController; currentAt: number }>();
 
   constructor(folder: PastFolder) {
@@ -66,7 +69,10 @@ export class RequestRecorder {
     this.#readings.delete(pid);
   }
 
-  /** Skips what was stored or deleted before. A search drops the few lines that come twice. */
+  /**
+   * Copies a ring's requests into the files of their groups. It skips those that were stored or
+   * deleted before. A few lines may be stored twice, and a search drops the copies.
+   */
   async #copy(groups: readonly string[], chunks: AsyncIterable<string>): Promise<void> {
     const folder = this.#folder;
     const now = folder.clock.now();
@@ -98,7 +104,7 @@ export class RequestRecorder {
 /** Yields whole lines: first those that the ring has, and then new ones. */
 async function* followRing(dir: string, ring: LogRing, clock: Clock, signal: AbortSignal): AsyncIterable<string> {
   signal.throwIfAborted();
-  // While the reader rests, the socket does too.
+  // With so small a buffer, the socket stops reading while the reader rests.
   const options = { path: pathsIn(dir).socket, signal, readableHighWaterMark: 1 };
   const socket = connect(options).setEncoding('utf8');
   socket.write(`set timeout cli 86400; show events ${ring} -w\n`);
@@ -109,7 +115,8 @@ async function* followRing(dir: string, ring: LogRing, clock: Clock, signal: Abo
     const end = text.lastIndexOf('\n') + 1;
     begun = text.slice(end);
     yield text.slice(0, end);
-    // The first chunk after a rest was read at its beginning, and says nothing of a backlog.
+    // Never rest twice in a row. The first chunk after a rest was read when the rest began, so its
+    // size says nothing of a backlog.
     hasRested = !hasRested && chunk.length < gather.chars;
     if (hasRested) await sleep(clock, gather.ms, signal);
     else await new Promise<void>((resolve) => clock.defer(resolve));

@@ -20,7 +20,7 @@ const { failed, slow, ordinary } = requestGroups;
 const slowFromMs = 1_000;
 /** Files are deleted whole, so each spans only a small part of the budget and of the retention. */
 const fileMax = { bytes: 4 * 1024 * 1024, ms: 3600_000, share: 1 / 16 };
-/** For each group, while the disk is slow. Further requests are dropped. */
+/** The most text that waits for a slow disk in each group. Further requests are dropped. */
 const waitingCharsMax = 8 * 1024 * 1024;
 /** By how much a request may be stored out of its order, or after its end. */
 export const disorderMs = 60_000;
@@ -32,7 +32,11 @@ interface Lines {
   text: string;
 }
 
-/** An answer that the task has cut keeps its status, and lies with the slow ones. */
+/**
+ * Chooses the group of files for a request: failed, slow or ordinary. An answer that was cut off
+ * keeps its status, so it is no failure. It goes with the slow ones, where ordinary requests do not
+ * push it out.
+ */
 export function chooseGroup({ status, durationMs, reason, taskId }: LoggedRequest): string {
   if (status >= 500) return failed;
   const isCut = status < 400 && reason !== undefined && taskId !== undefined;
@@ -41,7 +45,7 @@ export function chooseGroup({ status, durationMs, reason, taskId }: LoggedReques
 
 export class RequestFiles {
   readonly #folder: PastFolder;
-  /** These two are by group. */
+  /** By group: the lines that wait to be written, and below, the file that they are added to. */
   readonly #waiting = new Map<string, Lines>();
   readonly #current = new Map<string, { readonly firstEnd: number; readonly bytes: number }>();
   #writing: Promise<void> | undefined;
@@ -98,7 +102,8 @@ export class RequestFiles {
       const last = this.#current.get(group);
       const hasRoom = last !== undefined && last.bytes < bytesMax && lines.firstEnd - last.firstEnd < msMax;
       const { firstEnd, bytes } = hasRoom ? last : { firstEnd: lines.firstEnd, bytes: 0 };
-      // After a restart, the same first request may lead to a file whose last line is torn.
+      // Begin a file with a line break. After a restart, the same first request may lead to an
+      // existing file whose last line is torn.
       const text = hasRoom ? lines.text : `\n${lines.text}`;
       this.#current.set(group, { firstEnd, bytes: bytes + lines.text.length });
       if (!(await this.#folder.append(`${group}.${firstEnd}`, text))) this.#current.delete(group);
@@ -107,7 +112,8 @@ export class RequestFiles {
 
   async *#readGroup(group: string, { since = 0, until = Infinity }: RouteLogQuery): AsyncIterable<readonly string[]> {
     for (const { name, addedAt, writtenAt } of this.#folder.list(group).toReversed()) {
-      // In the other groups, a request may have begun long before its file.
+      // Skip files outside the query's times. Only ordinary ones can be skipped as too late: in the
+      // other groups, a request may have begun long before its file.
       if (writtenAt + disorderMs < since || (group === ordinary && addedAt - disorderMs > until)) continue;
       const file = await open(this.#folder.getPath(name)).catch((error: unknown) => {
         if (!isMissing(error)) throw error;
@@ -138,10 +144,10 @@ function hasReadEnough(newest: readonly NumberedRequest[], texts: readonly strin
 }
 
 function selectRequests(texts: readonly string[], query: RouteLogQuery): readonly NumberedRequest[] {
-  // Looking for these words is much cheaper than parsing.
+  // Lines without these words cannot match. Looking for them is much cheaper than parsing.
   const words = [`"status":${query.status?.replace('xx', '') ?? ''}`, query.host?.replace('*', '') ?? ''];
   return texts.flatMap((text) => {
-    // Each further page of a long answer passes over the later requests again.
+    // Skip later requests without parsing, since each further page passes over them again.
     if (Number(/^\{"at":(\d+)/.exec(text)?.[1]) >= (query.until ?? Infinity)) return [];
     if (!words.every((word) => text.includes(word))) return [];
     try {

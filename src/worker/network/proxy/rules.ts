@@ -34,7 +34,10 @@ export function rulesOf(route: SiteRoute, sites: Sites | undefined) {
   };
 }
 
-/** Gives each known name a place. In base64, no text of a user means anything to HAProxy. */
+/**
+ * Encodes a route's headers as one field, with a fixed position for each of `headerNames`. The
+ * values are in base64, so that no text of a user means anything to HAProxy.
+ */
 function encodeHeaders(headers: RouteHeaders): string {
   const values = headerNames.map((name) => headers[name]);
   return values
@@ -43,8 +46,8 @@ function encodeHeaders(headers: RouteHeaders): string {
 }
 
 /**
- * Where the path chooses the route. A host with no route for `/` leaves its other paths to a
- * wildcard.
+ * Returns the hosts on which a request's path decides which route it gets. That includes the
+ * wildcard above a host with no route for `/`, because it gets that host's other paths.
  */
 export function hostsWithChoice(sites: readonly SiteRecord[]): ReadonlySet<string> {
   const divided = sites.filter(({ routes }) => routes.some(({ path }) => path !== ''));
@@ -52,14 +55,18 @@ export function hostsWithChoice(sites: readonly SiteRecord[]): ReadonlySet<strin
   return new Set([...divided.map(({ host }) => host), ...partial.map(({ host }) => wildcardOf(host))]);
 }
 
-/** A changed list has another name, so one row switches a route to it. */
+/**
+ * Names a list of allowed addresses by its content. A changed list has another name, so the change
+ * of one row switches a route to it.
+ */
 function listName(blocks: readonly string[]): string {
   return digest(blocks.join()).slice(0, 24);
 }
 
 /**
- * A map of addresses gives only the longest match of all lists. As text behind the list's name,
- * each list stands alone. A block that ends within a hex digit takes up to eight keys.
+ * Returns the keys of the map `allowed` for a list of address blocks. They are hex prefixes behind
+ * the list's name, so that each list stands alone: a map of addresses would give only the longest
+ * match of all lists. A block that ends within a hex digit takes up to eight keys.
  */
 export function allowedKeys(blocks: readonly string[]): readonly string[] {
   const name = listName(blocks);

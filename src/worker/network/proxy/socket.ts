@@ -18,7 +18,10 @@ import type { Counts, Observed } from './plan.ts';
 
 const answerLimitMs = 10_000;
 const fullQueueMs = 1_000;
-/** HAProxy 2.6 drops a line that is longer than its buffer, without a word. */
+/**
+ * The length at which a line of commands is sent. HAProxy 2.6 drops a line that is longer than its
+ * buffer, without a word.
+ */
 const lineCharsMax = 8_000;
 const plannedBackends = new Set([probeBackend, ...backendNames, ...twinNames]);
 
@@ -36,7 +39,7 @@ export class ProxySocket {
     this.#clock = clock;
   }
 
-  /** Errors: `deadline`, and the system's. */
+  /** Sends a command, and returns HAProxy's answer. Errors: `deadline`, and the system's. */
   async ask(command: string): Promise<string> {
     const ended = new AbortController();
     const silent = () => new ClusterError('deadline', `HAProxy does not answer within ${answerLimitMs / 1000} s`);
@@ -47,7 +50,10 @@ export class ProxySocket {
     }
   }
 
-  /** The queue of a process that hangs fills up. That must count as silence, too. */
+  /**
+   * Sends the command on a new connection, and tries again while the socket's queue is full. The
+   * queue of a process that hangs fills up, and that must count as silence too.
+   */
   async #exchange(command: string, signal: AbortSignal): Promise<string> {
     for (;;) {
       const socket = connect({ path: pathsIn(this.dir).socket, signal });
@@ -75,13 +81,13 @@ export class ProxySocket {
     return said;
   }
 
-  /** The words of each line, without comments. */
+  /** Sends a command, and returns the words of each line of the answer, without comments. */
   async list(command: string): Promise<readonly (readonly string[])[]> {
     const lines = (await this.ask(command)).split('\n');
     return lines.filter((line) => line !== '' && !line.startsWith('#')).map((line) => line.split(' '));
   }
 
-  /** Undefined: no HAProxy listens. */
+  /** Returns the id and the stamp of the running process. Undefined: no HAProxy listens. */
   async info(): Promise<ProxyInfo | undefined> {
     const said = await this.ask('show info').catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT' && error.code !== 'ECONNREFUSED') throw error;
