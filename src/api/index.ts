@@ -32,6 +32,7 @@ import { logRoutes } from './logs/routes.ts';
 import { networkRoutes } from './networks/routes.ts';
 import { nodeRoutes } from './nodes/routes.ts';
 import { noSuchThing, notServed } from './not-served.ts';
+import { notifyRoutes } from './notify/routes.ts';
 import { planRoutes } from './plans/routes.ts';
 import { recoveryRoutes } from './recovery/routes.ts';
 import { registryRoutes } from './registry/routes.ts';
@@ -94,6 +95,7 @@ const nouns = [
   recoveryRoutes,
   backupRoutes,
   doctorRoutes,
+  notifyRoutes,
   siteRoutes,
   engineRoutes,
   volumeRoutes,

@@ -5,7 +5,6 @@ import type { DoctorReport } from '../../model/messages/doctor.ts';
 import type { ClusterFacts } from '../../problems/facts.ts';
 import { factsOf } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
-import { controlOf } from '../access/rights.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { examine } from './examine.ts';
 import { reportOf } from './report.ts';
@@ -15,11 +14,6 @@ export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
   let running: Promise<DoctorReport> | undefined;
 
   app.get('/tscluster/problems', (_request, reply) => context.respond.json(reply, problemsOf(currentFacts(context))));
-
-  app.post('/tscluster/notify/test', async (request, reply) => {
-    const { accepted } = await controlOf(context, request).call('cluster.testNotify', {});
-    return context.respond.json(reply, { Message: accepted.includes('notify'), Ping: accepted.includes('notifyPing') });
-  });
 
   app.get('/tscluster/doctor', async (_request, reply) => {
     running ??= diagnose(context).finally(() => {
