@@ -2,7 +2,7 @@
 
 import { invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
-import { secretValue } from './route-settings.ts';
+import { secretValue } from './secret.ts';
 import type { Labels } from './spec.ts';
 import { cronText } from './values/calendar.ts';
 import { durationMs } from './values/duration.ts';

@@ -1,7 +1,6 @@
 /** Messages about problems, and the ping to a monitor outside: `docs/notifications.md`. */
 import type { Secret } from './objects.ts';
-import { secretValue } from './route-settings.ts';
-import { secretText } from './routing.ts';
+import { secretText, secretValue } from './secret.ts';
 import type { Labels } from './spec.ts';
 import { label } from './values/label.ts';
 import type { ClusterView } from './view.ts';

@@ -5,7 +5,7 @@
  */
 import { invalid } from '../lib/errors.ts';
 import { backupSettings } from './backup-settings.ts';
-import { secretText } from './routing.ts';
+import { secretText } from './secret.ts';
 import type { ClusterView } from './view.ts';
 
 export type ResticEnv = Readonly<Record<string, string>> & { readonly RESTIC_REPOSITORY: string };

@@ -1,7 +1,7 @@
 /** The cluster's settings for routes. They are labels, which `tscluster update` sets. */
 import { invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
-import { secretName } from './routes.ts';
+import { secretValue } from './secret.ts';
 import type { Labels } from './spec.ts';
 import { parseConstraint } from './values/constraint.ts';
 import { type LabelValue, label, list, trueOrFalse } from './values/label.ts';
@@ -13,9 +13,6 @@ const trustedProxiesMax = 256;
 const named = (read: (text: string) => string) => (text: string, name: string) =>
   within(`label ${name}`, () => read(text));
 const single = (read: (text: string) => string): LabelValue<string> => ({ form: 'text', parse: named(read) });
-
-/** The value of a setting that names a secret. */
-export const secretValue = single(secretName);
 
 export const routeSettings = {
   nodes: label('tscluster.route-nodes', list(named(constraint)), []),

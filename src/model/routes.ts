@@ -7,6 +7,7 @@ import { invalid } from '../lib/errors.ts';
 import { groupBy } from '../lib/group-by.ts';
 import { quote } from '../lib/text.ts';
 import { formatHeader, parseHeader, type RouteHeaders, readHeaders } from './route-headers.ts';
+import { secretName } from './secret.ts';
 import { parseAddress } from './values/ip.ts';
 import type { LabelValue } from './values/label.ts';
 import { block, oneOf, port, type Reader, text, within } from './values/parse.ts';
@@ -80,11 +81,6 @@ export const routePath: Reader<string> = (value) => {
   if (path.length > pathCharsMax) throw invalid(`a path has at most ${pathCharsMax} characters`);
   if (/^(\/[\w.~@+-]+)*$/.test(path) && !/\/\.\.?(\/|$)/.test(path)) return path;
   throw invalid(`${quote(text(value))} is not a path: begin with "/", use letters, digits and "._~@+-", and no ".."`);
-};
-
-export const secretName: Reader<string> = (value) => {
-  if (/^[a-z0-9][\w.-]{0,254}$/i.test(text(value))) return text(value);
-  throw invalid(`${quote(text(value))} is not the name of a secret`);
 };
 
 /** An address stands for itself. */

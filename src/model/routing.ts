@@ -4,6 +4,7 @@ import { acmeAccountId, certificateId, certificateSources, type Issued } from '.
 import type { Node, Secret, Service } from './objects.ts';
 import { routeSettings } from './route-settings.ts';
 import { type Route, routeAddress, routesMax } from './routes.ts';
+import { secretText } from './secret.ts';
 import { ownLabels } from './service-labels.ts';
 import type { ServiceSpec } from './spec.ts';
 import { matcherOf } from './values/constraint.ts';
@@ -148,10 +149,4 @@ export interface ExternalAccount {
 export function externalAccountIn(secret: Pick<Secret, 'spec'> | undefined): ExternalAccount | undefined {
   const [, id, key] = /^([!-~]{1,255}):([\w+/=-]{1,1024})$/.exec(secretText(secret).trim()) ?? [];
   return id === undefined || key === undefined ? undefined : { id, key };
-}
-
-export function secretText(secret: Pick<Secret, 'spec'> | undefined): string {
-  return Buffer.from(secret?.spec.Data ?? '', 'base64')
-    .toString('utf8')
-    .replace(/^\ufeff/, '');
 }

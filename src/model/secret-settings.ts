@@ -5,7 +5,8 @@ import { notifySettings, readUrl } from './notify.ts';
 import type { Secret } from './objects.ts';
 import { parseResticEnv } from './restic-env.ts';
 import { routeSettings } from './route-settings.ts';
-import { externalAccountIn, secretText } from './routing.ts';
+import { externalAccountIn } from './routing.ts';
+import { secretText } from './secret.ts';
 import type { Label } from './values/label.ts';
 
 export interface SecretSetting {

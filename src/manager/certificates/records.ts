@@ -3,7 +3,7 @@ import { defined } from '../../lib/defined.ts';
 import { invalid, messageOf } from '../../lib/errors.ts';
 import { acmeAccountId, type Certificate, certificateId, internalRootId } from '../../model/certificate.ts';
 import type { Route } from '../../model/routes.ts';
-import { secretText } from '../../model/routing.ts';
+import { secretText } from '../../model/secret.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { generateKey } from '../../pki/certificate.ts';
 import { createInternalRoot, issueSite, readSite } from '../../pki/site.ts';

@@ -13,7 +13,8 @@ import {
   routeAddress,
   routesMax,
 } from '../../model/routes.ts';
-import { credentialsIn, proxyPortOf, routesOf, secretText } from '../../model/routing.ts';
+import { credentialsIn, proxyPortOf, routesOf } from '../../model/routing.ts';
+import { secretText } from '../../model/secret.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isEncrypted } from '../../model/values/network-options.ts';
