@@ -22,7 +22,7 @@ import { within } from '../../model/values/parse.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { readSite } from '../../pki/site.ts';
 import type { Transaction } from '../store/port.ts';
-import { checkSettingSecretUpdate, secretNamed, settingsWith } from './secret-settings.ts';
+import { secretNamed } from './secret-settings.ts';
 
 type Content = Pick<Secret, 'spec'>;
 
@@ -135,24 +135,22 @@ function checkPassword(secret: Content): void {
 }
 
 /**
- * Refuses new content for a secret if a route or setting that names it could not use it. A
- * certificate may have other names now: a deploy changes the secret before the routes.
+ * Refuses new content for a secret if a route that names it could not use it. A certificate may
+ * have other names now: a deploy changes the secret before the routes.
  */
 export function checkRouteSecretUpdate(tx: Transaction, next: Content): void {
   const { Name } = next.spec;
   const routes = [...tx.list('service')].flatMap(({ spec }) => routesOf(spec));
   if (routes.some(({ certificate }) => certificate === Name)) checkCertificate(next, tx.now);
   if (routes.some(({ auth }) => auth === Name)) checkPassword(next);
-  checkSettingSecretUpdate(tx, next);
 }
 
 export function checkRouteSecretUnused(view: ClusterView, name: string): void {
-  const users = [...view.list('service')].flatMap(({ spec }) =>
+  const [user] = [...view.list('service')].flatMap(({ spec }) =>
     routesOf(spec)
       .filter(({ certificate, auth }) => certificate === name || auth === name)
       .map((route) => `route ${routeAddress(route)} of service ${spec.Name}`),
   );
-  const [user] = [...settingsWith(view, name).map(({ flag }) => `the setting ${flag}`), ...users];
   if (user !== undefined) throw new ClusterError('failed_precondition', `secret '${name}' is in use by ${user}`);
 }
 

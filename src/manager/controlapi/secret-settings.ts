@@ -1,6 +1,6 @@
 /** Keeps the secrets usable that the settings of the cluster name. */
 
-import { invalid } from '../../lib/errors.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { Secret } from '../../model/objects.ts';
 import { type SecretSetting, secretSettings } from '../../model/secret-settings.ts';
 import type { Labels } from '../../model/spec.ts';
@@ -23,7 +23,13 @@ export function checkSettingSecretUpdate(view: ClusterView, next: Content): void
   for (const setting of settingsWith(view, next.spec.Name)) check(setting, next);
 }
 
-export function settingsWith(view: ClusterView, secretName: string): readonly SecretSetting[] {
+export function checkSettingSecretUnused(view: ClusterView, name: string): void {
+  const [setting] = settingsWith(view, name);
+  if (setting !== undefined)
+    throw new ClusterError('failed_precondition', `secret '${name}' is in use by the setting ${setting.flag}`);
+}
+
+function settingsWith(view: ClusterView, secretName: string): readonly SecretSetting[] {
   return secretSettings.filter(({ label }) => label.read(view.cluster()?.spec.Labels) === secretName);
 }
 
