@@ -19,6 +19,7 @@ const charsMax = 256 * 1024;
  * its current file open, but may lose later files to rotation.
  */
 export async function* unsentLines(log: TaskLog, from: Offsets, signal: AbortSignal): AsyncIterable<Batch> {
+  log.noteForwarding();
   const cursor = new Cursor(log.files);
   const read = { ...from };
   let lines: StoredLine[] = [];
