@@ -38,7 +38,8 @@ export function countKinds(json: string): Census {
     const [first = 0, end = 0] = firstEdges.slice(node / fields.length, node / fields.length + 2);
     for (let edge = first; edge < end; edge += edgeFields.length)
       reached.add(edges[edge + edgeFields.indexOf('to_node')] ?? 0);
-    if (type === 'hidden' || type === 'object shape') continue;
+    // These are parts of other objects, and V8 makes some of them late.
+    if (type === 'hidden' || type === 'object shape' || type === 'array') continue;
     const kind = `${type} ${name.slice(0, 60).replaceAll(/\w*\d\w*/g, '#')}`;
     counts.set(kind, (counts.get(kind) ?? 0) + 1);
   }
