@@ -18,7 +18,7 @@ export function startInLinkOrder(
     .filter((ids) => ids.length > 1);
   for (const network of networks.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     const neighbours = new Set(shared.filter((ids) => ids.includes(network.id)).flat());
-    const earlier = Promise.allSettled([...neighbours].map((id) => started.get(id)));
+    const earlier = Promise.allSettled([...neighbours].flatMap((id) => started.get(id) ?? []));
     started.set(
       network.id,
       earlier.then(() => work(network)),
