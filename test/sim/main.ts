@@ -3,16 +3,19 @@
  * only the seeds that have one. `--jobs` is the number of processes, by default one for each core.
  * With `--strict`, as on CI's fixed seeds, poor advice after a recovery fails instead of being
  * counted. `--overlaps` lists the seeds on which each pair of operations has met.
+ * `--new` plays the 1,000 new seeds of the version in package.json.
  * Exit code 1: at least one seed failed.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { groupBy } from '../../src/lib/group-by.ts';
+import { installedPath } from '../../src/lib/installation.ts';
 import { realClock } from '../../src/lib/real.ts';
-import { parseSeeds } from './seed-range.ts';
+import { drawNewSeeds, parseSeeds } from './seed-range.ts';
 import { optionsOf, play, type Result } from './seeds.ts';
 
 /** Node.js keeps signals of `AbortSignal.any` that have a listener, and with them each world. */
@@ -22,6 +25,7 @@ const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
     seeds: { type: 'string' },
+    new: { type: 'boolean', default: false },
     jobs: { type: 'string', default: String(availableParallelism()) },
     trace: { type: 'boolean', default: false },
     strict: { type: 'boolean', default: false },
@@ -35,8 +39,18 @@ const options = { isStrict: values.strict, ...(values.trace && { onTrace: print 
 if (process.send === undefined) await playAll();
 else process.on('message', (seed: number) => void play(seed, options).then((result) => process.send?.(result)));
 
+function chooseRange(): string {
+  const named = values.seeds ?? values.seed;
+  if (!values.new) return named ?? '1..100';
+  if (named !== undefined) throw new Error('--new chooses the seeds itself: leave out --seed and --seeds');
+  const { version } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8'));
+  const range = drawNewSeeds(version);
+  print(`the new seeds of ${version}: npm run sim -- --seeds ${range}`);
+  return range;
+}
+
 async function playAll(): Promise<void> {
-  const seeds = parseSeeds(values.seeds ?? values.seed ?? '1..100').filter(
+  const seeds = parseSeeds(chooseRange()).filter(
     (seed) => !values.operator || optionsOf(seed).hasOperator,
   );
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`not a number of jobs: ${values.jobs}`);

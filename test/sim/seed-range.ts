@@ -5,3 +5,14 @@ export function parseSeeds(text: string): number[] {
   if (!(first <= last)) throw new Error(`not a seed or a range A..B: ${text}`);
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 }
+
+/**
+ * Gives the range of a release's 1,000 new seeds. It depends on the version alone, so that a mend
+ * draws no further ones and the search has an end.
+ */
+export function drawNewSeeds(version: string): string {
+  const match = /^(\d+)\.(\d{1,3})\.(\d{1,3})\b/.exec(version);
+  if (match === null) throw new Error(`not a version: ${version}`);
+  const first = 1_000 * match.slice(1).reduce((sum, part) => sum * 1_000 + Number(part), 0);
+  return `${first}..${first + 999}`;
+}
