@@ -122,7 +122,7 @@ function project(name: string, group: Group, options: Options) {
 
 function withHosts(name: string, group: Group, options: Options, canRun = true) {
   const skipping = lacking === undefined && canRun ? {} : { runner: './test/support/skipped.ts' };
-  return project(name, group, { ...options, ...skipping });
+  return project(name, group, { setupFiles: ['./test/support/on-failure.ts'], ...options, ...skipping });
 }
 
 export default defineConfig({

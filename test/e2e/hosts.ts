@@ -19,6 +19,7 @@ import { realWorld } from '../../src/cli/world.ts';
 import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
 import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
+import { noteDaemonLog } from '../support/daemon-logs.ts';
 import { MachineSettings } from './machine-settings.ts';
 
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
@@ -193,7 +194,8 @@ export class Host {
   async startEngine(program: string, args: readonly string[]): Promise<void> {
     await mkdir(this.dir, { recursive: true });
     rmSync(this.socket, { force: true });
-    const log = openSync(join(this.dir, 'daemon.log'), 'a');
+    const log = openSync(join(this.dir, 'daemon.log'), 'a+');
+    noteDaemonLog(this.namespace, log);
     const child = spawn('nsenter', [`--net=/run/netns/${this.namespace}`, program, ...args], {
       stdio: ['ignore', log, log],
       detached: true,

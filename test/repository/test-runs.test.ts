@@ -77,3 +77,23 @@ test('a changed or new file makes another tree, and an ignored or staged one doe
   expect(hashAfter({ 'dist/a': '1' })).toBe(first);
   expect(new Set([first, hashAfter({ a: '2' }), hashAfter({ b: '' })]).size).toBe(3);
 });
+
+test.each([
+  ['a failed test prints', "test('a', () => { start(); expect(1).toBe(2); });", 1],
+  ['a failed set-up prints', "beforeAll(() => { start(); throw new Error('x'); }); test('a', () => {});", 1],
+  ['a test that passes does not print', "test('a', () => start());", 0],
+])("%s its daemons' last lines, even of a deleted log", async (_, body, count) => {
+  const dir = makeFolder({
+    'vitest.config.mjs': `export default { test: { globals: true,
+      setupFiles: ['${installedPath('test/support/on-failure.ts')}'] } };`,
+    log: `first words\n${'more\n'.repeat(5_000)}last words\n`,
+    'a.test.js': `import { openSync, rmSync } from 'node:fs';
+      import { noteDaemonLog } from '${installedPath('test/support/daemon-logs.ts')}';
+      const log = new URL('log', import.meta.url);
+      function start() { noteDaemonLog('n1', openSync(log, 'a+')); rmSync(log); }
+      ${body}`,
+  });
+  const env = { PATH: process.env['PATH'], NO_COLOR: '1' };
+  const { code, stderr } = await execute(process.execPath, [vitest, 'run', '--root', dir], { env });
+  expect([code, stderr.split(/last lines of n1's daemon\n(?:more\n){19}last words/).length - 1]).toEqual([count, count]);
+});
