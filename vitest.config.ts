@@ -10,7 +10,7 @@ import { LongestFirst } from './test/support/longest-first.ts';
 import { listLeftOut } from './test/support/needs.ts';
 import { Progress, readPassed } from './test/support/progress.ts';
 import { Skips } from './test/support/skips.ts';
-import { isAll } from './test/support/tier.ts';
+import { appsInCi, e2eOutsideCi, hasTier, isAll } from './test/support/tier.ts';
 
 useDeclaredPath();
 
@@ -73,9 +73,6 @@ const onDebian13 = ['test/contract/{acme,host-network,host-network-{state,tunnel
 /** The same, but `npm test` has already run them with the machine's programs. */
 const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
 
-/** They repeat what other files prove: in the words of the guides and the demo, and with a real earlier release. */
-const onlyInAll = ['test/e2e/{first-steps,week,month,ci,demo,backups-upgrade,restore-upgrade,stopped-upgrade}.test.ts'];
-
 /** These keep the default of three missed heartbeats, which a crowded machine would miss. */
 const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];
 
@@ -96,7 +93,19 @@ interface Options extends Record<string, unknown> {
   readonly exclude?: readonly string[];
 }
 
-function project(name: string, group: Group, options: Options) {
+/** Gives the patterns that this run has, of those for `npm test` and those for the rest. */
+function pick(inQuick: readonly string[], inRest: readonly string[]): readonly string[] {
+  return [...(hasTier('quick') ? inQuick : []), ...(hasTier('rest') ? inRest : [])];
+}
+
+/** Gives the patterns to exclude, if this run lacks the quick files. */
+function omitQuick(files: readonly string[]): readonly string[] {
+  return hasTier('quick') ? [] : files;
+}
+
+function project(name: string, ownGroup: Group, options: Options) {
+  // `npm test` has few files that wait, so all of them run side by side.
+  const group = hasTier('rest') ? ownGroup : 'the quick tests';
   const passed = readPassed(record).flatMap((one) => (one.project === name ? one.file : []));
   return {
     resolve: { conditions },
@@ -131,38 +140,40 @@ export default defineConfig({
     projects: [
       // Many small files: loading the sources anew for each would take longer than running it.
       project('unit', 'the quick tests', {
-        include: suites.unit,
+        include: pick(suites.unit, []),
         exclude: slowUnit,
         isolate: false,
         testTimeout: 120_000,
       }),
-      project('sim', 'the quick tests', { include: quick.sim }),
-      withHosts('contract', 'the quick tests', { include: quick.contract }),
-      withHosts('e2e', 'the quick tests', { include: quick.e2e }),
-      project('more-unit', 'unit and sim', { include: slowUnit }),
-      project('more-sim', 'unit and sim', {
-        include: suites.sim,
+      project('sim', 'unit and sim', {
+        include: pick([], suites.sim),
         exclude: [...quick.sim, ...isolatedSim],
         isolate: false,
       }),
-      project('more-sim-isolated', 'unit and sim', { include: isolatedSim, exclude: quick.sim }),
-      withHosts('more-contract', 'contract and e2e', {
-        include: suites.contract,
-        exclude: [...quick.contract, ...onDebian13],
+      project('isolated', 'unit and sim', {
+        include: pick(quick.sim, [...slowUnit, ...isolatedSim]),
+        exclude: omitQuick(quick.sim),
+      }),
+      withHosts('contract', 'contract and e2e', {
+        include: pick(quick.contract, suites.contract),
+        exclude: [...omitQuick(quick.contract), ...onDebian13],
       }),
       withHosts(
-        'more-contract-debian13',
+        'contract-debian13',
         'contract and e2e',
-        { include: [...onDebian13, ...againOnDebian13], env: { PATH: debian13Path() } },
+        { include: pick([], [...onDebian13, ...againOnDebian13]), env: { PATH: debian13Path() } },
         hasDebian13(),
       ),
-      withHosts('more-e2e', 'contract and e2e', {
-        include: suites.e2e,
-        exclude: [...quick.e2e, ...failovers, ...(isAll ? [] : onlyInAll)],
+      withHosts('e2e', 'contract and e2e', {
+        include: pick(quick.e2e, suites.e2e),
+        exclude: [...omitQuick(quick.e2e), ...failovers, ...(isAll ? [] : e2eOutsideCi)],
       }),
-      withHosts('more-failovers', 'failovers and apps', { include: failovers, exclude: isAll ? [] : onlyInAll }),
-      withHosts('more-apps', 'failovers and apps', {
-        include: [`test/apps/${isAll ? '*' : '{ci,postgres-deaths}'}.test.ts`],
+      withHosts('failovers', 'failovers and apps', {
+        include: pick([], failovers),
+        exclude: isAll ? [] : e2eOutsideCi,
+      }),
+      withHosts('apps', 'failovers and apps', {
+        include: pick([], isAll ? ['test/apps/*.test.ts'] : appsInCi),
         globalSetup: lacking === undefined ? ['test/apps/images.ts'] : [],
         expect: { poll: { timeout: 300_000, interval: 500 } },
       }),

@@ -1,40 +1,57 @@
 /** The runs of vitest behind each name that `scripts/test.ts` takes. */
+import { readdirSync } from 'node:fs';
+import { installedPath } from '../src/lib/installation.ts';
+import { appsInCi, e2eOutsideCi, type Tier } from '../test/support/tier.ts';
 
 export interface Run {
   /** The arguments of vitest. */
   readonly args: readonly string[];
+  /** By default the files of both. */
+  readonly tier?: Tier;
   /** With every case, not only those of CI. */
   readonly isAll?: true;
   /** By default the Node.js that the packages carry. A checkout and the npm package use any. */
   readonly node?: 'own' | 'newest';
 }
 
-function selectProjects(...names: readonly string[]): readonly string[] {
-  return names.map((name) => `--project=${name}`);
+/** Selects what CI runs of these projects after `npm test`. */
+function selectRest(...projects: readonly string[]): Run {
+  return { tier: 'rest', args: projects.map((name) => `--project=${name}`) };
 }
 
-function repeatOnOtherNodes(args: readonly string[]): readonly Run[] {
+function repeatOnOtherNodes(run: Run): readonly Run[] {
   return [
-    { args, node: 'own' },
-    { args, node: 'newest' },
+    { ...run, node: 'own' },
+    { ...run, node: 'newest' },
   ];
 }
 
-const quick = selectProjects('unit', 'sim', 'contract', 'e2e');
+const quick: Run = { tier: 'quick', args: [] };
 /** A whole cluster from the bundle, the command line from the sources, and the streams that differ by version. */
-const brief = [...quick, 'integration/dev.test', 'src/cli/run.test', 'src/api/exec/', 'system/gather.test'];
-const slow = ['addresses', 'backups', 'data-path', 'doctor', 'own-volume', 'week'].map((name) => `e2e/${name}.test`);
+const brief: Run = {
+  tier: 'quick',
+  args: ['integration/dev.test', 'src/cli/run.test', 'src/api/exec/', 'system/gather.test'],
+};
+
+/** The files in which the releases are cases, of which CI tries only some. */
+const upgrades = [
+  'test/e2e/upgrade.test.ts',
+  'test/e2e/claims-upgrade.test.ts',
+  'test/e2e/older-manager.test.ts',
+  'test/releases/streams.test.ts',
+];
+
+const appsOutsideCi = readdirSync(installedPath('test/apps'))
+  .map((name) => `test/apps/${name}`)
+  .filter((file) => file.endsWith('.test.ts') && !appsInCi.includes(file));
 
 export const selections: Readonly<Record<string, readonly Run[]>> = {
-  quick: [{ args: quick }],
-  ci: [{ args: selectProjects('more-*') }, ...repeatOnOtherNodes(brief)],
-  'ci-code': [{ args: selectProjects('more-unit', 'more-sim', 'more-sim-isolated') }, ...repeatOnOtherNodes(brief)],
-  'ci-e2e': [{ args: selectProjects('more-contract', 'more-contract-debian13', 'more-e2e') }],
-  'ci-apps': [{ args: selectProjects('more-failovers', 'more-apps') }],
+  quick: [quick],
+  ci: [{ tier: 'rest', args: [] }, ...repeatOnOtherNodes(brief)],
+  'ci-code': [selectRest('sim', 'isolated'), ...repeatOnOtherNodes(brief)],
+  'ci-e2e': [selectRest('contract', 'contract-debian13', 'e2e')],
+  'ci-apps': [selectRest('failovers', 'apps')],
+  features: [{ args: [...e2eOutsideCi, ...appsOutsideCi], isAll: true }],
+  upgrades: [{ args: upgrades, isAll: true }],
   all: [{ args: [], isAll: true }, ...repeatOnOtherNodes(quick)],
-  'own-node': [{ args: quick, node: 'own' }],
-  'newest-node': [{ args: quick, node: 'newest' }],
-  slow: [{ args: slow, isAll: true }],
-  backups: [{ args: ['backups', 'restic'], isAll: true }],
-  apps: [{ args: selectProjects('more-apps'), isAll: true }],
 };

@@ -1,5 +1,5 @@
 /**
- * `npm test` (`quick`), `npm run test:ci` and `test:all`, and the names that select from them.
+ * `npm test` (`quick`), `npm run test:ci` and `test:all`, and the parts of CI and of a release check.
  * Further arguments go to vitest. Tests run on the Node.js that the packages carry, because hosts
  * do. Some run again on the Node.js of this machine, and on the newest LTS.
  */
@@ -45,7 +45,7 @@ function runTests(run: Run, extraArgs: readonly string[], progressDir?: string):
   const node = chooseNode(run);
   const version = String(spawnSync(node, ['--version']).stdout).trim();
   const record = progressDir && `${progressDir}/${version}`;
-  const env = { ...process.env, ...(run.isAll && { TESTS: 'all' }), TESTS_PASSED: record };
+  const env = { ...process.env, ...(run.isAll && { TESTS: 'all' }), TESTS_TIER: run.tier, TESTS_PASSED: record };
   const args = [installedPath('node_modules/vitest/vitest.mjs'), 'run', ...run.args, ...extraArgs];
   console.log(`Tests on Node.js ${version}`);
   const passedCount = readPassed(record).length;

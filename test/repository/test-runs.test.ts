@@ -35,9 +35,18 @@ test("the workflow's parts together run all of test:ci, each file once", async (
   expect(readFileSync(installedPath('.ci/run'), 'utf8')).toContain(`parts=(${parts.join(' ')})`);
   const runs = parts.map((part) => selections[`ci-${part}`]);
   const [whole, ...repeats] = selections['ci'];
-  const projects = new Set((await listFiles(whole.args)).map((line) => line.replace(/^\[(.*)\].*/, '--project=$1')));
+  const files = await listFiles(whole.args, { TESTS_TIER: whole.tier });
+  const projects = new Set(files.map((line) => line.replace(/^\[(.*)\].*/, '--project=$1')));
+  expect(runs.map(([first]) => first.tier)).toEqual(parts.map(() => whole.tier));
   expect(runs.flatMap(([first]) => first.args).sort()).toEqual([...projects].sort());
   expect(runs.flatMap((all) => all.slice(1))).toEqual(repeats);
+});
+
+test('npm test and test:ci together run every file of CI, each once', async () => {
+  const [quick, rest, both] = await Promise.all(
+    ['quick', 'rest', undefined].map((TESTS_TIER) => listFiles([], { TESTS_TIER })),
+  );
+  expect([...quick, ...rest].sort()).toEqual(both);
 });
 
 test('the files that need Linux exist', () => {
@@ -62,7 +71,7 @@ test('only a file that ran whole and without an error is recorded, beside the ea
 test('a recorded file is left out, but only of the project in which it passed', async () => {
   const file = 'test/contract/programs.test.ts';
   const dir = makeFolder({ record: JSON.stringify({ project: 'contract', file }) });
-  expect(await listFiles([file], { TESTS_PASSED: join(dir, 'record') })).toEqual([`[more-contract-debian13] ${file}`]);
+  expect(await listFiles([file], { TESTS_PASSED: join(dir, 'record') })).toEqual([`[contract-debian13] ${file}`]);
 });
 
 test('a changed or new file makes another tree, and an ignored or staged one does not', () => {
@@ -95,5 +104,8 @@ test.each([
   });
   const env = { PATH: process.env['PATH'], NO_COLOR: '1' };
   const { code, stderr } = await execute(process.execPath, [vitest, 'run', '--root', dir], { env });
-  expect([code, stderr.split(/last lines of n1's daemon\n(?:more\n){19}last words/).length - 1]).toEqual([count, count]);
+  expect([code, stderr.split(/last lines of n1's daemon\n(?:more\n){19}last words/).length - 1]).toEqual([
+    count,
+    count,
+  ]);
 });

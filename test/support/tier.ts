@@ -3,3 +3,21 @@
  * `scripts/test.ts` sets the variable.
  */
 export const isAll = process.env['TESTS'] === 'all';
+
+/** `quick` has the files of `npm test`, and `rest` those of `npm run test:ci`. */
+export type Tier = 'quick' | 'rest';
+
+/** Says whether this run has the tier's files. It has both, unless `scripts/test.ts` names one. */
+export function hasTier(tier: Tier): boolean {
+  return (process.env['TESTS_TIER'] ?? tier) === tier;
+}
+
+/**
+ * CI leaves these out. They repeat what other files prove: in the words of the guides and the demo,
+ * and with a real earlier release.
+ */
+export const e2eOutsideCi = ['first-steps', 'week', 'month', 'ci', 'demo', 'restore-upgrade', 'stopped-upgrade'].map(
+  (name) => `test/e2e/${name}.test.ts`,
+);
+
+export const appsInCi = ['test/apps/ci.test.ts', 'test/apps/postgres-deaths.test.ts'];
