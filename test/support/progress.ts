@@ -12,11 +12,11 @@ interface Passed {
   readonly seconds: number;
 }
 
-/** Hashes all files that git does not ignore, committed or not. It writes nothing into `.git`. */
-export function hashTree(root: string): string {
+/** Hashes the files that git does not ignore, committed or not. It writes nothing into `.git`. */
+export function hashTree(root: string, counts: (name: string) => boolean = () => true): string {
   const list = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
   const hash = createHash('sha256');
-  for (const name of execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').sort()) {
+  for (const name of execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').filter(counts).sort()) {
     const path = join(root, name);
     const stats = statSync(path, { throwIfNoEntry: false });
     if (stats?.isFile()) hash.update(`${name}\0${stats.mode} ${stats.size}\0`).update(readFileSync(path));
