@@ -1,5 +1,5 @@
 /**
- * `npm run bench:failover [-- ROW…]`: what stalls, starvation and cuts cost on real hosts. Three
+ * `npm run bench -- failover [ROW…]`: what stalls, starvation and cuts cost on real hosts. Three
  * managers and two workers with default settings, 8 tasks on the workers, and 10 requests per
  * second to all hosts in turn. Needs root and a build.
  */

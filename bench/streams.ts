@@ -1,5 +1,5 @@
 /**
- * `npm run bench:streams`: rate and memory of `exec`, and what eight streams at full speed do to
+ * `npm run bench -- streams`: rate and memory of `exec`, and what eight streams at full speed do to
  * the session that carries a worker's heartbeats. Needs root. Exit code 1: a round trip on the
  * session took a heartbeat period, or a node went down.
  */

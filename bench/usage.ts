@@ -1,5 +1,5 @@
 /**
- * What usage and metrics cost a node with 100 real containers. Run as root: `npm run bench:usage`.
+ * What usage and metrics cost a node with 100 real containers. Run as root: `npm run bench -- usage`.
  * It measures CPU time, so other work on the machine matters little.
  */
 import { readFileSync } from 'node:fs';

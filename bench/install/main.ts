@@ -1,5 +1,5 @@
 /**
- * `npm run bench:install -- ROOT.tar [--archive] [--prepare]`: takes a package of `release/`
+ * `npm run bench -- install ROOT.tar [--archive] [--prepare]`: takes a package of `release/`
  * through its whole life in a fresh system under systemd, checks each step, and prints times and
  * sizes. `mmdebstrap --variant=minbase bookworm ROOT.tar` makes such a system. Needs root.
  */
@@ -18,7 +18,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { archive: { type: 'boolean' }, prepare: { type: 'boolean' } },
 });
-assert(positionals[0] !== undefined, 'usage: npm run bench:install -- ROOT.tar [--archive] [--prepare]');
+assert(positionals[0] !== undefined, 'usage: npm run bench -- install ROOT.tar [--archive] [--prepare]');
 const dependencies = ['ca-certificates', ...hostPrograms.flatMap((one) => (one.where ? [] : one.package))].join(' ');
 const prepared = prepareRoot(positionals[0], dependencies);
 if (values.prepare) process.exit();

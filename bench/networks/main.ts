@@ -1,5 +1,5 @@
 /**
- * Networks, measured: `npm run bench:networks -- [driver|cluster|tunnel]`. Prints a table and a
+ * Networks, measured: `npm run bench -- networks [driver|cluster|tunnel]`. Prints a table and a
  * JSON line per result. Needs root.
  */
 import { judge } from '../swarm/report.ts';

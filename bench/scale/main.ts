@@ -1,5 +1,5 @@
 /**
- * `npm run scale -- --nodes N --tasks M [--services S] [--idle SECONDS]`: a real manager with its
+ * `npm run bench -- scale --nodes N --tasks M [--services S] [--idle SECONDS]`: a real manager with its
  * log on disk, and N agents that run nothing. Shows what it costs to bring M tasks up, then S more
  * services with a volume and a route each, to be at rest,
  * to lose a node, to update a service, to take in two more managers, and to lose the leader

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:scheduler [-- --rounds N --only NAME]`: the scheduler with its store, beside
+ * `npm run bench -- scheduler [--rounds N --only NAME]`: the scheduler with its store, beside
  * SwarmKit's recorded figures. Prints a table for people and a JSON line per result. A figure is
  * the median of its rounds, after one round to warm up.
  */

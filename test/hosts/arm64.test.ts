@@ -1,4 +1,4 @@
-/** `npm run test:arm64`: the arm64 package in an emulated guest without systemd, beside an amd64 manager. */
+/** `GUESTS=arm64 npm run test:hosts`: the arm64 package in an emulated guest without systemd, beside an amd64 manager. */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * The packages, built around this Node.js instead of a download. `npm run bench:install` installs
+ * The packages, built around this Node.js instead of a download. `npm run bench -- install` installs
  * the real ones under systemd.
  */
 import { execFileSync, spawn } from 'node:child_process';

@@ -50,9 +50,7 @@ function chooseRange(): string {
 }
 
 async function playAll(): Promise<void> {
-  const seeds = parseSeeds(chooseRange()).filter(
-    (seed) => !values.operator || optionsOf(seed).hasOperator,
-  );
+  const seeds = parseSeeds(chooseRange()).filter((seed) => !values.operator || optionsOf(seed).hasOperator);
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`not a number of jobs: ${values.jobs}`);
   // The lines of two traces would mix.
   const jobs = values.trace ? 1 : Math.min(Number(values.jobs), seeds.length);

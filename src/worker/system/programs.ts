@@ -20,7 +20,7 @@ export interface Program {
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
    * `firewall`: started only on hosts that have it, and never installed for the daemon;
    * `guests`: only `npm run test:hosts` starts it; `apps`: only the tests in `test/apps`;
-   * `arm64`: only `npm run test:arm64`; `lint`: only `npm run lint`.
+   * `arm64`: only `GUESTS=arm64 npm run test:hosts`; `lint`: only `npm run lint`.
    */
   readonly use:
     | 'runtime'
