@@ -72,6 +72,8 @@ const isolatedSim = readdirSync(new URL('test/sim', import.meta.url), { recursiv
 const onDebian13 = ['test/contract/{acme,host-network,host-network-{state,tunnel},overlay,proxy*}.test.ts'];
 /** The same, but `npm test` has already run them with the machine's programs. */
 const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
+/** A run of both tiers has those twice. Two copies at once would share their namespaces, so one runs last. */
+const postponed = hasTier('quick') && hasTier('rest') ? againOnDebian13 : [];
 
 /** These keep the default of three missed heartbeats, which a crowded machine would miss. */
 const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];
@@ -156,7 +158,7 @@ export default defineConfig({
       }),
       withHosts('contract', 'contract and e2e', {
         include: pick(quick.contract, suites.contract),
-        exclude: [...omitQuick(quick.contract), ...onDebian13],
+        exclude: [...omitQuick(quick.contract), ...onDebian13, ...postponed],
       }),
       withHosts(
         'contract-debian13',
@@ -177,7 +179,9 @@ export default defineConfig({
         globalSetup: lacking === undefined ? ['test/apps/images.ts'] : [],
         expect: { poll: { timeout: 300_000, interval: 500 } },
       }),
-      withHosts('all-contract', "contracts with the machine's programs", { include: isAll ? onDebian13 : [] }),
+      withHosts('all-contract', "contracts with the machine's programs", {
+        include: [...postponed, ...(isAll ? onDebian13 : [])],
+      }),
     ],
     sequence: { sequencer: LongestFirst },
     reporters: [

@@ -33,7 +33,7 @@ const brief: Run = {
   args: ['integration/dev.test', 'src/cli/run.test', 'src/api/exec/', 'system/gather.test'],
 };
 
-/** The files in which the releases are cases, of which CI tries only some. */
+/** These upgrade from earlier releases, and CI runs only some of their cases. */
 const upgrades = [
   'test/e2e/upgrade.test.ts',
   'test/e2e/claims-upgrade.test.ts',

@@ -46,7 +46,7 @@ test('npm test and test:ci together run every file of CI, each once', async () =
   const [quick, rest, both] = await Promise.all(
     ['quick', 'rest', undefined].map((TESTS_TIER) => listFiles([], { TESTS_TIER })),
   );
-  expect([...quick, ...rest].sort()).toEqual(both);
+  expect([...quick, ...rest].sort()).toEqual(both.map((line) => line.replace('[all-contract]', '[contract]')).sort());
 });
 
 test('the files that need Linux exist', () => {
@@ -70,7 +70,7 @@ test('only a file that ran whole and without an error is recorded, beside the ea
 
 test('a recorded file is left out, but only of the project in which it passed', async () => {
   const file = 'test/contract/programs.test.ts';
-  const dir = makeFolder({ record: JSON.stringify({ project: 'contract', file }) });
+  const dir = makeFolder({ record: JSON.stringify({ project: 'all-contract', file }) });
   expect(await listFiles([file], { TESTS_PASSED: join(dir, 'record') })).toEqual([`[contract-debian13] ${file}`]);
 });
 

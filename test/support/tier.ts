@@ -16,8 +16,15 @@ export function hasTier(tier: Tier): boolean {
  * CI leaves these out. They repeat what other files prove: in the words of the guides and the demo,
  * and with a real earlier release.
  */
-export const e2eOutsideCi = ['first-steps', 'week', 'month', 'ci', 'demo', 'restore-upgrade', 'stopped-upgrade'].map(
-  (name) => `test/e2e/${name}.test.ts`,
-);
+export const e2eOutsideCi = [
+  'first-steps',
+  'week',
+  'month',
+  'ci',
+  'demo',
+  'backups-upgrade',
+  'restore-upgrade',
+  'stopped-upgrade',
+].map((name) => `test/e2e/${name}.test.ts`);
 
 export const appsInCi = ['test/apps/ci.test.ts', 'test/apps/postgres-deaths.test.ts'];
