@@ -238,7 +238,7 @@ test('service ps: the first slot of a replicated job is 0, not its node', async 
   });
   daemon
     .on('GET', '/services', () => [{ ID: 'j', Spec: spec }])
-    .on('GET', '/nodes', () => [{ ID: 'n', Spec: {}, Description: { Hostname: 'h1' } }])
+    .on('GET', '/nodes', () => [{ ID: 'n', Spec: {}, Description: { Hostname: 'h1' }, Status: { State: 'ready' } }])
     .on('GET', '/tasks', () => [job('a', { Slot: 0 }), job('b', { Slot: 1 })]);
   const { stdout } = await daemon.run(['service', 'ps', '--format', '{{.Name}} {{.Node}} {{.DesiredState}}', 'job']);
   expect(stdout).toBe('job.0 h1 Complete\njob.1 h1 Complete\n');
