@@ -31,12 +31,20 @@ module.exports = {
     ),
     only('stack', ['model', 'lib'], 'pure: YAML in, specs out'),
     only('client', ['legacy', 'model', 'lib'], 'speaks HTTP only'),
-    only('live', ['legacy', 'client', 'tasks', 'model', 'lib'], 'follows the API for any view, and draws nothing'),
-    only('dashboard', ['legacy', 'live', 'client', 'model', 'lib'], 'a client of the API: no daemon serves the page'),
-    only('dashboard/page', ['dashboard/protocol.ts', 'live', 'model', 'lib'], 'runs in a browser'),
+    only(
+      'presentation',
+      ['legacy', 'client', 'tasks', 'model', 'lib'],
+      'follows the API for any view, and draws nothing',
+    ),
+    only(
+      'dashboard',
+      ['legacy', 'presentation', 'client', 'model', 'lib'],
+      'a client of the API: no daemon serves the page',
+    ),
+    only('dashboard/page', ['dashboard/protocol.ts', 'presentation', 'model', 'lib'], 'runs in a browser'),
     only(
       'cli',
-      ['legacy', 'client', 'dashboard', 'live', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],
+      ['legacy', 'client', 'dashboard', 'presentation', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],
       'a client of the API like any other',
     ),
     only(
@@ -73,21 +81,21 @@ module.exports = {
       'shares only words with the worker',
     ),
     only('manager/store', ['tasks', 'model', 'lib'], 'Raft is behind the Proposer port'),
-    only('manager/volumes', ['manager/store', 'volumes', 'tasks', 'model', 'lib'], 'transactions that loops share'),
+    only('manager/writes', ['manager/store', 'volumes', 'tasks', 'model', 'lib'], 'transactions that loops share'),
     only(
       'manager/orchestrator',
-      ['manager/store', 'scheduler', 'volumes', 'tasks', 'model', 'lib'],
+      ['manager/store', 'manager/writes', 'scheduler', 'volumes', 'tasks', 'model', 'lib'],
       'loops meet in the store',
     ),
-    only('manager/allocator', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
+    only('manager/allocator', ['manager/store', 'manager/writes', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only(
       'manager/placement',
-      ['manager/store', 'scheduler', 'manager/volumes', 'volumes', 'tasks', 'model', 'lib'],
+      ['manager/store', 'scheduler', 'manager/writes', 'volumes', 'tasks', 'model', 'lib'],
       'loops meet in the store',
     ),
     only(
-      'manager/mover',
-      ['manager/store', 'scheduler', 'manager/volumes', 'volumes', 'tasks', 'model', 'lib'],
+      'manager/volumes',
+      ['manager/store', 'scheduler', 'manager/writes', 'volumes', 'tasks', 'model', 'lib'],
       'loops meet in the store',
     ),
     only(
@@ -98,7 +106,7 @@ module.exports = {
         'scheduler',
         'rpc',
         'pki',
-        'manager/volumes',
+        'manager/writes',
         'volumes',
         'tasks',
         'model',
@@ -108,7 +116,7 @@ module.exports = {
     ),
     only(
       'manager/dispatcher',
-      ['manager/store', 'rpc', 'manager/volumes', 'volumes', 'tasks', 'model', 'lib'],
+      ['manager/store', 'rpc', 'manager/writes', 'volumes', 'tasks', 'model', 'lib'],
       'loops meet in the store',
     ),
     only(
@@ -118,7 +126,7 @@ module.exports = {
         'manager/data-path/obstacles.ts',
         'manager/store',
         'scheduler',
-        'manager/volumes',
+        'manager/writes',
         'volumes',
         'tasks',
         'model',
@@ -134,7 +142,7 @@ module.exports = {
     ),
     only(
       'manager/legacy',
-      ['manager/store', 'manager/volumes', 'volumes', 'tasks', 'model', 'lib'],
+      ['manager/store', 'manager/writes', 'volumes', 'tasks', 'model', 'lib'],
       'loops meet in the store',
     ),
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
@@ -201,7 +209,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh-login|client/ssh-greeting|cli/container/cp|cli/stack/builder|cli/stack/git|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh/login|client/ssh/greeting|cli/container/cp|cli/stack/build/builder|cli/stack/build/git|cli/service/spec/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },
@@ -210,9 +218,9 @@ module.exports = {
       comment: 'decisions are functions of values; the world comes in through ports',
       severity: 'error',
       from: {
-        path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|volumes|scheduler|problems|stack|manager/(store|volumes|orchestrator|allocator|placement|mover|dispatcher|controlapi)))/',
+        path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|volumes|scheduler|problems|stack|manager/(store|writes|orchestrator|allocator|placement|volumes|dispatcher|controlapi)))/',
         pathNot:
-          '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/read|stack/mounts/sources)\\.ts$|\\.test\\.ts$|/testing/',
+          '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/file/read|stack/mounts/sources)\\.ts$|\\.test\\.ts$|/testing/',
       },
       to: { dependencyTypes: ['core'], pathNot: '^(node:)?(buffer|net)$' },
     },

@@ -10,7 +10,7 @@ import { dirname } from 'node:path';
 import { parseAddress } from '../src/client/address.ts';
 import { Client } from '../src/client/index.ts';
 import { installedPath } from '../src/lib/installation.ts';
-import { ownLabels } from '../src/model/service-labels.ts';
+import { ownLabels } from '../src/model/services/labels.ts';
 import type { ServiceSpec } from '../src/model/spec.ts';
 import { until } from '../test/e2e/hosts.ts';
 import { totalMs } from './processes.ts';

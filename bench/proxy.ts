@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { emptyNetworkState, type NetworkState } from '../src/model/network.ts';
-import type { SiteRoute } from '../src/model/proxy.ts';
+import { emptyNetworkState, type NetworkState } from '../src/model/networks/network.ts';
+import type { SiteRoute } from '../src/model/routes/proxy.ts';
 import { withNumbers } from '../src/worker/network/host/reserve-port.ts';
 import { configText, mapNames, pathsIn } from '../src/worker/network/proxy/config.ts';
 import { nothingObserved, planOf } from '../src/worker/network/proxy/plan.ts';
@@ -30,7 +30,7 @@ function write(name: string, text: string): string {
 
 async function loadEarlier(): Promise<Configure> {
   const source = await must('git', ['-C', projectDir, 'show', '09dd4e66:src/worker/network/proxy/config.ts']);
-  const movable = source.replace(/(?<=from ')[./]+/, join(projectDir, 'src/'));
+  const movable = source.replace(/(?<=from ')[^']+/, join(projectDir, 'src/model/routes/route.ts'));
   return (await import(write('earlier.mts', movable))).configText;
 }
 

@@ -7,7 +7,7 @@ import { createClient } from '../src/client/index.ts';
 import { sleep } from '../src/lib/clock.ts';
 import { realClock } from '../src/lib/real.ts';
 import { usageStepMs } from '../src/model/messages/usage.ts';
-import { processesIn } from '../src/worker/containerd/cgroups.ts';
+import { processesIn } from '../src/worker/containerd/host/cgroups.ts';
 import { cgroupMeter } from '../src/worker/containerd/usage.ts';
 import { beCalm, formCluster } from '../test/e2e/cluster.ts';
 import { Hosts, until } from '../test/e2e/hosts.ts';

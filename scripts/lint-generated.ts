@@ -1,8 +1,8 @@
 /** Runs shellcheck on the scripts that the client puts together, which no file holds. */
 import { spawnSync } from 'node:child_process';
 import { aptScript, asRoot, avoidIdleHaproxy, factsScript, installScript } from '../src/cli/install/scripts.ts';
-import { wrapper } from '../src/client/ssh-login.ts';
-import { askpassScript } from '../src/client/ssh-prompts.ts';
+import { wrapper } from '../src/client/ssh/login.ts';
+import { askpassScript } from '../src/client/ssh/prompts.ts';
 
 const scripts = {
   asRoot: asRoot('true'),

@@ -1,7 +1,7 @@
 /** Run by driver.ts in a fresh network namespace; prints a JSON line per result. */
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
-import type { NetworkState, ServiceRecord, TaskRecord } from '../../src/model/network.ts';
+import type { NetworkState, ServiceRecord, TaskRecord } from '../../src/model/networks/network.ts';
 import { createNetworkDriver } from '../../src/worker/network/driver.ts';
 import { execute } from '../../test/e2e/hosts.ts';
 import { median } from '../swarm/report.ts';

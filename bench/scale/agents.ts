@@ -7,7 +7,7 @@ import { between } from '../../src/lib/random.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage, TaskReport } from '../../src/model/messages/assignment.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
-import type { ReportedVolume } from '../../src/model/volume.ts';
+import type { ReportedVolume } from '../../src/model/volumes/volume.ts';
 import { descriptionOf } from './description.ts';
 import { Link, type Order, Outbox, type Parcel } from './link.ts';
 

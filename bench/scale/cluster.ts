@@ -10,7 +10,7 @@ import { newNode } from '../../src/manager/ca/ca.ts';
 import type { Manager } from '../../src/manager/manager.ts';
 import type { Store } from '../../src/manager/store/port.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
-import { routeSettings } from '../../src/model/route-settings.ts';
+import { routeSettings } from '../../src/model/routes/settings.ts';
 import { descriptionOf } from './description.ts';
 import type { Order, Parcel } from './link.ts';
 import { freeAddress, Member, type MemberInfo } from './member.ts';

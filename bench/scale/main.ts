@@ -14,8 +14,8 @@
 import { parseArgs } from 'node:util';
 import { sleep } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
-import { routesMax } from '../../src/model/routes.ts';
-import { ownLabels } from '../../src/model/service-labels.ts';
+import { routesMax } from '../../src/model/routes/route.ts';
+import { ownLabels } from '../../src/model/services/labels.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { type Peer, ScaleCluster } from './cluster.ts';
 import { type Cost, Meter } from './measure.ts';

@@ -5,9 +5,9 @@ import { realClock } from '../../src/lib/real.ts';
 import { Containerd } from '../../src/worker/containerd/client.ts';
 import { ContainersService } from '../../src/worker/containerd/gen/containerd/containers.ts';
 import { SnapshotsService } from '../../src/worker/containerd/gen/containerd/snapshots.ts';
+import { OciRuntimes } from '../../src/worker/containerd/host/runtimes.ts';
 import { taskLabel } from '../../src/worker/containerd/preparation.ts';
 import { type NewContainer, Runtime } from '../../src/worker/containerd/runtime.ts';
-import { OciRuntimes } from '../../src/worker/containerd/runtimes.ts';
 import type { Host } from '../../test/e2e/hosts.ts';
 import type { Ground } from './subject.ts';
 

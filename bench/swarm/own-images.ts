@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { type ApiTask, createClient } from '../../src/client/index.ts';
-import { manifestTypes } from '../../src/model/manifest.ts';
+import { manifestTypes } from '../../src/model/images/manifest.ts';
 import { until } from '../../test/e2e/hosts.ts';
 import { Laptop } from '../../test/e2e/laptop.ts';
 import { get } from '../../test/e2e/truth.ts';

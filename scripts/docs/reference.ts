@@ -2,13 +2,13 @@
 
 import { commandTree } from '../../src/cli/command-tree.ts';
 import { assert } from '../../src/lib/assert.ts';
-import { tunnelPort } from '../../src/model/data-path.ts';
-import { defaultClusterNetwork, dynamicPorts } from '../../src/model/network.ts';
-import { ownLabels } from '../../src/model/service-labels.ts';
+import { tunnelPort } from '../../src/model/networks/data-path.ts';
+import { defaultClusterNetwork, dynamicPorts } from '../../src/model/networks/network.ts';
+import { ownLabels } from '../../src/model/services/labels.ts';
 import { daemonFlags, parseDaemonOptions } from '../../src/node/daemon-options.ts';
 import { portOf } from '../../src/node/member/system.ts';
 import { problemMeanings } from '../../src/problems/codes.ts';
-import { fileShape, type Shape } from '../../src/stack/schema.ts';
+import { fileShape, type Shape } from '../../src/stack/file/schema.ts';
 import { dnsPort } from '../../src/worker/network/host/names.ts';
 import { listCommands } from './commands.ts';
 import { code, plain, type Row, table } from './markdown.ts';

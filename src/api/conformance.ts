@@ -8,7 +8,7 @@ import type { inspectedContainer, listedContainer } from './containers/convert.t
 import type { containerStats } from './containers/stats.ts';
 import type { convertNetwork } from './networks/convert.ts';
 import type { convertNode, managerStatus } from './nodes/convert.ts';
-import type { convertReport } from './recovery/routes.ts';
+import type { convertReport } from './recovery/handlers.ts';
 import type { convertSecret } from './secrets/convert.ts';
 import type { convertService, serviceStatus } from './services/convert.ts';
 import type { convertCluster, convertSwarm } from './swarm/convert.ts';

@@ -1,6 +1,6 @@
 import { BoundedCache } from '../lib/bounded-cache.ts';
 import type { Clock } from '../lib/clock.ts';
-import { tagOf } from '../model/image-pin.ts';
+import { tagOf } from '../model/releases/image-pin.ts';
 
 const imagesMax = 1_000;
 const rememberedMs = 60_000;

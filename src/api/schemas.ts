@@ -1,6 +1,6 @@
 /** The types of Docker's request bodies. */
 
-import type { ClusterChanges } from '../model/cluster-spec.ts';
+import type { ClusterChanges } from '../model/cluster/spec.ts';
 import type { InitBody, JoinBody } from '../model/messages/api-types.ts';
 import type { PlannedService, PlanRequest } from '../model/messages/control.ts';
 import { attachments, serviceRules } from '../model/rules/service.ts';

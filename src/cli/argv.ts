@@ -1,6 +1,6 @@
 /** Makes Docker's spellings of flags fit commander: `--flag=false` for switches, `-x=value`. */
 import { type Command, InvalidArgumentError, type Option } from 'commander';
-import { parseBool } from '../stack/values.ts';
+import { parseBool } from '../stack/file/values.ts';
 
 /** Finds the command words after any global options. */
 export function findCommand(argv: readonly string[]): { readonly words: readonly string[]; readonly at: number } {

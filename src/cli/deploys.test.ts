@@ -8,7 +8,7 @@ import { TestApi, web } from '../api/testing/fake-node.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { readUserStream } from '../lib/user-file.ts';
 import { sameTaskSpec } from '../model/equal.ts';
-import { defaultClusterNetwork } from '../model/network.ts';
+import { defaultClusterNetwork } from '../model/networks/network.ts';
 import { TaskState } from '../model/task-state.ts';
 import { runCommand } from './testing/fake-daemon.ts';
 

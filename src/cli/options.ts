@@ -6,7 +6,7 @@ import { InvalidArgumentError } from 'commander';
 import type { Filters } from '../client/index.ts';
 import { messageOf } from '../lib/errors.ts';
 import { convertDays, parseDuration } from '../model/values/duration.ts';
-import { parseBytes, parseCpus, parseUint } from '../stack/values.ts';
+import { parseBytes, parseCpus, parseUint } from '../stack/file/values.ts';
 
 type Reader<T> = (text: string) => T;
 

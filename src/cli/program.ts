@@ -263,17 +263,13 @@ export const nouns: readonly Noun[] = [
         summary: 'Explain where the tasks of a service run, or why they cannot',
         load: () => import('./service/explain.ts'),
       },
-      {
-        name: 'history',
-        summary: 'List the revisions of a service',
-        load: () => import('./service/history.ts'),
-      },
+      { name: 'history', summary: 'List the revisions of a service', load: () => import('./service/history.ts') },
       {
         name: 'inspect',
         summary: 'Display detailed information on one or more services',
         load: () => import('./service/inspect.ts'),
       },
-      { name: 'logs', summary: 'Fetch the logs of a service or task', load: () => import('./service/logs.ts') },
+      { name: 'logs', summary: 'Fetch the logs of a service or task', load: () => import('./service/logs/logs.ts') },
       { name: 'ls', aliases: list, summary: 'List services', load: () => import('./service/ls.ts') },
       { name: 'ps', summary: 'List the tasks of one or more services', load: () => import('./service/ps.ts') },
       {
@@ -323,7 +319,7 @@ export const nouns: readonly Noun[] = [
         aliases: ['up'],
         summary: 'Deploy a new stack or update an existing one',
         examples: ['tscluster stack deploy -c compose.yaml shop'],
-        load: () => import('./stack/deploy.ts'),
+        load: () => import('./stack/deploy/deploy.ts'),
       },
       {
         name: 'diff',
@@ -341,7 +337,11 @@ export const nouns: readonly Noun[] = [
         summary: 'Remove one or more stacks',
         load: () => import('./stack/rm.ts'),
       },
-      { name: 'rollback', summary: 'Undo the last deploy of a stack', load: () => import('./stack/rollback.ts') },
+      {
+        name: 'rollback',
+        summary: 'Undo the last deploy of a stack',
+        load: () => import('./stack/rollback/rollback.ts'),
+      },
       { name: 'services', summary: 'List the services in the stack', load: () => import('./stack/services.ts') },
       { name: 'start', summary: 'Start the services of stacks', load: verb('start', 'stack') },
       { name: 'stop', summary: 'Stop the services of stacks', load: verb('stop', 'stack') },
@@ -526,11 +526,7 @@ export const nouns: readonly Noun[] = [
         summary: 'List tasks on one or more nodes, by default this one',
         load: () => import('./node/ps.ts'),
       },
-      {
-        name: 'readmit',
-        summary: 'Let a node renew its expired certificate',
-        load: () => import('./node/readmit.ts'),
-      },
+      { name: 'readmit', summary: 'Let a node renew its expired certificate', load: () => import('./node/readmit.ts') },
       { name: 'rm', aliases: remove, summary: 'Remove one or more nodes', load: () => import('./node/rm.ts') },
       {
         name: 'update',
@@ -583,12 +579,7 @@ export const nouns: readonly Noun[] = [
         load: () => import('./access/create.ts'),
       },
       { name: 'ls', aliases: list, summary: 'List who has access', load: () => import('./access/ls.ts') },
-      {
-        name: 'rm',
-        aliases: remove,
-        summary: 'Revoke access certificates',
-        load: () => import('./access/rm.ts'),
-      },
+      { name: 'rm', aliases: remove, summary: 'Revoke access certificates', load: () => import('./access/rm.ts') },
       { name: 'update', summary: 'Change what a limited access may do', load: () => import('./access/update.ts') },
     ],
   },

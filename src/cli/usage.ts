@@ -1,6 +1,6 @@
 import type { Command, CommanderError } from 'commander';
 import { plural } from '../lib/text.ts';
-import { adviceForFlag } from './habits.ts';
+import { adviceForFlag } from './foreign-commands.ts';
 
 export function commandPath(command: Command): string {
   const names: string[] = [];

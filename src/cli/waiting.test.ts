@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClient } from '../client/index.ts';
-import { Outcome } from './service/outcome.ts';
+import { Outcome } from './service/wait/outcome.ts';
 import { FakeDaemon, fail } from './testing/fake-daemon.ts';
 
 const election = fail(503, 'no leader');

@@ -19,7 +19,7 @@ import { ConfigsClient } from './configs.ts';
 import { ContainersClient } from './containers.ts';
 import { Managers } from './failover/managers.ts';
 import { FailoverTransport } from './failover/transport.ts';
-import { ImagesClient } from './images.ts';
+import { ImagesClient } from './images/images.ts';
 import { NetworksClient } from './networks.ts';
 import { NodesClient } from './nodes.ts';
 import { enc, type Filters, filterText } from './request.ts';

@@ -1,10 +1,10 @@
 import { kindsOfLabels } from '../model/label-kinds.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
-import { hasOwnSettings, type OneOffCommand, oneOffSettingsKind } from '../model/one-off.ts';
-import type { DeployStep } from '../model/service.ts';
+import { hasOwnSettings, type OneOffCommand, oneOffSettingsKind } from '../model/services/one-off.ts';
+import type { DeployStep } from '../model/services/service.ts';
+import type { Verb } from '../model/services/stopped.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import type { Verb } from '../model/stopped.ts';
 import { requireKind } from './kinds.ts';
 import { authHeader, enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream';
-import { backupsKind, hasBackupSetting } from '../model/backup-settings.ts';
-import { type DataPathMode, dataPathKind } from '../model/data-path.ts';
+import { backupsKind, hasBackupSetting } from '../model/backups/settings.ts';
+import { hasReceiver, notifyKind } from '../model/cluster/notify.ts';
 import type { ApiDataPath, ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
-import { hasReceiver, notifyKind } from '../model/notify.ts';
+import { type DataPathMode, dataPathKind } from '../model/networks/data-path.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import { knownKinds, requireKind } from './kinds.ts';
 import { enc } from './request.ts';

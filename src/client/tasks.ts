@@ -1,6 +1,6 @@
+import { type RebalancePlan, type Rebalancing } from '../model/cluster/rebalancing.ts';
 import type { ApiTask } from '../model/messages/api-types.ts';
 import type { TaskExplanation } from '../model/messages/explain.ts';
-import { type RebalancePlan, type Rebalancing } from '../model/rebalancing.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 

@@ -241,7 +241,7 @@ function passWarnings({ headers, trailers }: IncomingMessage, { onWarnings }: Ca
 }
 
 async function forwarded(address: SshAddress, closed: AbortSignal, { signal }: Call) {
-  const { forwardedSocket } = await import('./ssh.ts');
+  const { forwardedSocket } = await import('./ssh/ssh.ts');
   const path = forwardedSocket(address, closed);
   return { kind: 'unix', path: await (signal ? abortable(path, signal) : path) } as const;
 }

@@ -7,7 +7,7 @@ import {
   type NewVolume,
   type VolumeImported,
 } from '../model/messages/api-types.ts';
-import type { MoveDocument } from '../model/move.ts';
+import type { MoveDocument } from '../model/volumes/move.ts';
 import { DaemonError } from './errors.ts';
 import { enc, type Filters, filterText } from './request.ts';
 import { apiVersion, type Call, type Method, type Transport } from './transport.ts';

@@ -3,18 +3,18 @@
  * applied only if its object still has the spec that the forecast started from.
  */
 
-import { pinImage, withDefaultTag } from '../client/image.ts';
+import { pinImage, withDefaultTag } from '../client/images/image.ts';
 import type { ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { asSentence, plural, quote } from '../lib/text.ts';
-import { whatDecides } from '../model/autoscale.ts';
+import { moveText } from '../model/cluster/rebalancing.ts';
 import { replicasOf } from '../model/defaults.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
-import { moveText } from '../model/rebalancing.ts';
-import { findPrevious, followSkip } from '../model/rollback.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { findPrevious, followSkip } from '../model/releases/rollback.ts';
+import { describeSkip } from '../model/releases/update.ts';
+import { whatDecides } from '../model/schedules/autoscale.ts';
+import { stackLabel } from '../model/services/labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { describeSkip } from '../model/update.ts';
 import { describeUpdate } from './plan-text.ts';
 import type { Plan } from './protocol.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { anonymousLabel } from '../model/volume.ts';
+import { anonymousLabel } from '../model/volumes/volume.ts';
 import { lists } from './lists.ts';
 
 test('an anonymous volume offers no move, and a move is no warning', async () => {

@@ -2,19 +2,26 @@
 import type { ApiService, Client } from '../client/index.ts';
 import { groupBy } from '../lib/group-by.ts';
 import { humanSize } from '../lib/text.ts';
-import type { Level, Status } from '../live/health.ts';
-import { copiesText, originText, shortenDigest } from '../live/images.ts';
-import { answersText, certificateText, describeAccess, routeWarnings, targetText, tasksText } from '../live/routes.ts';
-import { sortedByName } from '../live/select.ts';
-import { shortenCommit } from '../live/update-text.ts';
-import { claimText, formatConsumers, formatSize } from '../live/volumes.ts';
+import { secretSettings } from '../model/cluster/secret-settings.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 import type { ApiRoute } from '../model/messages/routes.ts';
-import { routesOf } from '../model/routing.ts';
-import { secretSettings } from '../model/secret-settings.ts';
+import { routesOf } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
-import { anonymousLabel } from '../model/volume.ts';
+import { anonymousLabel } from '../model/volumes/volume.ts';
+import type { Level, Status } from '../presentation/health.ts';
+import { copiesText, originText, shortenDigest } from '../presentation/images.ts';
+import {
+  answersText,
+  certificateText,
+  describeAccess,
+  routeWarnings,
+  targetText,
+  tasksText,
+} from '../presentation/routes.ts';
+import { sortedByName } from '../presentation/select.ts';
+import { shortenCommit } from '../presentation/update-text.ts';
+import { claimText, formatConsumers, formatSize } from '../presentation/volumes.ts';
 import type { Cell, Listing, ListKind } from './protocol.ts';
 
 /** `measure`: also what the nodes have to count first. */

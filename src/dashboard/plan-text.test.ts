@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { apiService } from '../live/testing/source.ts';
+import { apiService } from '../presentation/testing/source.ts';
 import { describeUpdate } from './plan-text.ts';
 
 const web = (replicas: number) => apiService('web', replicas, replicas).Spec;

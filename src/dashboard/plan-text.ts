@@ -1,15 +1,15 @@
 /** Says in sentences what a change will do. Pure. */
 import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
-import { safeUpdateConfig } from '../model/data-folders.ts';
 import type { EffectiveUpdateConfig } from '../model/defaults.ts';
 import { defaultUpdateConfig, replicasOf } from '../model/defaults.ts';
-import { stopsAll } from '../model/interruption.ts';
 import type { Forecast } from '../model/messages/explain.ts';
-import { inheritsStartFirst } from '../model/rollback.ts';
+import { stopsAll } from '../model/releases/interruption.ts';
+import { inheritsStartFirst } from '../model/releases/rollback.ts';
+import { changeText, diffSpecs, type FieldChange } from '../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { changeText, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
 import { formatDuration } from '../model/values/duration.ts';
+import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import type { Plan } from './protocol.ts';
 
 interface Update {

@@ -1,14 +1,14 @@
 /** What the page and its server exchange. Both come from one package, so it has no versions. */
 
-import type { Level, Status } from '../live/health.ts';
-import type { Patch } from '../live/state.ts';
 import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
 import type { BackupRun } from '../model/messages/backups.ts';
 import type { ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import type { ApiLoggedRequest, ApiRoute } from '../model/messages/routes.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
 import type { Problem } from '../model/problem.ts';
-import type { FieldChange } from '../model/spec-diff.ts';
+import type { FieldChange } from '../model/services/spec-diff.ts';
+import type { Level, Status } from '../presentation/health.ts';
+import type { Patch } from '../presentation/state.ts';
 
 /** The id of at most one object. Empty: the whole cluster. */
 export type Selection = { readonly service?: string; readonly task?: string; readonly node?: string };

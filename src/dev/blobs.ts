@@ -4,7 +4,7 @@ import { mkdir, open, readdir, rename, rm, stat, statfs, writeFile } from 'node:
 import { basename, join } from 'node:path';
 import { ClusterError } from '../lib/errors.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
-import type { BlobStore, BlobWriter, DiskRoom } from '../model/blob-store.ts';
+import type { BlobStore, BlobWriter, DiskRoom } from '../model/images/blob-store.ts';
 import { isMissing } from '../worker/system/files.ts';
 
 const unlessMissing = (error: unknown) => (isMissing(error) ? undefined : Promise.reject(error));

@@ -2,9 +2,9 @@
 
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
-import { emptyNetworkState, type NetworkState } from '../model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../model/networks/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
-import type { RouteAnswers } from '../model/proxy.ts';
+import type { RouteAnswers } from '../model/routes/proxy.ts';
 import type { NetworkStateDriver } from '../worker/network/network-driver.ts';
 import type { PublishedPorts } from './ports.ts';
 import { DevProxy } from './proxy.ts';

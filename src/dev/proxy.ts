@@ -1,7 +1,13 @@
 /** Stands in for HAProxy: routes as plain HTTP, to the pages of tasks. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { NetworkState } from '../model/network.ts';
-import { type AnswerCounts, answerCounts, credentialsOf, type RouteAnswers, type SiteRoute } from '../model/proxy.ts';
+import type { NetworkState } from '../model/networks/network.ts';
+import {
+  type AnswerCounts,
+  answerCounts,
+  credentialsOf,
+  type RouteAnswers,
+  type SiteRoute,
+} from '../model/routes/proxy.ts';
 import { contains, parseBlock } from '../model/values/ip.ts';
 import { answerFor, type PageOwner } from './page.ts';
 

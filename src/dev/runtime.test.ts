@@ -6,7 +6,7 @@ import { seededRandom } from '../lib/random.ts';
 import { realClock, realRandom } from '../lib/real.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
 import type { AssignedTask } from '../model/messages/assignment.ts';
-import { emptyNetworkState, type NetworkState } from '../model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../model/networks/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
 import { memoryDescription } from '../worker/executor/memory.ts';
 import { executorContract } from '../worker/executor/testing/contract.ts';

@@ -5,7 +5,7 @@
  */
 import { type Clock, sleep } from '../lib/clock.ts';
 import type { Random } from '../lib/random.ts';
-import type { BlobStore } from '../model/blob-store.ts';
+import type { BlobStore } from '../model/images/blob-store.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../model/messages/assignment.ts';
 import type { ProcessInfo, Usage } from '../model/messages/node-stream.ts';
 import type { NodeDescription } from '../model/objects.ts';

@@ -3,10 +3,10 @@
  * A newer client makes do with what they answer.
  */
 
-import { isJobSpec } from '../model/job.ts';
 import type { ApiInfo, ApiNode, ApiService, ApiTask } from '../model/messages/api-types.ts';
 import type { DoctorReport } from '../model/messages/doctor.ts';
 import { type Problem, type Subject, wholeCluster } from '../model/problem.ts';
+import { isJobSpec } from '../model/services/job.ts';
 import { TaskState } from '../model/task-state.ts';
 import { hasRestartLimit } from '../tasks/outcome.ts';
 import type { TaskFacts } from '../tasks/task.ts';

@@ -6,7 +6,7 @@
 import { defined } from '../lib/defined.ts';
 import type { NetworkProblem } from '../model/node.ts';
 import type { Node } from '../model/objects.ts';
-import { proxyProblemPrefix } from '../model/proxy.ts';
+import { proxyProblemPrefix } from '../model/routes/proxy.ts';
 import type { ExitReason, TaskStatus } from '../model/task.ts';
 import { exitReasons } from '../model/task.ts';
 

@@ -1,4 +1,4 @@
-import type { ResticEnv } from '../model/restic-env.ts';
+import type { ResticEnv } from '../model/backups/restic-env.ts';
 import type { Repository } from './backups/repository.ts';
 
 /**

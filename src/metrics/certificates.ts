@@ -1,4 +1,4 @@
-import { clusterRoutes, servedCertificate } from '../model/routing.ts';
+import { clusterRoutes, servedCertificate } from '../model/routes/routing.ts';
 import type { ClusterView } from '../model/view.ts';
 import { gauge, type Sample } from './text.ts';
 

@@ -3,7 +3,7 @@ import type { Clock } from '../lib/clock.ts';
 import { Pace } from '../lib/pace.ts';
 import type { ManagerBackend } from '../model/messages/control.ts';
 import type { Node } from '../model/objects.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { stackLabel } from '../model/services/labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks, type TaskCounts } from '../tasks/count.ts';

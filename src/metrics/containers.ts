@@ -1,7 +1,7 @@
 /** The containers of this node, with cAdvisor's names and labels, which dashboards select by. */
 import type { Clock } from '../lib/clock.ts';
 import { Pace } from '../lib/pace.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { stackLabel } from '../model/services/labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import { taskName } from '../tasks/name.ts';
 import type { Agent } from '../worker/agent/agent.ts';

@@ -1,6 +1,6 @@
 /** The runs of scheduled jobs. The store has the counts, so every manager reports the same. */
-import { runOutcomes } from '../model/runs.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { runOutcomes } from '../model/schedules/runs.ts';
+import { stackLabel } from '../model/services/labels.ts';
 import type { ClusterView } from '../model/view.ts';
 import { counter, type Sample } from './text.ts';
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { selfId, TestApi, web } from '../api/testing/fake-node.ts';
 import { realClock } from '../lib/real.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { stackLabel } from '../model/services/labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import { assignedTask } from '../worker/testing/tasks.ts';
 import { MetricsServer } from './server.ts';

@@ -10,7 +10,7 @@ import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import { measureMemory } from '../lib/memory.ts';
 import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
-import { type RouteAnswers, statusClasses } from '../model/proxy.ts';
+import { type RouteAnswers, statusClasses } from '../model/routes/proxy.ts';
 import { factsOf } from '../problems/facts.ts';
 import { problemsOf } from '../problems/index.ts';
 import type { AgentActivity } from '../worker/agent/agent.ts';

@@ -3,9 +3,9 @@
  */
 import { invalid } from '../lib/errors.ts';
 import { quote, shellArgument } from '../lib/text.ts';
-import type { Cluster } from './cluster.ts';
-import { originOf } from './one-off.ts';
-import { stackLabel } from './service-labels.ts';
+import type { Cluster } from './cluster/cluster.ts';
+import { stackLabel } from './services/labels.ts';
+import { originOf } from './services/one-off.ts';
 import type { Labels } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import { shownImageName } from './values/image-reference.ts';

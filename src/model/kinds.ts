@@ -5,18 +5,18 @@
 
 import { ClusterError } from '../lib/errors.ts';
 import { limitKind } from './access.ts';
-import { backupsKind, hasBackupSetting } from './backup-settings.ts';
-import { claimsKind } from './claim.ts';
-import { dataPathKind } from './data-path.ts';
+import { backupsKind, hasBackupSetting } from './backups/settings.ts';
+import { hasReceiver, notifyKind } from './cluster/notify.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
-import { hasReceiver, notifyKind } from './notify.ts';
+import { dataPathKind } from './networks/data-path.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
-import { isOneOff, oneOffKind, oneOffSettingsKind } from './one-off.ts';
-import { accessRulesKind, answerRulesKind, hasAccessRules, hasAnswerRules } from './routes.ts';
-import { proxyNodes, routesOf } from './routing.ts';
+import { accessRulesKind, answerRulesKind, hasAccessRules, hasAnswerRules } from './routes/route.ts';
+import { proxyNodes, routesOf } from './routes/routing.ts';
+import { isOneOff, oneOffKind, oneOffSettingsKind } from './services/one-off.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
-import { oneNodeLabel } from './volume.ts';
+import { claimsKind } from './volumes/claim.ts';
+import { oneNodeLabel } from './volumes/volume.ts';
 
 export const fileVersionsKind = 'secret and config versions';
 

@@ -4,10 +4,10 @@
  * each check them, since any of them may be older.
  */
 
-import { hasPackedFiles, packedKind } from './packed-files.ts';
-import { ownLabels } from './service-labels.ts';
+import { ownLabels } from './services/labels.ts';
+import { hasPackedFiles, packedKind } from './services/packed-files.ts';
 import type { ServiceSpec } from './spec.ts';
-import { asksOneNode } from './volume.ts';
+import { asksOneNode } from './volumes/volume.ts';
 
 const serviceLabelKinds = ['schedule', 'autoscale'] as const;
 const oneNodeKind = 'one-node volumes';

@@ -5,7 +5,7 @@
  */
 
 import { stopGraceMs } from './defaults.ts';
-import { ownLabels } from './service-labels.ts';
+import { ownLabels } from './services/labels.ts';
 import type { Labels, TaskSpec } from './spec.ts';
 
 export function isExclusive(labels: Labels): boolean {

@@ -4,9 +4,9 @@
  */
 
 import { ClusterError, invalid } from '../lib/errors.ts';
-import { isRemovedFile } from './file-versions.ts';
 import type { Config, Network, Node, Secret, Service, Task } from './objects.ts';
-import { stackLabel } from './service-labels.ts';
+import { isRemovedFile } from './services/file-versions.ts';
+import { stackLabel } from './services/labels.ts';
 import { TaskState } from './task-state.ts';
 import type { ClusterView } from './view.ts';
 

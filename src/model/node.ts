@@ -1,11 +1,11 @@
 /** A node: its spec, and its self-reported description. */
 
-import type { Claim } from './claim.ts';
-import type { TunnelReport } from './data-path.ts';
 import type { Traffic } from './messages/doctor.ts';
+import type { TunnelReport } from './networks/data-path.ts';
 import type { Labels, NodeRole, NodeSpec, Resources } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
-import type { ReportedVolume } from './volume.ts';
+import type { Claim } from './volumes/claim.ts';
+import type { ReportedVolume } from './volumes/volume.ts';
 
 export interface Node extends StoreObject {
   readonly spec: NodeSpec;

@@ -4,22 +4,22 @@
  * tasks (`assignment.ts`).
  */
 import type { Access } from './access.ts';
-import type { Backup } from './backup.ts';
-import type { Certificate } from './certificate.ts';
-import type { Cluster } from './cluster.ts';
-import type { Image } from './image.ts';
-import type { Move } from './move.ts';
+import type { Backup } from './backups/backup.ts';
+import type { Cluster } from './cluster/cluster.ts';
+import type { Image } from './images/image.ts';
 import type { Node } from './node.ts';
-import type { Revision, Service } from './service.ts';
+import type { Certificate } from './routes/certificate.ts';
+import type { Revision, Service } from './services/service.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, VolumeSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { Task } from './task.ts';
+import type { Move } from './volumes/move.ts';
 
 export type { Access } from './access.ts';
-export type * from './cluster.ts';
-export type { Image } from './image.ts';
+export type * from './cluster/cluster.ts';
+export type { Image } from './images/image.ts';
 export type * from './node.ts';
-export type * from './service.ts';
+export type * from './services/service.ts';
 export type * from './store-object.ts';
 export type * from './task.ts';
 

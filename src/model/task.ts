@@ -1,9 +1,9 @@
 /** A task: one run of one container in a slot. */
-import type { NetworkAddresses, UpdateOrder } from './service.ts';
+import type { NetworkAddresses, UpdateOrder } from './services/service.ts';
 import type { EndpointSpec, GenericResource, Labels, PortConfig, Resources, TaskSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
-import type { AnonymousVolume } from './volume.ts';
+import type { AnonymousVolume } from './volumes/volume.ts';
 
 export interface Task extends StoreObject {
   readonly serviceId: string;
@@ -60,7 +60,7 @@ export interface Task extends StoreObject {
   readonly expectedPorts?: readonly number[];
   /** When it first served, by the leader's clock, ms since the epoch. Only with `expectedPorts`. */
   readonly servingSince?: number;
-  /** The routed ports that its update or move waits for (`tasks/proof.ts`). */
+  /** The routed ports that its update or move waits for (`tasks/releases/awaited-ports.ts`). */
   readonly awaitedPorts?: readonly number[];
   /** When it first ran with none of those closed, by the leader's clock, ms since the epoch. */
   readonly acceptingSince?: number;
@@ -212,7 +212,7 @@ export interface TaskStatus {
   readonly exited?: true;
   /**
    * The time from `running` to its own exit or its unhealthy verdict, by its node's measure. Read
-   * it with `tasks/worked.ts`.
+   * it with `tasks/work-duration.ts`.
    */
   readonly ranMs?: number;
   /** While it runs. Absent: it has no route, or its node does not check. */

@@ -1,7 +1,7 @@
 /** The order of a site's certificates: TLS 1.2 asks that each signs the one before it. */
 import { X509Certificate } from 'node:crypto';
 import { quote } from '../lib/text.ts';
-import type { Issued } from '../model/certificate.ts';
+import type { Issued } from '../model/routes/certificate.ts';
 import { certificatesIn } from './facts.ts';
 
 function signs(issuer: X509Certificate, certificate: X509Certificate): boolean {

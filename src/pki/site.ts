@@ -2,7 +2,7 @@
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
 import { invalid } from '../lib/errors.ts';
 import { printable, quote } from '../lib/text.ts';
-import type { Issued } from '../model/certificate.ts';
+import type { Issued } from '../model/routes/certificate.ts';
 import { createRequest, generateKey, issueLeaf } from './certificate.ts';
 import { pathFrom } from './chain.ts';
 import {

@@ -1,7 +1,7 @@
 /** Advice on the pauses of the last backup, before they outgrow their limit. Pure. */
 
 import { listed } from '../lib/listed.ts';
-import { backupSettings } from '../model/backup-settings.ts';
+import { backupSettings } from '../model/backups/settings.ts';
 import type { Service } from '../model/objects.ts';
 import { formatDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';

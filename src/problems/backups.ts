@@ -2,17 +2,17 @@
 
 import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
-import type { EndedRun } from '../model/backup.ts';
-import { computeNextBackupAt } from '../model/backup-schedule.ts';
-import { isSystemPath } from '../model/data-folders.ts';
+import type { EndedRun } from '../model/backups/backup.ts';
+import { getBackupSecretName } from '../model/backups/restic-env.ts';
+import { computeNextBackupAt } from '../model/backups/schedule.ts';
 import type { Node } from '../model/objects.ts';
-import { isOneOff } from '../model/one-off.ts';
 import { partsMax } from '../model/problem.ts';
-import { getBackupSecretName } from '../model/restic-env.ts';
+import { isOneOff } from '../model/services/one-off.ts';
 import type { Mount } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { listUses } from '../model/volume.ts';
-import { findDefinition, isDefined, isRemote, listTaskVolumes } from '../tasks/volumes.ts';
+import { isSystemPath } from '../model/volumes/data-folders.ts';
+import { listUses } from '../model/volumes/volume.ts';
+import { findDefinition, isDefined, isRemote, listTaskVolumes } from '../tasks/volumes/volumes.ts';
 import { findBackupRecord, formatAge, listGroupsToSave, resolveBackupMode } from '../volumes/backups.ts';
 import { getCopy } from '../volumes/claims.ts';
 import { imagineConsumer, listSharers, type VolumeConsumer } from '../volumes/consumers.ts';

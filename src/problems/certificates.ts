@@ -1,9 +1,9 @@
 /** The certificates of the cluster, its nodes and its users that are near their end. Pure. */
 
 import { chooseNextName, formatCreation, stateOf } from '../model/access.ts';
-import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
+import { makeWay } from '../model/problem-text.ts';
 import type { ClusterView } from '../model/view.ts';
 import { validityOf } from '../pki/renewal.ts';
 import { nodeReference } from '../tasks/name.ts';

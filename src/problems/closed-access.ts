@@ -1,6 +1,6 @@
 /** The limited accesses that can change nothing until a user acts. Pure. */
 import type { Service } from '../model/objects.ts';
-import { addAdvice, offerCommand } from '../model/outline.ts';
+import { addAdvice, offerCommand } from '../model/problem-text.ts';
 import { listLastingCauses, listLimited } from '../tasks/access/causes.ts';
 import { outlineCauses } from '../tasks/access/closure.ts';
 import type { ClusterFacts, Found } from './facts.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type DataPath, encryptedAtInit } from '../model/data-path.ts';
+import { type DataPath, encryptedAtInit } from '../model/networks/data-path.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataPathProblems } from './data-path.ts';
 

@@ -1,7 +1,7 @@
 /** Traffic that crosses public networks in clear, and a change that cannot go on. Pure. */
-import { dataPathOf, isChanging, isTrial, tunnelPort } from '../model/data-path.ts';
-import { lateNodes } from '../model/data-path-order.ts';
-import { makeWay } from '../model/outline.ts';
+import { dataPathOf, isChanging, isTrial, tunnelPort } from '../model/networks/data-path.ts';
+import { lateNodes } from '../model/networks/data-path-order.ts';
+import { makeWay } from '../model/problem-text.ts';
 import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf } from '../tasks/name.ts';

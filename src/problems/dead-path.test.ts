@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { encryptedAtInit } from '../model/data-path.ts';
+import { encryptedAtInit } from '../model/networks/data-path.ts';
 import { deadPath, untoldReports } from './dead-path.ts';
 
 const at = (name: string, tunnel: object, networkProblems: readonly object[] = [], state = 'ready') => ({

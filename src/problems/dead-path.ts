@@ -1,7 +1,7 @@
 /** An encrypted data path that carries nothing between some nodes. It is one problem. Pure. */
 import { reportsOf } from '../legacy/reports.ts';
 import { listed } from '../lib/listed.ts';
-import { dataPathOf, tunnelPort, usesTunnel } from '../model/data-path.ts';
+import { dataPathOf, tunnelPort, usesTunnel } from '../model/networks/data-path.ts';
 import type { NetworkProblem, Node } from '../model/objects.ts';
 import { partsMax } from '../model/problem.ts';
 import { type ClusterFacts, type Examined, type Found, on, restart } from './facts.ts';

@@ -5,12 +5,12 @@
 
 import { defined } from '../lib/defined.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
-import { encryptionOf, needsAllocation } from '../model/network.ts';
+import { encryptionOf, needsAllocation } from '../model/networks/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { Outline } from '../model/problem.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { isUpdating } from '../model/releases/update.ts';
+import { ownLabels } from '../model/services/labels.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
-import { isUpdating } from '../model/update.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { ClusterIndex } from '../scheduler/cluster-index.ts';
 import type { FitContext } from '../scheduler/node-fit.ts';
@@ -20,9 +20,9 @@ import { adviseOnError, prepareAdvice } from '../scheduler/volumes/advice.ts';
 import { decidePlacement } from '../scheduler/volumes/affinity.ts';
 import { whyThere } from '../scheduler/why-there.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
-import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
-import { imaginedTask } from '../tasks/imagined.ts';
+import { imaginedTask } from '../tasks/hypothetical-task.ts';
+import { imageOriginOf } from '../tasks/images/cluster-images.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';

@@ -1,7 +1,7 @@
 /** Health checks that keep failing, while their retries or start period let the task stay. Pure. */
 
-import { makeWay } from '../model/outline.ts';
 import { partsMax } from '../model/problem.ts';
+import { makeWay } from '../model/problem-text.ts';
 import { failingCheckMs } from '../model/task.ts';
 import { isTerminal } from '../model/task-state.ts';
 import { displayName } from '../tasks/name.ts';

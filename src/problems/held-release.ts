@@ -2,8 +2,8 @@
 
 import { type Task } from '../model/objects.ts';
 import type { Problem } from '../model/problem.ts';
-import { isStopped } from '../model/stopped.ts';
-import { isPaused } from '../model/update.ts';
+import { isPaused } from '../model/releases/update.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import { type ClusterView } from '../model/view.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
 import { getHold } from '../tasks/releases/hold.ts';

@@ -1,5 +1,5 @@
 /** Problems of the images that were pushed to the cluster. Pure. */
-import { pushedImagesMax } from '../model/image.ts';
+import { pushedImagesMax } from '../model/images/image.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Found } from './facts.ts';
 

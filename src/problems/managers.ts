@@ -1,10 +1,10 @@
 /** Problems of the managers as a group. Pure. */
 
+import { getReceiverUrl } from '../model/cluster/notify.ts';
 import type { Finding } from '../model/messages/doctor.ts';
-import { getReceiverUrl } from '../model/notify.ts';
-import { makeWay } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
+import { makeWay } from '../model/problem-text.ts';
 import { nodeReference } from '../tasks/name.ts';
 import {
   about,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { emptyNetworkState } from '../model/network.ts';
+import { emptyNetworkState } from '../model/networks/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';

@@ -1,21 +1,21 @@
 /** Problems of single nodes: what the managers see of them, and what they report. Pure. */
 
 import { listed } from '../lib/listed.ts';
-import { usesTunnel } from '../model/data-path.ts';
 import { kindsReadBy } from '../model/kinds.ts';
+import { usesTunnel } from '../model/networks/data-path.ts';
 import type { NetworkProblem } from '../model/node.ts';
 import type { Node } from '../model/objects.ts';
-import { makeWay } from '../model/outline.ts';
 import type { Problem, Way } from '../model/problem.ts';
 import { undrainedCode, wholeCluster } from '../model/problem.ts';
-import { routesOf } from '../model/routing.ts';
+import { makeWay } from '../model/problem-text.ts';
+import { routesOf } from '../model/routes/routing.ts';
 import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
-import type { ReportedVolume } from '../model/volume.ts';
+import type { ReportedVolume } from '../model/volumes/volume.ts';
+import { describeUnneededImages, offerImageRemoval } from '../tasks/images/unneeded.ts';
 import { hostnameOf, nodeReference } from '../tasks/name.ts';
 import { describeRemoval, offerRemoval } from '../tasks/node-removal.ts';
 import { isOnNode } from '../tasks/task.ts';
-import { describeUnneededImages, offerImageRemoval } from '../tasks/unneeded-images.ts';
 import { findBackupRecord, findUsableCopy, listBackupRecords } from '../volumes/backups.ts';
 import { hasFiles, listClaimedCopies } from '../volumes/claims.ts';
 import { listDependants } from '../volumes/home.ts';

@@ -4,11 +4,11 @@
  */
 
 import { replicasOf } from '../model/defaults.ts';
-import { isJobSpec } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { isOneOff } from '../model/one-off.ts';
-import { routeAddress } from '../model/routes.ts';
-import { isServer, routesOf } from '../model/routing.ts';
+import { routeAddress } from '../model/routes/route.ts';
+import { isServer, routesOf } from '../model/routes/routing.ts';
+import { isJobSpec } from '../model/services/job.ts';
+import { isOneOff } from '../model/services/one-off.ts';
 import { TaskState } from '../model/task-state.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
 import { slotOutcome } from '../tasks/outcome.ts';

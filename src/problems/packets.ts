@@ -2,9 +2,10 @@
  * Finds the causes of lost packets. It goes from the bottom up, and judges a path only where what
  * it needs works. Pure.
  */
-import { tunnelBytes, tunnelPort } from '../model/data-path.ts';
+
 import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../model/messages/doctor.ts';
-import { encryptedPort } from '../model/network.ts';
+import { tunnelBytes, tunnelPort } from '../model/networks/data-path.ts';
+import { encryptedPort } from '../model/networks/network.ts';
 import { admitCommands, type Examined, namesOf, on, restart } from './facts.ts';
 
 type Probed = Examined & { readonly network: NetworkFacts; readonly probed: ProbeResult };

@@ -1,10 +1,10 @@
 /** Problems of routes, their certificates and their proxies. Pure. */
 
 import { listNodesWithoutAnswerRules, proxiesWithoutAccessRules } from '../model/kinds.ts';
-import { makeWay } from '../model/outline.ts';
-import { routeProblem } from '../model/route-status.ts';
-import { hasAccessRules, hasAnswerRules } from '../model/routes.ts';
-import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../model/routing.ts';
+import { makeWay } from '../model/problem-text.ts';
+import { hasAccessRules, hasAnswerRules } from '../model/routes/route.ts';
+import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../model/routes/routing.ts';
+import { routeProblem } from '../model/routes/status.ts';
 import type { ClusterView } from '../model/view.ts';
 import { missingIssuer } from '../pki/chain.ts';
 import type { ServiceFacts } from './facts.ts';

@@ -3,16 +3,16 @@
 import { reportsOf } from '../legacy/reports.ts';
 import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
-import { isBetweenRuns } from '../model/job.ts';
-import { networksOf } from '../model/network.ts';
+import { networksOf } from '../model/networks/network.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { isOneOff } from '../model/one-off.ts';
-import type { Advised } from '../model/outline.ts';
 import type { Problem } from '../model/problem.ts';
 import { worstFirst } from '../model/problem.ts';
-import { runProblemOf } from '../model/runs.ts';
-import { isStopped } from '../model/stopped.ts';
-import { isPaused } from '../model/update.ts';
+import type { Advised } from '../model/problem-text.ts';
+import { isPaused } from '../model/releases/update.ts';
+import { runProblemOf } from '../model/schedules/runs.ts';
+import { isBetweenRuns } from '../model/services/job.ts';
+import { isOneOff } from '../model/services/one-off.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import {

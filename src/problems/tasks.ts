@@ -1,12 +1,12 @@
 /** Why slots of a service have no working task. Slots with one cause make one problem. Pure. */
 
 import { groupBy } from '../lib/group-by.ts';
-import { isBetweenRuns } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { isOneOff } from '../model/one-off.ts';
-import { type Advice, addAdvice } from '../model/outline.ts';
 import { type Problem, partsMax } from '../model/problem.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { type Advice, addAdvice } from '../model/problem-text.ts';
+import { isBetweenRuns } from '../model/services/job.ts';
+import { ownLabels } from '../model/services/labels.ts';
+import { isOneOff } from '../model/services/one-off.ts';
 import { stateName, TaskState } from '../model/task-state.ts';
 import { constraintsMatch, listUnmetConstraints, nameConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';

@@ -5,7 +5,7 @@ import { abortable } from '../lib/abortable.ts';
 import { type ByteStream, channels } from '../lib/byte-stream.ts';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../lib/errors.ts';
-import type { BlobStore } from '../model/blob-store.ts';
+import type { BlobStore } from '../model/images/blob-store.ts';
 import { manifestBytesMax } from '../model/messages/cluster-images.ts';
 import type { BlobMessage, BlobRequest, FromNode, ToNode } from '../model/messages/node-stream.ts';
 

@@ -8,8 +8,8 @@ import type { Duplex } from '../lib/stream.ts';
 import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import { decodeManagerFrame, decodeNodeFrame } from './codec.ts';
 import { CheckedDuplex } from './duplex.ts';
+import { noteSpent } from './free-buffers.ts';
 import type { Identity, ManagerService } from './port.ts';
-import { noteSpent } from './spent-buffers.ts';
 
 type End = Pick<CheckedDuplex<object, unknown>, 'receive' | 'finish'>;
 

@@ -7,7 +7,7 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import type { Frame } from '../lib/byte-stream.ts';
 import { ClusterError } from '../lib/errors.ts';
-import { noteSpent } from './spent-buffers.ts';
+import { noteSpent } from './free-buffers.ts';
 
 export const messageBytesMax = 16 * 1024 * 1024;
 

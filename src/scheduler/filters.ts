@@ -5,13 +5,13 @@
 
 import { kindsReadBy } from '../model/kinds.ts';
 import type { Node, Task } from '../model/objects.ts';
-import { hasPackedFiles, packedKind } from '../model/packed-files.ts';
 import { type HostAccess, hostAccess, hostLabelNames, missingGrants } from '../model/rules/host.ts';
+import { hasPackedFiles, packedKind } from '../model/services/packed-files.ts';
 import { matcherOf } from '../model/values/constraint.ts';
 import { encryptionPlugin } from '../model/values/network-options.ts';
 import { platformMatches } from '../model/values/platform.ts';
 import { neighboursOf } from '../tasks/neighbours.ts';
-import { listOwnDrivers } from '../tasks/volumes.ts';
+import { listOwnDrivers } from '../tasks/volumes/volumes.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';
 

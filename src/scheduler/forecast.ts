@@ -5,19 +5,19 @@
  */
 
 import { defined } from '../lib/defined.ts';
-import { safeUpdateConfig } from '../model/data-folders.ts';
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
-import { hasSchedule } from '../model/job.ts';
 import type { Forecast, PlannedTask } from '../model/messages/explain.ts';
-import { encryptionOf } from '../model/network.ts';
+import { encryptionOf } from '../model/networks/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
+import { hasSchedule } from '../model/services/job.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
-import { imageOriginOf } from '../tasks/cluster-images.ts';
-import { imaginedTask } from '../tasks/imagined.ts';
+import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
+import { imaginedTask } from '../tasks/hypothetical-task.ts';
+import { imageOriginOf } from '../tasks/images/cluster-images.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { slotOutcome } from '../tasks/outcome.ts';

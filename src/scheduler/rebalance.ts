@@ -3,23 +3,23 @@
  * strictly emptier than its own would be without it, so moves cannot go on for ever. Pure.
  */
 
-import { safeUpdateConfig } from '../model/data-folders.ts';
+import { movesMax, type RebalanceMove, type RebalancePlan } from '../model/cluster/rebalancing.ts';
 import { effectiveRestartPolicy, replicasOf } from '../model/defaults.ts';
 import { isExclusive } from '../model/lease.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { type Advised, addAdvice, offerCommand } from '../model/outline.ts';
-import { movesMax, type RebalanceMove, type RebalancePlan } from '../model/rebalancing.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { type Advised, addAdvice, offerCommand } from '../model/problem-text.ts';
+import { isPaused, isUpdating } from '../model/releases/update.ts';
+import { ownLabels } from '../model/services/labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { isPaused, isUpdating } from '../model/update.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
+import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import { leavingSince } from '../tasks/leave.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isRunningOn, isWanted } from '../tasks/task.ts';
 import { isSettled } from '../tasks/up-to-date.ts';
-import { listLocalVolumes } from '../tasks/volumes.ts';
+import { listLocalVolumes } from '../tasks/volumes/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { fitsElsewhere } from './elsewhere.ts';
 import { filtersFor, firstRefusal } from './filters.ts';

@@ -1,13 +1,14 @@
 /** Whether a rollback starts first, and what to tell its user if it cannot. Pure. */
-import { safeUpdateConfig } from '../model/data-folders.ts';
+
 import { defaultUpdateConfig } from '../model/defaults.ts';
-import { mustRunAlone, stopsAll } from '../model/interruption.ts';
 import type { Forecast } from '../model/messages/explain.ts';
 import type { Service, UpdateOrder } from '../model/objects.ts';
-import { inheritsStartFirst } from '../model/rollback.ts';
-import { listRoutedPorts } from '../model/routing.ts';
+import { mustRunAlone, stopsAll } from '../model/releases/interruption.ts';
+import { inheritsStartFirst } from '../model/releases/rollback.ts';
+import { listRoutedPorts } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
+import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import { isServingOn } from '../tasks/serving.ts';
 import { forecast } from './forecast.ts';
 

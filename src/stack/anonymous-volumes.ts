@@ -1,8 +1,8 @@
 /** Compose keeps a container's anonymous volumes, and here they go with their task. Pure. */
 
-import { databaseAt } from '../model/data-folders.ts';
+import { databaseAt } from '../model/volumes/data-folders.ts';
 import { databaseWarnings } from './databases.ts';
-import type { ServiceEntry } from './document.ts';
+import type { ServiceEntry } from './file/document.ts';
 import { cleanTarget, scopedName } from './names.ts';
 
 /** Folders that must follow the image, or whose files nobody misses. */

@@ -1,12 +1,12 @@
 /** The networks of a service, with its aliases. */
 
 import { defined } from '../lib/defined.ts';
-import { isPseudoNetwork } from '../model/network.ts';
+import { isPseudoNetwork } from '../model/networks/network.ts';
 import type { NetworkAttachmentConfig } from '../model/spec.ts';
 import { isAlias } from '../model/values/names.ts';
-import type { NetworkUse, PortEntry, ServiceEntry, StackFile } from './document.ts';
-import type { Finding, Path } from './location.ts';
-import { PathError } from './location.ts';
+import type { NetworkUse, PortEntry, ServiceEntry, StackFile } from './file/document.ts';
+import type { Finding, Path } from './file/location.ts';
+import { PathError } from './file/location.ts';
 import { type ConvertInput, dnsName } from './names.ts';
 import { refusals } from './refusals.ts';
 

@@ -1,7 +1,7 @@
 /** Which builds of a stack read the image of another. */
 import { familiarName, parseImageReference } from '../model/values/image-reference.ts';
 import type { Build } from './build.ts';
-import type { Pairs } from './document.ts';
+import type { Pairs } from './file/document.ts';
 
 /** No name of an image is longer, and arguments that repeat each other would grow without end. */
 const valueCharsMax = 1_000;

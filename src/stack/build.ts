@@ -4,12 +4,12 @@ import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import { sameSpec } from '../model/equal.ts';
 import { parseImageReference } from '../model/values/image-reference.ts';
-import { checkValue } from './check.ts';
-import type { Environment, Pairs, ServiceEntry, StackFile } from './document.ts';
-import type { LookUp } from './interpolate.ts';
-import { at, PathError } from './location.ts';
-import { buildShape } from './schema.ts';
-import { parseBytes } from './values.ts';
+import { checkValue } from './file/check.ts';
+import type { Environment, Pairs, ServiceEntry, StackFile } from './file/document.ts';
+import type { LookUp } from './file/interpolate.ts';
+import { at, PathError } from './file/location.ts';
+import { buildShape } from './file/schema.ts';
+import { parseBytes } from './file/values.ts';
 
 export interface Build extends Recipe {
   /** The name of the image, with a tag. */

@@ -1,12 +1,12 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
-import { volumeBackupLabel } from '../model/backup-settings.ts';
+import { volumeBackupLabel } from '../model/backups/settings.ts';
 import type { Mount } from '../model/spec.ts';
-import { oneNodeLabel } from '../model/volume.ts';
-import type { VolumeEntry, VolumeUse } from './document.ts';
+import { oneNodeLabel } from '../model/volumes/volume.ts';
+import type { VolumeEntry, VolumeUse } from './file/document.ts';
+import { parseBytes } from './file/values.ts';
 import { type ConvertInput, scopedName, stackLabels } from './names.ts';
 import { splitOnce } from './ports.ts';
-import { parseBytes } from './values.ts';
 
 export function convertMount(use: VolumeUse, input: ConvertInput): Mount {
   if (use.target === '') throw invalid('invalid volume: target is missing');

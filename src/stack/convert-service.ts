@@ -1,12 +1,12 @@
 import { compareStrings } from '../lib/compare.ts';
 import { defined, nonEmpty } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
-import { checkAutoscale } from '../model/autoscale.ts';
 import { sameSpec } from '../model/equal.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { serviceRules } from '../model/rules/service.ts';
-import { checkSchedule } from '../model/schedule.ts';
-import { noEntrypointLabel, ownLabels } from '../model/service-labels.ts';
+import { checkAutoscale } from '../model/schedules/autoscale.ts';
+import { checkSchedule } from '../model/schedules/schedule.ts';
+import { noEntrypointLabel, ownLabels } from '../model/services/labels.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -33,14 +33,14 @@ import { findDuplicatePort, portKey } from '../model/values/ports.ts';
 import { attachments, publishedPorts } from './attachments.ts';
 import { imageOf } from './build.ts';
 import { convertMount, convertTmpfs } from './convert-mount.ts';
-import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
-import { at } from './location.ts';
+import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './file/document.ts';
+import { at } from './file/location.ts';
+import { effectiveCapabilities, parseBytes, parseCpus } from './file/values.ts';
 import { type ConvertInput, dnsName, imageLabel, scopedName, stackLabels } from './names.ts';
 import { chooseHostname } from './own-name.ts';
 import { checkHostIp } from './ports.ts';
 import { routeLabels } from './routes.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
-import { effectiveCapabilities, parseBytes, parseCpus } from './values.ts';
 import { gpuCount, isHostEntry, isSecurityOption, sharedGpus } from './warnings.ts';
 
 export function convertService(key: string, input: ConvertInput): ServiceSpec {

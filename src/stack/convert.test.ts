@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { convertStack } from './convert.ts';
-import { mergeFiles } from './merge.ts';
-import { parseSource } from './parse.ts';
-import { renderStack } from './render.ts';
+import { mergeFiles } from './file/merge.ts';
+import { parseSource } from './file/parse.ts';
+import { renderStack } from './file/render.ts';
 
 const paths = (path: string) => (path.startsWith('/') ? path : `/base/${path.replace(/^\.\//, '')}`);
 const parse = (text: string, variables: Record<string, string> = {}) =>

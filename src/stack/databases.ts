@@ -1,7 +1,7 @@
 /** Finds a database whose files would go with its task, or that anyone can reach. Pure. */
 
-import { databaseAt, findImageFolder, holdsSettings, isSystemPath } from '../model/data-folders.ts';
-import type { PortEntry, ServiceEntry } from './document.ts';
+import { databaseAt, findImageFolder, holdsSettings, isSystemPath } from '../model/volumes/data-folders.ts';
+import type { PortEntry, ServiceEntry } from './file/document.ts';
 
 export function databaseWarnings(key: string, entry: ServiceEntry): string[] {
   const { volumes = [], environment = {}, command = [], tmpfs = [] } = entry;

@@ -1,7 +1,7 @@
 /** What to say of keys that are accepted, but have no effect. Pure. */
 import { suggestion } from '../lib/suggestion.ts';
-import type { Finding, Path } from './location.ts';
-import { extensions } from './schema.ts';
+import type { Finding, Path } from './file/location.ts';
+import { extensions } from './file/schema.ts';
 
 export interface IgnoredKey {
   readonly path: Path;

@@ -7,8 +7,8 @@ import { printable } from '../lib/text.ts';
 import type { IpamConfig } from '../model/spec.ts';
 import { addressAt, contains, parseBlock, rangeOf } from '../model/values/ip.ts';
 import { hostNetwork } from './attachments.ts';
-import type { ServiceEntry, StackFile } from './document.ts';
-import type { Notice } from './notices.ts';
+import type { Notice } from './deploy/notices.ts';
+import type { ServiceEntry, StackFile } from './file/document.ts';
 
 interface AddressedNetwork {
   readonly Name: string;

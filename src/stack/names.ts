@@ -1,6 +1,6 @@
 /** The input of conversion, and the names and labels of a stack's objects. */
-import { stackLabel } from '../model/service-labels.ts';
-import type { NetworkEntry, Pairs, StackFile } from './document.ts';
+import { stackLabel } from '../model/services/labels.ts';
+import type { NetworkEntry, Pairs, StackFile } from './file/document.ts';
 
 export const imageLabel = 'com.docker.stack.image';
 

@@ -1,5 +1,5 @@
 import { invalid, messageOf } from '../lib/errors.ts';
-import type { Refuse } from './location.ts';
+import type { Refuse } from './file/location.ts';
 
 export const obstaclesMax = 100;
 

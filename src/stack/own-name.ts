@@ -4,7 +4,7 @@
  */
 
 import { networkUses, otherNames } from './attachments.ts';
-import type { ServiceEntry, StackFile } from './document.ts';
+import type { ServiceEntry, StackFile } from './file/document.ts';
 
 /** What comes before a host. A mere word may be a user or a database, as in `-U postgres`. */
 const beforeHost = [

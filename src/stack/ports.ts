@@ -3,7 +3,7 @@ import { invalid } from '../lib/errors.ts';
 import { portSources } from '../model/rules/service.ts';
 import type { PortConfig } from '../model/spec.ts';
 import { parseAddress } from '../model/values/ip.ts';
-import { splitCsv } from './values.ts';
+import { splitCsv } from './file/values.ts';
 
 const protocols = ['tcp', 'udp', 'sctp'];
 

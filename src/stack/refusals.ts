@@ -4,7 +4,7 @@
  */
 
 import { listed } from '../lib/listed.ts';
-import { packedBytesMax } from '../model/packed-files.ts';
+import { packedBytesMax } from '../model/services/packed-files.ts';
 
 /** `lines`: the mounts to choose from, each after a line break. */
 export const refusals = {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { routeList } from '../model/routes.ts';
+import { routeList } from '../model/routes/route.ts';
 import { convertStack } from './convert.ts';
-import { mergeFiles } from './merge.ts';
-import { parseSource } from './parse.ts';
+import { mergeFiles } from './file/merge.ts';
+import { parseSource } from './file/parse.ts';
 
 function labelOf(...texts: string[]): string {
   const file = mergeFiles(texts.map((text) => parseSource({ name: 'stack.yml', text }, {}, (path) => path)));

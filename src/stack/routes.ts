@@ -2,14 +2,21 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
-import { formatHeader, readHeaders } from '../model/route-headers.ts';
-import { checkRoutesApart, formatRoute, parseRoute, type Route, routeAddress, routeOfFields } from '../model/routes.ts';
-import { proxyPortOf, routesOf } from '../model/routing.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { formatHeader, readHeaders } from '../model/routes/headers.ts';
+import {
+  checkRoutesApart,
+  formatRoute,
+  parseRoute,
+  type Route,
+  routeAddress,
+  routeOfFields,
+} from '../model/routes/route.ts';
+import { proxyPortOf, routesOf } from '../model/routes/routing.ts';
+import { ownLabels } from '../model/services/labels.ts';
 import type { Labels, ServiceSpec } from '../model/spec.ts';
-import type { StackFile } from './document.ts';
-import type { Refuse } from './location.ts';
-import { at, PathError } from './location.ts';
+import type { StackFile } from './file/document.ts';
+import type { Refuse } from './file/location.ts';
+import { at, PathError } from './file/location.ts';
 import { type ConvertInput, scopedName } from './names.ts';
 import { refusals } from './refusals.ts';
 

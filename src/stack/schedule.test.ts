@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ownLabels } from '../model/service-labels.ts';
+import { ownLabels } from '../model/services/labels.ts';
 import { loadStack, planStack } from './index.ts';
 
 /** The first of `lines` is line 4. */

@@ -3,9 +3,9 @@
  * one. Pure.
  */
 
-import { dataFolderOf } from '../model/data-folders.ts';
 import { replicasOf } from '../model/defaults.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { dataFolderOf } from '../model/volumes/data-folders.ts';
 
 const labelCharsMax = 63;
 

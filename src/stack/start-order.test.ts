@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { linesOf } from './deploy/notices.ts';
 import { loadStack, planStack } from './index.ts';
-import { linesOf } from './notices.ts';
 
 async function plan(needed: unknown, profiles: readonly string[] = []) {
   const services = {

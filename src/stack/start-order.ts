@@ -1,8 +1,8 @@
 import { suggestion } from '../lib/suggestion.ts';
-import { ownLabels } from '../model/service-labels.ts';
-import type { Pairs, ServiceEntry, StackFile } from './document.ts';
-import type { Finding } from './location.ts';
-import { PathError } from './location.ts';
+import { ownLabels } from '../model/services/labels.ts';
+import type { Pairs, ServiceEntry, StackFile } from './file/document.ts';
+import type { Finding } from './file/location.ts';
+import { PathError } from './file/location.ts';
 import type { ConvertInput } from './names.ts';
 import { dnsName } from './names.ts';
 

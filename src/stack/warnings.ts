@@ -3,13 +3,13 @@
 import { socketWarnings } from '../model/api-socket.ts';
 import { allGpus } from '../model/rules/host.ts';
 import { securityOption } from '../model/rules/host-values.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { ownLabels } from '../model/services/labels.ts';
 import { warnOfAnonymousVolumes } from './anonymous-volumes.ts';
 import { hostNetwork, otherNames, publishedPorts, sharesNamespace } from './attachments.ts';
 import { findBoundDevice } from './convert-mount.ts';
 import { databaseWarnings, warnOfOpenPorts } from './databases.ts';
-import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
-import type { Finding } from './location.ts';
+import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './file/document.ts';
+import type { Finding } from './file/location.ts';
 import { warnOfLoopbackServers } from './name-servers.ts';
 import { ownNameWarnings } from './own-name.ts';
 import { hasConditions, scheduledDependencies } from './start-order.ts';

@@ -4,8 +4,8 @@
  */
 import { replicasOf } from '../model/defaults.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { isOneOff } from '../model/one-off.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { ownLabels } from '../model/services/labels.ts';
+import { isOneOff } from '../model/services/one-off.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { completionOf } from './outcome.ts';

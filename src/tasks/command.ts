@@ -1,5 +1,5 @@
 /** What a container runs, from its spec and its image. Pure. */
-import { noEntrypointLabel } from '../model/service-labels.ts';
+import { noEntrypointLabel } from '../model/services/labels.ts';
 import type { ContainerSpec } from '../model/spec.ts';
 
 export interface CommandParts {

@@ -1,8 +1,8 @@
 /** How many tasks of a service run, and how many should. Pure. */
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
-import { isBetweenRuns } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { isStopped } from '../model/stopped.ts';
+import { isBetweenRuns } from '../model/services/job.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isHealthy, isHealthyOn } from './serving.ts';

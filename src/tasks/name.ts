@@ -1,6 +1,6 @@
 /** Names, labels and template variables of a task. Pure. */
 import type { Node, NodeDescription, Task } from '../model/objects.ts';
-import { type Original, originOf } from '../model/one-off.ts';
+import { type Original, originOf } from '../model/services/one-off.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { TemplateContext } from '../model/values/template.ts';

@@ -3,8 +3,8 @@
  * follower. Pure.
  */
 import type { Service, Task } from '../model/objects.ts';
-import { originOf } from '../model/one-off.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { stackLabel } from '../model/services/labels.ts';
+import { originOf } from '../model/services/one-off.ts';
 import type { Labels, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import { serviceConstraints } from '../model/values/constraint.ts';

@@ -1,8 +1,8 @@
 /** How a user removes a node that is down. Pure. */
 
 import type { Node } from '../model/objects.ts';
-import { type Advice, makeWay } from '../model/outline.ts';
 import type { Way } from '../model/problem.ts';
+import { type Advice, makeWay } from '../model/problem-text.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, nodeReference } from './name.ts';
 

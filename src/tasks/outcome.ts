@@ -3,11 +3,11 @@
  * of problems and, through the API, for every command that waits. Pure.
  */
 
-import { hasSchedule } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
-import type { ServiceOutcome } from '../model/service.ts';
+import { hasSchedule } from '../model/services/job.ts';
+import type { ServiceOutcome } from '../model/services/service.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isOneShot, serviceProgress } from './progress.ts';

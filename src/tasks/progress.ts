@@ -1,6 +1,6 @@
 /** How far a service is. Lists, waiting commands, `top` and the dashboard all ask here. Pure. */
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
-import { isJobSpec } from '../model/job.ts';
+import { isJobSpec } from '../model/services/job.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { TaskCounts } from './count.ts';
 

@@ -2,11 +2,11 @@
 import { replicasOf } from '../model/defaults.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { listOwedPorts } from './proof.ts';
+import { listOwedPorts } from './releases/awaited-ports.ts';
 import { isServingOn } from './serving.ts';
 import type { SlotTasks } from './slot.ts';
 import { isWanted } from './task.ts';
-import { ownsVolume } from './volumes.ts';
+import { ownsVolume } from './volumes/volumes.ts';
 
 /**
  * Slots that serve stay before all others. Among equals the order is Swarm's: slots that run come

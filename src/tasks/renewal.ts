@@ -3,15 +3,15 @@
  * renew them. Such an end is no failure of their release. Pure.
  */
 import type { Service, Task } from '../model/objects.ts';
-import { isServer } from '../model/routing.ts';
+import { updateConfigOf } from '../model/releases/update.ts';
+import { isServer } from '../model/routes/routing.ts';
 import type { Renewal } from '../model/task.ts';
 import { TaskState } from '../model/task-state.ts';
-import { updateConfigOf } from '../model/update.ts';
-import { workedSince } from './proof.ts';
+import { workedSince } from './releases/awaited-ports.ts';
 import { endOf } from './restarts.ts';
 import { isJob } from './slot.ts';
 import { endedByItself } from './task.ts';
-import { measureWorkMs } from './worked.ts';
+import { measureWorkMs } from './work-duration.ts';
 
 /**
  * Returns the slot's first task that outlived the monitor period and ended with 0, if that is this

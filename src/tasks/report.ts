@@ -1,6 +1,6 @@
 import type { Task, TaskStatus } from '../model/objects.ts';
-import { routesMax } from '../model/routes.ts';
-import { isServer } from '../model/routing.ts';
+import { routesMax } from '../model/routes/route.ts';
+import { isServer } from '../model/routes/routing.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import { boundedOutput } from './output.ts';
 import { crashLoopRestarts } from './restarts.ts';

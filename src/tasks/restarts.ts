@@ -1,7 +1,7 @@
 import { type EffectiveRestartPolicy, effectiveRestartPolicy } from '../model/defaults.ts';
-import { hasSchedule } from '../model/job.ts';
 import type { Task } from '../model/objects.ts';
-import { retriesDefault } from '../model/runs.ts';
+import { retriesDefault } from '../model/schedules/runs.ts';
+import { hasSchedule } from '../model/services/job.ts';
 import { TaskState } from '../model/task-state.ts';
 
 /** A run that was retried for ever would keep all later ones from starting. */

@@ -3,7 +3,7 @@
  * Whoever chooses between tasks asks here. Pure.
  */
 import type { Node, Service, Task } from '../model/objects.ts';
-import { listRoutedPorts } from '../model/routing.ts';
+import { listRoutedPorts } from '../model/routes/routing.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLiveOn } from './task.ts';

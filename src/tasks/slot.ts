@@ -2,8 +2,9 @@
  * The slots of a service, and the tasks in them: one task fills a slot at a time, the others are
  * its history. Pure.
  */
-import { isJobSpec } from '../model/job.ts';
+
 import type { Service, Task } from '../model/objects.ts';
+import { isJobSpec } from '../model/services/job.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isKept, isLiveOn, isWanted, type NodeFacts, type TaskFacts } from './task.ts';

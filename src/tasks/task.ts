@@ -5,7 +5,7 @@
  * Pure. The folder only describes tasks; the orchestrator decides what happens to them.
  */
 import type { Node, Task } from '../model/objects.ts';
-import { isStopped } from '../model/stopped.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import type { WaitReason } from '../model/task.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';

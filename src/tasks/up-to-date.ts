@@ -2,10 +2,10 @@
 
 import { sameEndpoint, sameTaskSpec } from '../model/equal.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
+import { isUpdated } from '../model/releases/update.ts';
 import { sameHostAccess } from '../model/rules/host.ts';
 import type { ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
-import { isUpdated } from '../model/update.ts';
 import { constraintsMatch, serviceConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLive } from './task.ts';

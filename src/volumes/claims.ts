@@ -1,15 +1,15 @@
-/** Reads claims (`model/claim.ts`), and the copies of volumes that nodes report. Pure. */
+/** Reads claims (`model/volumes/claim.ts`), and the copies of volumes that nodes report. Pure. */
 
 import { lookupBy } from '../lib/lookup-by.ts';
-import type { Claim, GenerationStamp, LostClaim } from '../model/claim.ts';
-import { getLatestGeneration } from '../model/claim.ts';
 import { sameSpec } from '../model/equal.ts';
 import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
-import type { ReportedVolume } from '../model/volume.ts';
+import type { Claim, GenerationStamp, LostClaim } from '../model/volumes/claim.ts';
+import { getLatestGeneration } from '../model/volumes/claim.ts';
+import type { ReportedVolume } from '../model/volumes/volume.ts';
 import { parseSlot } from '../tasks/name.ts';
 import { isKept, mayRunOn } from '../tasks/task.ts';
-import { listMounts } from '../tasks/volumes.ts';
+import { listMounts } from '../tasks/volumes/volumes.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { getFailoverDelayMs, imagineConsumer } from './consumers.ts';
 import { findReported, findWaitingTarget, usesAny } from './moves.ts';

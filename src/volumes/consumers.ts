@@ -1,16 +1,16 @@
 /** Consumers: the slots that name a local volume, and whether they can share a copy of it. Pure. */
 
 import type { Node, Service, Task } from '../model/objects.ts';
-import { isOneOff, originOf } from '../model/one-off.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { ownLabels } from '../model/services/labels.ts';
+import { isOneOff, originOf } from '../model/services/one-off.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
-import { imaginedTask } from '../tasks/imagined.ts';
+import { imaginedTask } from '../tasks/hypothetical-task.ts';
 import { displayName } from '../tasks/name.ts';
 import { neighboursOf } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
-import { listLastingVolumes, listMounts, listOwnedVolumes, writesTo } from '../tasks/volumes.ts';
+import { listLastingVolumes, listMounts, listOwnedVolumes, writesTo } from '../tasks/volumes/volumes.ts';
 /** A slot of a service, seen as something that needs local volumes. */
 export interface VolumeConsumer {
   /** The slot's name in claims, such as `db.1`. */

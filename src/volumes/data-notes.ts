@@ -2,13 +2,13 @@
 
 import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
-import { isJobSpec } from '../model/job.ts';
 import type { Node, Service } from '../model/objects.ts';
+import { isJobSpec } from '../model/services/job.ts';
 import type { ClusterView } from '../model/view.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
 import { currentTask, slotsOf } from '../tasks/slot.ts';
 import { isLive, isLost, waitOf } from '../tasks/task.ts';
-import { isPerSlot, ownsVolume } from '../tasks/volumes.ts';
+import { isPerSlot, ownsVolume } from '../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from './claims.ts';
 import { findRecordedCopy, findReplacement, hasFiles, listCopies, listOwners } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';

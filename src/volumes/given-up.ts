@@ -5,7 +5,7 @@ import { isExclusive } from '../model/lease.ts';
 import type { Task } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, parseSlot } from '../tasks/name.ts';
-import { listLastingVolumes } from '../tasks/volumes.ts';
+import { listLastingVolumes } from '../tasks/volumes/volumes.ts';
 import { findReplacement, getCopy, type VolumeCopy } from './claims.ts';
 
 /** Whether the task mounts files whose place a copy on another node has taken. */

@@ -1,13 +1,14 @@
 /**
- * Finds the home of a slot: the copy that its next task has to use (rule 2 of `model/claim.ts`).
- * `scheduler/volumes/affinity.ts` then sends the task there, or has it wait. Pure.
+ * Finds the home of a slot: the copy that its next task has to use (rule 2 of
+ * `model/volumes/claim.ts`). `scheduler/volumes/affinity.ts` then sends the task there, or has it
+ * wait. Pure.
  */
 
 import { sortByPreference } from '../lib/compare.ts';
-import { isJobSpec } from '../model/job.ts';
-import { isOneOff } from '../model/one-off.ts';
+import { isJobSpec } from '../model/services/job.ts';
+import { isOneOff } from '../model/services/one-off.ts';
 import type { ClusterView } from '../model/view.ts';
-import { hasNamedVolume, isOneNode, writesTo } from '../tasks/volumes.ts';
+import { hasNamedVolume, isOneNode, writesTo } from '../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from './claims.ts';
 import {
   findRecordedCopy,

@@ -2,15 +2,15 @@
 
 import { defined } from '../lib/defined.ts';
 import { lookupBy } from '../lib/lookup-by.ts';
-import { hasEnded, type Move, type MoveDocument, type MoveSpec } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import type { ReportedVolume } from '../model/volume.ts';
+import { hasEnded, type Move, type MoveDocument, type MoveSpec } from '../model/volumes/move.ts';
+import type { ReportedVolume } from '../model/volumes/volume.ts';
 import { getHostname, parseSlot } from '../tasks/name.ts';
 import { currentTask } from '../tasks/slot.ts';
 import { awaitsMove, endedByItself, isKept, isWanted, waitOf } from '../tasks/task.ts';
-import { listTaskVolumes } from '../tasks/volumes.ts';
+import { listTaskVolumes } from '../tasks/volumes/volumes.ts';
 
 export function listActiveMoves(view: ClusterView): readonly Move[] {
   return [...view.list('move')].filter(({ phase }) => !hasEnded(phase));

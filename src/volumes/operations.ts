@@ -5,12 +5,12 @@
 
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
-import type { Move } from '../model/move.ts';
 import type { Node } from '../model/objects.ts';
-import { type Advice, addAdvice, makeWay } from '../model/outline.ts';
 import type { Outline } from '../model/problem.ts';
+import { type Advice, addAdvice, makeWay } from '../model/problem-text.ts';
 import type { ClusterView } from '../model/view.ts';
-import { listHeldNodeIds, type VolumeHold } from '../model/volume-hold.ts';
+import type { Move } from '../model/volumes/move.ts';
+import { listHeldNodeIds, type VolumeHold } from '../model/volumes/volume-hold.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
 import { describeRemoval, offerRemoval } from '../tasks/node-removal.ts';
 import { describeMove, listActiveMoves, locateFiles } from './moves.ts';

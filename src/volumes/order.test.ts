@@ -1,7 +1,7 @@
 /** Every history of three moves among three nodes, against a store from each earlier moment. */
 import { expect, test } from 'vitest';
-import type { CopyMark } from '../model/volume.ts';
-import { findReplacedMark } from '../model/volume.ts';
+import type { CopyMark } from '../model/volumes/volume.ts';
+import { findReplacedMark } from '../model/volumes/volume.ts';
 import { compareCopies, isWhole, listLatest } from './order.ts';
 
 interface Disk {

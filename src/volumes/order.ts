@@ -1,11 +1,11 @@
 /**
- * The order of the copies of one lineage (rule 6 of `model/claim.ts`). Placement, backups,
+ * The order of the copies of one lineage (rule 6 of `model/volumes/claim.ts`). Placement, backups,
  * restores, prunes and advice all ask here. It reads no record of a move, which a recovery may have
  * set back. Pure.
  */
 
-import type { Claim } from '../model/claim.ts';
-import type { ReportedVolume } from '../model/volume.ts';
+import type { Claim } from '../model/volumes/claim.ts';
+import type { ReportedVolume } from '../model/volumes/volume.ts';
 
 /** What the order reads of a copy. */
 export interface CopyFacts {

@@ -5,12 +5,12 @@
 
 import { compareStrings } from '../lib/compare.ts';
 import { listed } from '../lib/listed.ts';
-import type { SavedClaim } from '../model/backup.ts';
-import { dataFolderOf, findImageFolder } from '../model/data-folders.ts';
-import { imageIn } from '../model/image-pin.ts';
+import type { SavedClaim } from '../model/backups/backup.ts';
 import type { Node } from '../model/objects.ts';
-import { stackLabel } from '../model/service-labels.ts';
+import { imageIn } from '../model/releases/image-pin.ts';
+import { stackLabel } from '../model/services/labels.ts';
 import type { ClusterView } from '../model/view.ts';
+import { dataFolderOf, findImageFolder } from '../model/volumes/data-folders.ts';
 import { listGroupsToSave, listRestoredOwners } from './backups.ts';
 import { listClaimedCopies, listOwners } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';

@@ -10,7 +10,7 @@ import { realClock } from '../../src/lib/real.ts';
 import { routeWorld } from '../../src/manager/certificates/testing/world.ts';
 import { sitesOf } from '../../src/manager/dispatcher/network/sites.ts';
 import type { WebRequest } from '../../src/manager/internet.ts';
-import { routingOf } from '../../src/model/routing.ts';
+import { routingOf } from '../../src/model/routes/routing.ts';
 import { internetThrough } from '../../src/node/daemon/internet.ts';
 import { Outbound } from '../../src/worker/outbound/outbound.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';

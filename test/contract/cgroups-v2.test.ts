@@ -10,7 +10,7 @@ import { runOnUml } from './user-mode-linux.ts';
 /** Loads the built code, because compiling the sources takes minutes on that kernel. */
 const guest = `
 import { execSync } from 'node:child_process';
-import { hostFacts } from '${resolve('dist/worker/containerd/host.js')}';
+import { hostFacts } from '${resolve('dist/worker/containerd/host/host.js')}';
 import { processesOf, usageOf } from '${resolve('dist/worker/containerd/usage.js')}';
 const atFirst = hostFacts('guest');
 execSync(\`set -e; cd /sys/fs/cgroup; mkdir -p ours/task/init

@@ -14,7 +14,7 @@ import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { freePort } from '../../src/lib/testing/free-port.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
-import type { NetworkState } from '../../src/model/network.ts';
+import type { NetworkState } from '../../src/model/networks/network.ts';
 import type { NetworkProblem } from '../../src/model/objects.ts';
 import type { ContainerSpec, PortConfig, TaskSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';

@@ -4,7 +4,7 @@
  */
 import { createInterface } from 'node:readline';
 import { realClock } from '../../src/lib/real.ts';
-import { emptyNetworkState, type NetworkState } from '../../src/model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../../src/model/networks/network.ts';
 import { createKernel } from '../../src/worker/network/kernel/kernel.ts';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { Encryption } from '../../src/worker/network/overlay/encryption.ts';

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { emptyNetworkState, type NetworkState } from '../../src/model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../../src/model/networks/network.ts';
 import type { NetworkKey } from '../../src/model/objects.ts';
 import type { Kernel } from '../../src/worker/network/kernel/kernel.ts';
 import { emptyNamespace } from '../../src/worker/network/kernel/state.ts';

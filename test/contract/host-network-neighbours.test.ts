@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ServiceRecord } from '../../src/model/network.ts';
+import type { ServiceRecord } from '../../src/model/networks/network.ts';
 import { until } from '../e2e/hosts.ts';
 import {
   type Answer,

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ServiceRecord } from '../../src/model/network.ts';
+import type { ServiceRecord } from '../../src/model/networks/network.ts';
 import { linkName } from '../../src/worker/network/host/names.ts';
 import {
   type Answer,

@@ -5,8 +5,8 @@
 import { spawn } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { defined } from '../../src/lib/defined.ts';
-import { encryptedAtInit, type TunnelReport } from '../../src/model/data-path.ts';
-import type { NetworkState } from '../../src/model/network.ts';
+import { encryptedAtInit, type TunnelReport } from '../../src/model/networks/data-path.ts';
+import type { NetworkState } from '../../src/model/networks/network.ts';
 import type { NetworkProblem } from '../../src/model/objects.ts';
 import { must } from '../e2e/hosts.ts';
 import { isAll } from '../support/tier.ts';

@@ -6,7 +6,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface, type Interface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import type { NetworkRecord, PeerRecord, SelfRecord, ServiceRecord, TaskRecord } from '../../src/model/network.ts';
+import type {
+  NetworkRecord,
+  PeerRecord,
+  SelfRecord,
+  ServiceRecord,
+  TaskRecord,
+} from '../../src/model/networks/network.ts';
 import type { HostPort } from '../../src/model/values/ports.ts';
 import type { SandboxRecord } from '../../src/worker/network/parts.ts';
 import { execute, until } from '../e2e/hosts.ts';

@@ -3,7 +3,7 @@
  * nftables, conntrack and curl.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ServiceRecord } from '../../src/model/network.ts';
+import type { ServiceRecord } from '../../src/model/networks/network.ts';
 import type { IngressPort } from '../../src/model/values/ports.ts';
 import { type Cluster, get, getTwice, outside, send, type TaskSpec, World } from './host-network-world.ts';
 

@@ -6,11 +6,11 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { flatten } from '../../src/lib/testing/flatten.ts';
-import { ownLabels } from '../../src/model/service-labels.ts';
+import { ownLabels } from '../../src/model/services/labels.ts';
 import type { ContainerSpec } from '../../src/model/spec.ts';
-import { isCgroupV2 } from '../../src/worker/containerd/cgroups.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
-import { hostFacts } from '../../src/worker/containerd/host.ts';
+import { isCgroupV2 } from '../../src/worker/containerd/host/cgroups.ts';
+import { hostFacts } from '../../src/worker/containerd/host/host.ts';
 import { nameNetns } from '../../src/worker/network/kernel/netns.ts';
 import { wrapCrun } from '../fixtures/crun.ts';
 import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
@@ -256,7 +256,7 @@ test("an image's relative VOLUME starts at /", async () => {
 });
 
 test("what the daemon's unit takes from its capabilities stays available to containers", () => {
-  const module = new URL('../../src/worker/containerd/host.ts', import.meta.url);
+  const module = new URL('../../src/worker/containerd/host/host.ts', import.meta.url);
   const script = `import('${module}').then((host) => console.log(host.hostFacts('').capabilities.join()))`;
   const node = [process.execPath, '-C', 'source', '--import', 'tsx', '-e', script];
   const found = execFileSync('setpriv', ['--bounding-set', '-mknod,-sys_time', ...node], { encoding: 'utf8' });

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
-import { emptyNetworkState } from '../../src/model/network.ts';
+import { emptyNetworkState } from '../../src/model/networks/network.ts';
 import { createNetworkDriver } from '../../src/worker/network/driver.ts';
 import { execute, until } from '../e2e/hosts.ts';
 

@@ -17,7 +17,7 @@ import {
   type SelfRecord,
   type ServiceRecord,
   type TaskRecord,
-} from '../../src/model/network.ts';
+} from '../../src/model/networks/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../src/model/objects.ts';
 import type { Sandbox, SandboxRequest } from '../../src/worker/network/network-driver.ts';
 import { encodeState } from '../../src/worker/network/records.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { decode, encode } from 'dns-packet';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
-import { emptyNetworkState } from '../../src/model/network.ts';
+import { emptyNetworkState } from '../../src/model/networks/network.ts';
 import { createNetworkDriver } from '../../src/worker/network/driver.ts';
 import { request } from '../../src/worker/network/testing/contract.ts';
 import { execute } from '../e2e/hosts.ts';

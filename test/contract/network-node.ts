@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom, terminalLog } from '../../src/lib/real.ts';
-import { emptyNetworkState } from '../../src/model/network.ts';
+import { emptyNetworkState } from '../../src/model/networks/network.ts';
 import type { NetworkProblem } from '../../src/model/objects.ts';
 import { createNamesPart } from '../../src/worker/network/dns/index.ts';
 import { composeDriver } from '../../src/worker/network/driver.ts';

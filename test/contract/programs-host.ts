@@ -7,7 +7,7 @@ import { sleep } from '../../src/lib/clock.ts';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock } from '../../src/lib/real.ts';
-import { emptyNetworkState } from '../../src/model/network.ts';
+import { emptyNetworkState } from '../../src/model/networks/network.ts';
 import { createHostPart } from '../../src/worker/network/host/index.ts';
 import { anything, firewallRules, Watch, type Watched } from '../../src/worker/network/host/watch.ts';
 import { run } from '../../src/worker/system/run.ts';

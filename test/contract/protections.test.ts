@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { silentLog } from '../../src/lib/log.ts';
-import { AppArmor } from '../../src/worker/containerd/apparmor.ts';
-import { Runc } from '../../src/worker/containerd/host.ts';
+import { Runc } from '../../src/worker/containerd/host/host.ts';
+import { AppArmor } from '../../src/worker/containerd/spec/apparmor.ts';
 import { lacks } from '../support/ability.ts';
 import { debian13Root, lacksDebian13 } from '../support/debian13.ts';
 

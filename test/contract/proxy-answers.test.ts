@@ -4,7 +4,7 @@ import http from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { createGunzip, gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { headerNames } from '../../src/model/route-headers.ts';
+import { headerNames } from '../../src/model/routes/headers.ts';
 import { listen, Rig } from './proxy-rig.ts';
 
 const page = Array.from({ length: 8_000 }, (_, at) => `<p>${at}</p>`).join('');

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
-import { runRestic } from '../../src/node/recovery/restic-process.ts';
+import { runRestic } from '../../src/node/recovery/restic/process.ts';
 import { isAll } from '../support/tier.ts';
 
 test('every short input ends', { timeout: 600_000 }, async () => {

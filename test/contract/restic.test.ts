@@ -11,7 +11,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
-import { Restic } from '../../src/node/recovery/restic.ts';
+import { Restic } from '../../src/node/recovery/restic/restic.ts';
 import { resticOf } from '../e2e/backup-site.ts';
 import { lacksDebian13 } from '../support/debian13.ts';
 import { lacksMinio, type S3Server, startMinio } from '../support/minio.ts';

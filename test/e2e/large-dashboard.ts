@@ -5,10 +5,10 @@ import { createClient } from '../../src/client/index.ts';
 import { readAssets } from '../../src/dashboard/assets.ts';
 import { Dashboard } from '../../src/dashboard/server.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
-import { apiNode, apiService, apiTask, MemorySource } from '../../src/live/testing/source.ts';
 import { noUsage } from '../../src/model/messages/usage.ts';
-import { makeWay } from '../../src/model/outline.ts';
 import type { Problem, Way } from '../../src/model/problem.ts';
+import { makeWay } from '../../src/model/problem-text.ts';
+import { apiNode, apiService, apiTask, MemorySource } from '../../src/presentation/testing/source.ts';
 
 const formatHoursAgo = (hours: number) => new Date(Date.now() - hours * 3_600_000).toISOString();
 const database = { Name: 'shop_data', Node: 'n99', Slots: ['shop_db.1'], Size: 2.1e9, PausedMs: 400 };

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { splitWords } from '../../src/stack/values.ts';
+import { splitWords } from '../../src/stack/file/values.ts';
 import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
 import { postgresImage } from '../fixtures/postgres.ts';
 import { serveRestic } from '../fixtures/restic-server.ts';

@@ -1,7 +1,7 @@
 /** Follows docs/first-cluster.md on guests, word for word. The first that is on is the laptop. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { DataPathMode } from '../../src/model/data-path.ts';
+import type { DataPathMode } from '../../src/model/networks/data-path.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { blocksOf, commandsOf, missingLines } from '../support/markdown.ts';
 import { bePatient } from './checks.ts';

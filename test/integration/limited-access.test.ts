@@ -20,7 +20,7 @@ import { limitKind } from '../../src/model/access.ts';
 import { entryKinds, readableKinds } from '../../src/model/kinds.ts';
 import { tableNames } from '../../src/model/objects.ts';
 import { serviceRules } from '../../src/model/rules/service.ts';
-import { ownLabels, stackLabel } from '../../src/model/service-labels.ts';
+import { ownLabels, stackLabel } from '../../src/model/services/labels.ts';
 import { createRequest, generateKey, issueNodeCertificate } from '../../src/pki/certificate.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { givesRoot } from '../../src/tasks/access/grants.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { createClient } from '../../src/client/index.ts';
 import { realClock } from '../../src/lib/real.ts';
-import { watchCluster } from '../../src/live/watch.ts';
+import { watchCluster } from '../../src/presentation/watch.ts';
 import { beCalm, nodeTable } from '../e2e/cluster.ts';
 import { DevHosts } from '../e2e/dev.ts';
 

@@ -5,7 +5,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { contextArchive } from '../../src/cli/docker-context.ts';
+import { contextArchive } from '../../src/cli/endpoint/docker-context.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { type Client, createClient } from '../../src/client/index.ts';
 import { configOf, hexOf, savedFiles, tarOf } from '../../src/client/testing/archives.ts';
@@ -13,7 +13,7 @@ import { createCalls } from '../../src/dashboard/calls.ts';
 import { lists } from '../../src/dashboard/lists.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
-import { manifestTypes } from '../../src/model/manifest.ts';
+import { manifestTypes } from '../../src/model/images/manifest.ts';
 import { beCalm } from '../e2e/cluster.ts';
 import { DevHosts } from '../e2e/dev.ts';
 

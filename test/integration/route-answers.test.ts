@@ -4,7 +4,7 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readRouteAnswers } from '../../src/api/route-answers.ts';
+import { readRouteAnswers } from '../../src/api/routes/answers.ts';
 import { DevCluster } from '../../src/dev/cluster.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock as clock, realRandom as random } from '../../src/lib/real.ts';

@@ -4,10 +4,10 @@ import { expect, test } from 'vitest';
 import { routed } from '../../src/manager/certificates/testing/world.ts';
 import { sitesOf } from '../../src/manager/dispatcher/network/sites.ts';
 import { newKindsOf } from '../../src/model/kinds.ts';
-import { accessRulesKind, answerRulesKind, formatRoute, parseRoute, routeKeys } from '../../src/model/routes.ts';
-import { checkValue } from '../../src/stack/check.ts';
+import { accessRulesKind, answerRulesKind, formatRoute, parseRoute, routeKeys } from '../../src/model/routes/route.ts';
+import { checkValue } from '../../src/stack/file/check.ts';
+import { fileShape } from '../../src/stack/file/schema.ts';
 import { routeOfEntry } from '../../src/stack/routes.ts';
-import { fileShape } from '../../src/stack/schema.ts';
 import { nothingObserved, planOf } from '../../src/worker/network/proxy/plan.ts';
 import { recordReaders } from '../../src/worker/network/readers.ts';
 

@@ -6,13 +6,13 @@ import { type ControlApiOptions, createControlApi } from '../../src/manager/cont
 import { rests, worldOf } from '../../src/manager/orchestrator/testing/world.ts';
 import { readableKinds } from '../../src/model/kinds.ts';
 import type { Control } from '../../src/model/messages/control.ts';
-import { revisionsMax } from '../../src/model/revisions.ts';
-import { stackLabel } from '../../src/model/service-labels.ts';
+import { revisionsMax } from '../../src/model/releases/revisions.ts';
+import { stackLabel } from '../../src/model/services/labels.ts';
+import type { Verb } from '../../src/model/services/stopped.ts';
 import type { ContainerSpec, ServiceSpec } from '../../src/model/spec.ts';
-import type { Verb } from '../../src/model/stopped.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { findMigrationWait } from '../../src/tasks/releases/migration.ts';
-import { listTaskVolumes } from '../../src/tasks/volumes.ts';
+import { listTaskVolumes } from '../../src/tasks/volumes/volumes.ts';
 
 const File = { Name: 'pw', UID: '0', GID: '0', Mode: 292 };
 const never = { RestartPolicy: { Condition: 'none' } } as const;

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { referencePages } from '../../scripts/docs/reference.ts';
 import { allCommands, type CommandInfo, commandTree } from '../../src/cli/command-tree.ts';
-import { translate } from '../../src/cli/habits.ts';
+import { translate } from '../../src/cli/foreign-commands.ts';
 import { firstSteps } from '../../src/cli/root-command.ts';
 import { findDeadLinks } from '../support/links.ts';
 import { blocksOf, commandsOf, missingLines, proseOf, sectionOf } from '../support/markdown.ts';

@@ -4,7 +4,12 @@ import { toClusterError } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
 import type { AssignedTask, ManagerPeer } from '../../src/model/messages/assignment.ts';
 import { type Agent, createAgent } from '../../src/worker/agent/agent.ts';
-import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from '../../src/worker/agent/task-db.ts';
+import {
+  applyTaskDbChange,
+  type StoredTask,
+  type TaskDb,
+  type TaskDbChange,
+} from '../../src/worker/agent/tasks/task-db.ts';
 import { MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import type { Controller, Dependencies, Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';

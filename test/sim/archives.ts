@@ -6,7 +6,7 @@ import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
 import { blockBytes, padding, tarHeader } from '../../src/lib/tar.ts';
 import type { ImportTarget } from '../../src/model/messages/node-request.ts';
-import { checkUnmarked, importUser, type VolumeFacts } from '../../src/model/volume.ts';
+import { checkUnmarked, importUser, type VolumeFacts } from '../../src/model/volumes/volume.ts';
 import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
 import type { HostVolumes } from './data.ts';
 import type { ProcessClock } from './process-clock.ts';

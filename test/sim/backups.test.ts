@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import * as volumeRestore from '../../src/manager/backups/volume-restore.ts';
-import { backupsKind } from '../../src/model/backup-settings.ts';
+import { backupsKind } from '../../src/model/backups/settings.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { serviceProblems } from '../../src/problems/services.ts';

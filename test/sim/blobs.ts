@@ -2,7 +2,7 @@
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
-import type { BlobStore } from '../../src/model/blob-store.ts';
+import type { BlobStore } from '../../src/model/images/blob-store.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 

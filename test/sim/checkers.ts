@@ -4,10 +4,10 @@
  */
 
 import type { CommitEvent } from '../../src/manager/store/port.ts';
-import type { GenerationStamp } from '../../src/model/claim.ts';
 import { type Node, type StoreObject, type Task, tableNames } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
+import type { GenerationStamp } from '../../src/model/volumes/claim.ts';
 import { Addresses } from './addresses.ts';
 import { slowMs } from './agent-host.ts';
 import { Doubles } from './doubles.ts';

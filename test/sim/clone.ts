@@ -1,6 +1,6 @@
 /** A second host that runs the real agent under the identity of a node. */
 import { createAgent } from '../../src/worker/agent/agent.ts';
-import { MemoryTaskDisk } from '../../src/worker/agent/task-db.ts';
+import { MemoryTaskDisk } from '../../src/worker/agent/tasks/task-db.ts';
 import { MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import { createDialer } from './dialer.ts';
 import { ProcessClock } from './process-clock.ts';

@@ -1,6 +1,6 @@
 /** Changes of the data path. `data-path.ts` checks at each step that the nodes understand each other. */
 import { expect, test } from 'vitest';
-import { dataPathOf } from '../../src/model/data-path.ts';
+import { dataPathOf } from '../../src/model/networks/data-path.ts';
 import { Run } from './run.ts';
 
 async function setUp(seed = 4) {

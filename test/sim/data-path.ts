@@ -2,7 +2,7 @@
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
-import { type DataPathMode, type DataPathOrder, dataPathOf } from '../../src/model/data-path.ts';
+import { type DataPathMode, type DataPathOrder, dataPathOf } from '../../src/model/networks/data-path.ts';
 import type { Cluster } from '../../src/model/objects.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
 import type { AgentHost } from './agent-host.ts';

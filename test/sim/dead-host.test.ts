@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { groupByDeadNode } from '../../src/live/problem-groups.ts';
+import { groupByDeadNode } from '../../src/presentation/problem-groups.ts';
 import { Scene } from './scene.ts';
 
 test('a dead host with several saved volumes is one card, with one command that brings them all back', async () => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { FakeNode } from '../../src/api/testing/fake-node.ts';
-import { stackLabel } from '../../src/model/service-labels.ts';
+import { stackLabel } from '../../src/model/services/labels.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { explainClosedPort } from '../../src/problems/clean-exits.ts';
 import { blocksOf, commandsOf } from '../support/markdown.ts';

@@ -4,7 +4,7 @@ import { ByteStream } from '../../src/lib/byte-stream.ts';
 import { invalid, messageOf } from '../../src/lib/errors.ts';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import { ManagerImages } from '../../src/manager/images/index.ts';
-import { pushedImage } from '../../src/tasks/cluster-images.ts';
+import { pushedImage } from '../../src/tasks/images/cluster-images.ts';
 import { sha256 } from '../../src/worker/registry/manifest.ts';
 import { createDialer } from './dialer.ts';
 import { ImageWorld } from './images.ts';

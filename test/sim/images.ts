@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
 import { joined } from '../../src/rpc/blobs.ts';
-import { pinnedDigest } from '../../src/tasks/cluster-images.ts';
+import { pinnedDigest } from '../../src/tasks/images/cluster-images.ts';
 import { fromFirstSource } from '../../src/worker/executor/image-sources.ts';
 import type { Dependencies } from '../../src/worker/executor/port.ts';
 import { choosePlatform, hostPlatform, parseManifest, sha256 } from '../../src/worker/registry/manifest.ts';

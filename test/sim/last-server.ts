@@ -2,15 +2,16 @@
  * Checks that the cluster never stops the last task that serves, while its host lives, unless the
  * user's order or settings, or the task's data or host port, demand it. The hosts say who listens.
  */
-import { dataFolderOf } from '../../src/model/data-folders.ts';
+
 import type { Service, Task } from '../../src/model/objects.ts';
-import { listRoutedPorts } from '../../src/model/routing.ts';
-import { ownLabels } from '../../src/model/service-labels.ts';
+import { listRoutedPorts } from '../../src/model/routes/routing.ts';
+import { ownLabels } from '../../src/model/services/labels.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
+import { dataFolderOf } from '../../src/model/volumes/data-folders.ts';
 import { slotOf, tasksInSlot } from '../../src/tasks/slot.ts';
 import { isLive, isWanted } from '../../src/tasks/task.ts';
-import { ownsVolume } from '../../src/tasks/volumes.ts';
+import { ownsVolume } from '../../src/tasks/volumes/volumes.ts';
 import { listenPort } from './programs.ts';
 import { needsOwnNode } from './shapes.ts';
 import type { World } from './world.ts';

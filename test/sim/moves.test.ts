@@ -1,9 +1,9 @@
 /** Volumes move while their containers write. Every write checks that it finds all earlier ones. */
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
-import { keepsTask } from '../../src/manager/mover/decide.ts';
-import { hasEnded } from '../../src/model/move.ts';
+import { keepsTask } from '../../src/manager/volumes/decide.ts';
 import { TaskState } from '../../src/model/task-state.ts';
+import { hasEnded } from '../../src/model/volumes/move.ts';
 import { Run, specOf, withDb } from './run.ts';
 
 test('the writes notice a copy that lacks a byte', async () => {

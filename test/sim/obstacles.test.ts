@@ -10,7 +10,7 @@ import { parse } from 'yaml';
 import { Client } from '../../src/client/client.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { createAuthority } from '../../src/pki/root.ts';
-import { warningKinds } from '../../src/stack/notices.ts';
+import { warningKinds } from '../../src/stack/deploy/notices.ts';
 import { refusals } from '../../src/stack/refusals.ts';
 import { BackupRun } from './backup-run.ts';
 import { databaseFolder } from './files.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
-import { listBackends } from '../../src/model/network.ts';
+import { listBackends } from '../../src/model/networks/network.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { Run } from './run.ts';
 import { Shell } from './shell.ts';

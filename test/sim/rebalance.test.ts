@@ -1,6 +1,6 @@
 /** Rebalancing and followers under the faults of the seeds. */
 import { expect, test } from 'vitest';
-import { isUnderWay } from '../../src/model/rebalancing.ts';
+import { isUnderWay } from '../../src/model/cluster/rebalancing.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { planRebalance } from '../../src/scheduler/index.ts';
 import { isLiveOn, isRunningOn, isWanted } from '../../src/tasks/task.ts';

@@ -3,7 +3,7 @@
  * its old release exactly when the new one never started. The hosts say what has run and answered.
  */
 import type { Service, Task } from '../../src/model/objects.ts';
-import { listRoutedPorts } from '../../src/model/routing.ts';
+import { listRoutedPorts } from '../../src/model/routes/routing.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { slotKey, slotOf, tasksInSlot } from '../../src/tasks/slot.ts';

@@ -3,10 +3,10 @@
  * through the real command line, and sees the problem end with the database's data still there.
  */
 import { expect, test } from 'vitest';
-import { isTrial } from '../../src/model/data-path.ts';
-import { outlineProblem } from '../../src/model/outline.ts';
+import { isTrial } from '../../src/model/networks/data-path.ts';
 import type { Problem, RemedyStep } from '../../src/model/problem.ts';
 import { stepText } from '../../src/model/problem.ts';
+import { outlineProblem } from '../../src/model/problem-text.ts';
 import { problemMeanings } from '../../src/problems/codes.ts';
 import { bootClone, cloneHost } from './clone.ts';
 import { Scene } from './scene.ts';

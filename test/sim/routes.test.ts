@@ -1,7 +1,7 @@
 /** Routes, tasks and proxy nodes change under faults. `Stops` checks that no routed task stops early. */
 import { expect, test } from 'vitest';
 import { routed } from '../../src/manager/certificates/testing/world.ts';
-import type { NetworkState } from '../../src/model/network.ts';
+import type { NetworkState } from '../../src/model/networks/network.ts';
 import { World, type WorldOptions } from './world.ts';
 
 const rounds = 6;

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import { replicasOf } from '../../src/model/defaults.ts';
-import { openRun } from '../../src/model/runs.ts';
+import { openRun } from '../../src/model/schedules/runs.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { World } from './world.ts';
 

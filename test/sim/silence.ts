@@ -5,9 +5,9 @@
  * - a node or service that stays down for five minutes has been told as critical, and not as over;
  * - no fault, however it flaps, gives more than a few messages in half an hour.
  */
-import { getReceiverUrl } from '../../src/model/notify.ts';
+import { getReceiverUrl } from '../../src/model/cluster/notify.ts';
 import type { Service } from '../../src/model/objects.ts';
-import { isOneOff } from '../../src/model/one-off.ts';
+import { isOneOff } from '../../src/model/services/one-off.ts';
 import type { ClusterView } from '../../src/model/view.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
 import { isMigration } from '../../src/tasks/releases/migration.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { assert } from '../../src/lib/assert.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
-import type { TaskRecord } from '../../src/model/network.ts';
+import type { TaskRecord } from '../../src/model/networks/network.ts';
 import type { Controller, Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
 import { type Sabotage, World } from './world.ts';

@@ -4,7 +4,7 @@ import { sleep } from '../../src/lib/clock.ts';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import { FakeCa, fakeDirectory } from '../../src/manager/certificates/testing/fake-ca.ts';
 import { routed, thumbprintFor } from '../../src/manager/certificates/testing/world.ts';
-import { routingOf } from '../../src/model/routing.ts';
+import { routingOf } from '../../src/model/routes/routing.ts';
 import { isTrusted } from '../../src/pki/facts.ts';
 import { World } from './world.ts';
 

@@ -6,7 +6,7 @@
 import type { Duplex } from '../../src/lib/stream.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/messages/assignment.ts';
 import type { Node, Service } from '../../src/model/objects.ts';
-import { routesOf } from '../../src/model/routing.ts';
+import { routesOf } from '../../src/model/routes/routing.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
 import type { ProcessClock } from './process-clock.ts';

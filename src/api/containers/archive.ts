@@ -1,4 +1,4 @@
-/** `docker cp`. The container's node does the work, see `worker/containerd/copies.ts`. */
+/** `docker cp`. The container's node does the work, see `worker/containerd/exec/copies.ts`. */
 
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';

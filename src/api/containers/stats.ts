@@ -1,9 +1,9 @@
 /** Converts container usage to the `docker stats` format. Pure. */
 
 import { defined } from '../../lib/defined.ts';
-import { cpuLimitOf } from '../../model/autoscale.ts';
 import type { Usage } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
+import { cpuLimitOf } from '../../model/schedules/autoscale.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { taskName } from '../../tasks/name.ts';
 import { time } from '../common.ts';

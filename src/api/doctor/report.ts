@@ -1,11 +1,11 @@
 /** The list of problems as `doctor` answers it, with what was and was not checked. Pure. */
 
 import { plural } from '../../lib/text.ts';
+import { getBackupSecretName } from '../../model/backups/restic-env.ts';
+import { getReceiverUrl } from '../../model/cluster/notify.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
-import { getReceiverUrl } from '../../model/notify.ts';
 import { isFault, mergeByCause } from '../../model/problem.ts';
-import { getBackupSecretName } from '../../model/restic-env.ts';
-import { clusterRoutes } from '../../model/routing.ts';
+import { clusterRoutes } from '../../model/routes/routing.ts';
 import { type ClusterFacts, type Examined, hasLeader, isSilent, namesOf } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
 import { skewLimitMs } from '../../problems/measured.ts';

@@ -6,7 +6,7 @@ import type { ImageDetails, ImageList, StoredImage } from '../../model/messages/
 import { TaskState } from '../../model/task-state.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imageNameOf } from '../../tasks/images.ts';
+import { imageNameOf } from '../../tasks/images/needed.ts';
 import { time } from '../common.ts';
 import { unknown } from '../volumes/convert.ts';
 

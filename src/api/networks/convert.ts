@@ -1,7 +1,7 @@
 /** Networks as Docker shows them: the spec, completed with the allocated addresses. */
 import { defined } from '../../lib/defined.ts';
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { ingressVni } from '../../model/network.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
+import { ingressVni } from '../../model/networks/network.ts';
 import type { Cluster, Network, NetworkSubnet } from '../../model/objects.ts';
 import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
 import { formatBlock, parseBlock } from '../../model/values/ip.ts';

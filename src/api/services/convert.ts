@@ -9,11 +9,11 @@ import {
   replicasOf,
 } from '../../model/defaults.ts';
 import type { ApiService } from '../../model/messages/api-types.ts';
-import { publishedAddress } from '../../model/network.ts';
+import { publishedAddress } from '../../model/networks/network.ts';
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.ts';
 import type { Problem } from '../../model/problem.ts';
+import { findTakenBack } from '../../model/releases/taken-back.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
-import { findTakenBack } from '../../model/taken-back.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countStopping, countTasks } from '../../tasks/count.ts';

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';
-import { type DeployStep, removedNamesMax, type SecretChange, secretChangesMax } from '../../model/service.ts';
+import { type DeployStep, removedNamesMax, type SecretChange, secretChangesMax } from '../../model/services/service.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
 import { param } from '../query.ts';

@@ -1,14 +1,14 @@
 /** What `explain` says besides its findings: the schedule, autoscaling, and the CPU limit. */
 import { deadline } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
-import { autoscaleOf, cpuLimitOf } from '../../model/autoscale.ts';
 import type { Service } from '../../model/objects.ts';
-import { lapseText, minuteText, runText } from '../../model/runs.ts';
-import { nextRunOf } from '../../model/schedule.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { autoscaleOf, cpuLimitOf } from '../../model/schedules/autoscale.ts';
+import { lapseText, minuteText, runText } from '../../model/schedules/runs.ts';
+import { nextRunOf } from '../../model/schedules/schedule.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import { type ApiContext, manager } from '../context.ts';
-import { usageReaderOf } from '../usage/routes.ts';
+import { usageReaderOf } from '../usage/handlers.ts';
 
 /** `explain` is needed most when the leader or a node does not answer. */
 const patienceMs = 2_000;

@@ -2,7 +2,7 @@
 
 import type { FastifyInstance } from 'fastify';
 import { nonEmpty } from '../../lib/defined.ts';
-import { verbs } from '../../model/stopped.ts';
+import { verbs } from '../../model/services/stopped.ts';
 import { controlOf } from '../access/rights.ts';
 import type { ApiContext } from '../context.ts';
 import { pathId } from '../query.ts';

@@ -1,6 +1,6 @@
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { dataPathOf, isChanging } from '../../model/data-path.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
 import type { ApiTlsInfo } from '../../model/messages/api-types.ts';
+import { dataPathOf, isChanging } from '../../model/networks/data-path.ts';
 import type { Cluster, RootCa } from '../../model/objects.ts';
 import { issuerOfRoot } from '../../pki/facts.ts';
 import { head, time } from '../common.ts';

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { pushedImage } from '../../tasks/cluster-images.ts';
+import { pushedImage } from '../../tasks/images/cluster-images.ts';
 import type { ApiContext } from '../context.ts';
 
 /**

@@ -1,15 +1,15 @@
 import { isIPv4 } from 'node:net';
 import { defined, nonEmpty } from '../../lib/defined.ts';
-import { hasIngressPorts } from '../../model/network.ts';
+import { hasIngressPorts } from '../../model/networks/network.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listHiddenVolumes } from '../../tasks/anonymous-volumes.ts';
 import { describeClosedPort, mayBeStarting } from '../../tasks/closed-port.ts';
 import { containerId } from '../../tasks/container-id.ts';
-import { listOwedPorts } from '../../tasks/proof.ts';
+import { listOwedPorts } from '../../tasks/releases/awaited-ports.ts';
 import { getAwaitedStop } from '../../tasks/stopping.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
+import { listHiddenVolumes } from '../../tasks/volumes/anonymous.ts';
 import { memoJson } from '../cache.ts';
 import { head, time } from '../common.ts';
 import { convertAttachedNetwork } from '../networks/convert.ts';

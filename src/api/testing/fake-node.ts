@@ -30,7 +30,7 @@ import type {
   RecoveryReport,
 } from '../../model/messages/control.ts';
 import type { Network, Node, Task } from '../../model/objects.ts';
-import { parseRegistryAuth } from '../../model/registry-auth.ts';
+import { parseRegistryAuth } from '../../model/services/registry-auth.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { createAuthority } from '../../pki/root.ts';
 import { replyTo } from '../../worker/agent/node-requests.ts';

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
-import { HoldLoop } from '../../manager/mover/holds.ts';
+import { HoldLoop } from '../../manager/volumes/holds.ts';
 import { rights } from '../access/rights.ts';
 import { runContainer } from '../testing/container.ts';
 import { TestApi } from '../testing/fake-node.ts';

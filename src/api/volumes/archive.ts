@@ -5,7 +5,6 @@ import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { ClusterError, isKind, messageOf, refused, toClusterError } from '../../lib/errors.ts';
 import { pollUntil } from '../../lib/poll.ts';
-import { claimsKind } from '../../model/claim.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
 import { errorTrailer, type VolumeImported } from '../../model/messages/api-types.ts';
@@ -13,8 +12,9 @@ import { type ArchiveRequest, describeChanges } from '../../model/messages/node-
 import type { Node } from '../../model/objects.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { claimsKind } from '../../model/volumes/claim.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { findDefinition, isRemote } from '../../tasks/volumes.ts';
+import { findDefinition, isRemote } from '../../tasks/volumes/volumes.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { callerOf, controlOf } from '../access/rights.ts';

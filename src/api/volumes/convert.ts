@@ -5,7 +5,7 @@ import type { ApiClaim } from '../../model/messages/api-types.ts';
 import type { Labels } from '../../model/spec.ts';
 import { redactOptions } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { CopyMark, VolumeList, VolumeOnNode } from '../../model/volume.ts';
+import type { CopyMark, VolumeList, VolumeOnNode } from '../../model/volumes/volume.ts';
 import { findBackupRecord } from '../../volumes/backups.ts';
 
 /** Docker's value for sizes and counts that were not calculated. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { nameOldCopy, readReplacedAt } from '../../model/replaced-copy.ts';
-import { anonymousLabel } from '../../model/volume.ts';
+import { nameOldCopy, readReplacedAt } from '../../model/volumes/replaced-copy.ts';
+import { anonymousLabel } from '../../model/volumes/volume.ts';
 import { memoryDescription } from '../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
 import { filters, TestApi } from '../testing/fake-node.ts';

@@ -1,7 +1,7 @@
 /** The old copies that a plain `volume prune` leaves: each may be the only copy of a day. Pure. */
 
-import { readReplacedAt, replacedKeepDays } from '../../model/replaced-copy.ts';
-import type { VolumeOnNode } from '../../model/volume.ts';
+import { readReplacedAt, replacedKeepDays } from '../../model/volumes/replaced-copy.ts';
+import type { VolumeOnNode } from '../../model/volumes/volume.ts';
 
 const keepMs = replacedKeepDays * 24 * 3_600_000;
 

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { createRequest, generateKey } from '../../pki/certificate.ts';
 import type { Context } from '../context.ts';
-import { contextArchive } from '../docker-context.ts';
+import { contextArchive } from '../endpoint/docker-context.ts';
 import { CliError } from '../failure.ts';
 import { collect } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';

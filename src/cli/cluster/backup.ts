@@ -7,7 +7,7 @@ import { plural } from '../../lib/text.ts';
 import { checkBackupFormat } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { adviceForBackup } from '../habits.ts';
+import { adviceForBackup } from '../foreign-commands.ts';
 import { readData } from '../read-data.ts';
 import { writeData } from '../write-data.ts';
 

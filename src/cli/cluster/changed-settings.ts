@@ -7,7 +7,7 @@ import {
   logRetentionLabel,
   nodeGraceLabel,
   rebalanceLabel,
-} from '../../model/cluster-labels.ts';
+} from '../../model/cluster/labels.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { dataPathKind } from '../../model/data-path.ts';
+import { dataPathKind } from '../../model/networks/data-path.ts';
 import { FakeDaemon, fail } from '../testing/fake-daemon.ts';
 
 const command = ['update', '--data-path', 'encrypted'];

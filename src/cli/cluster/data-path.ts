@@ -2,7 +2,7 @@
 import { Option } from 'commander';
 import type { ApiDataPath, Client } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
-import { type DataPathMode, dataPathModes } from '../../model/data-path.ts';
+import { type DataPathMode, dataPathModes } from '../../model/networks/data-path.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { waitUntil } from '../waiting.ts';

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { plural, printable } from '../../lib/text.ts';
-import { isUnderWay, movesMax, moveText, type Rebalancing } from '../../model/rebalancing.ts';
+import { isUnderWay, movesMax, moveText, type Rebalancing } from '../../model/cluster/rebalancing.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { ClosedPorts, noteMovingSlots } from '../service/closed-ports.ts';
+import { ClosedPorts, noteMovingSlots } from '../service/wait/closed-ports.ts';
 import { type TimeLimit, timeLimit, timeoutOption, waitUntil } from '../waiting.ts';
 
 /** Each move is an event. This is for one that was missed, as when the manager restarts. */

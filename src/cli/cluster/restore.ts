@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { detailsOf, isKind, messageOf } from '../../lib/errors.ts';
-import { backupSettings } from '../../model/backup-settings.ts';
-import { parseResticEnv } from '../../model/restic-env.ts';
+import { parseResticEnv } from '../../model/backups/restic-env.ts';
+import { backupSettings } from '../../model/backups/settings.ts';
 import { openBackup } from '../../pki/backup.ts';
 import { followJob } from '../backups/follow.ts';
 import { confirm, isInteractive } from '../confirm.ts';

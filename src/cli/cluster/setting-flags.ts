@@ -4,9 +4,9 @@
  */
 
 import type { Command } from 'commander';
-import { backupSettings } from '../../model/backup-settings.ts';
-import { notifySettings } from '../../model/notify.ts';
-import { routeSettings } from '../../model/route-settings.ts';
+import { backupSettings } from '../../model/backups/settings.ts';
+import { notifySettings } from '../../model/cluster/notify.ts';
+import { routeSettings } from '../../model/routes/settings.ts';
 import type { Labels } from '../../model/spec.ts';
 import { collect } from '../options.ts';
 

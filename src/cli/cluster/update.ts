@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { defined } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
-import { backupSettings, newRepositoryText } from '../../model/backup-settings.ts';
+import { backupSettings, newRepositoryText } from '../../model/backups/settings.ts';
 import {
   addedAddressPools,
   addressPoolsLabel,
@@ -10,15 +10,15 @@ import {
   logRetentionLabel,
   nodeGraceLabel,
   rebalanceLabel,
-} from '../../model/cluster-labels.ts';
-import type { DataPathMode } from '../../model/data-path.ts';
+} from '../../model/cluster/labels.ts';
+import type { DataPathMode } from '../../model/networks/data-path.ts';
 import type { ClusterSpec, Labels } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectList, duration, durationWithDays, uint } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';
-import { logDriver } from '../service/policies.ts';
+import { logDriver } from '../service/spec/policies.ts';
 import { changeCluster } from './change.ts';
 import { changeDataPath, dataPathOption } from './data-path.ts';
 import { addSettingFlags, withSettings } from './setting-flags.ts';

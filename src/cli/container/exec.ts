@@ -3,7 +3,7 @@ import { defaultDetachKeys, parseDetachKeys } from '../../lib/detach-keys.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, reader } from '../options.ts';
-import { readEnvFiles } from '../service/env-file.ts';
+import { readEnvFiles } from '../service/spec/env-file.ts';
 import { relay } from './relay.ts';
 
 interface Options {

@@ -3,8 +3,8 @@ import { type LogFrame, readFrameBatches } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import type { Context } from '../context.ts';
-import { secondsOf } from '../moment.ts';
-import { checkTail } from '../service/logs.ts';
+import { secondsOf } from '../parse-time.ts';
+import { checkTail } from '../service/logs/logs.ts';
 
 interface Options {
   readonly follow?: true;

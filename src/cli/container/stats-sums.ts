@@ -2,10 +2,10 @@
 import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { printable } from '../../lib/text.ts';
-import { binarySize, optionalPercent, percent } from '../../live/figures.ts';
-import { sortedByName } from '../../live/select.ts';
-import { cpuLimitOf } from '../../model/autoscale.ts';
 import { type UsageRates, usageStepMs } from '../../model/messages/usage.ts';
+import { cpuLimitOf } from '../../model/schedules/autoscale.ts';
+import { binarySize, optionalPercent, percent } from '../../presentation/figures.ts';
+import { sortedByName } from '../../presentation/select.ts';
 import type { Context } from '../context.ts';
 import { refresher } from '../output/refresh.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { ApiStats, Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
-import { binarySize, optionalPercent, percent } from '../../live/figures.ts';
+import { binarySize, optionalPercent, percent } from '../../presentation/figures.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { formatHelp } from '../options.ts';

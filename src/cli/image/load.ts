@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { openArchive } from '../../client/archive-files.ts';
-import { type ArchivedImage, readImages } from '../../client/image-archive.ts';
+import { type ArchivedImage, readImages } from '../../client/images/archive.ts';
+import { openArchive } from '../../client/images/archive-files.ts';
 import { invalid } from '../../lib/errors.ts';
 import type { Context } from '../context.ts';
 import { manifestName, sendImage } from './send.ts';

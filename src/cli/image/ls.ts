@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
-import { copiesText, originText } from '../../live/images.ts';
 import type { ImageOnNode } from '../../model/messages/image.ts';
 import { humanDuration } from '../../model/values/duration.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
+import { copiesText, originText } from '../../presentation/images.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';

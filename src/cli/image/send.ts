@@ -1,4 +1,4 @@
-import type { LocalImage } from '../../client/image-archive.ts';
+import type { LocalImage } from '../../client/images/archive.ts';
 import { invalid, messageOf } from '../../lib/errors.ts';
 import type { ManifestName } from '../../model/messages/cluster-images.ts';
 import { familiarRepository, parseImageReference } from '../../model/values/image-reference.ts';

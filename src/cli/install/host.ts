@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs';
 import type { SshAddress } from '../../client/address.ts';
 import { Client } from '../../client/index.ts';
-import { logIn } from '../../client/ssh-login.ts';
+import { logIn } from '../../client/ssh/login.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { SerialQueue } from '../../lib/serial-queue.ts';
 import { readUserStream } from '../../lib/user-file.ts';

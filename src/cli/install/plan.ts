@@ -2,11 +2,11 @@
 
 import { type Address, formatAddress } from '../../client/address.ts';
 import type { ApiInfo, ApiNode } from '../../client/index.ts';
-import { shellWord } from '../../client/ssh-login.ts';
-import { listAdvertisable, preferIpv4 } from '../../model/advertised-address.ts';
-import type { DataPathMode } from '../../model/data-path.ts';
-import { findVxlanObstacle } from '../../model/foreign-vxlan.ts';
-import { defaultClusterNetwork } from '../../model/network.ts';
+import { shellWord } from '../../client/ssh/login.ts';
+import { listAdvertisable, preferIpv4 } from '../../model/networks/advertised-address.ts';
+import type { DataPathMode } from '../../model/networks/data-path.ts';
+import { findVxlanObstacle } from '../../model/networks/foreign-vxlan.ts';
+import { defaultClusterNetwork } from '../../model/networks/network.ts';
 import { contains, formatBlock, parseAddress, parseBlock } from '../../model/values/ip.ts';
 import type { NetworkFlags } from '../cluster/network-flags.ts';
 import { naturally } from '../output/text.ts';

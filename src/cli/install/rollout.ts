@@ -2,7 +2,7 @@
 import type { Client, JoinBody } from '../../client/index.ts';
 import { assert } from '../../lib/assert.ts';
 import { messageOf } from '../../lib/errors.ts';
-import { tunnelPort } from '../../model/data-path.ts';
+import { tunnelPort } from '../../model/networks/data-path.ts';
 import { backup } from '../cluster/backup.ts';
 import { buildNetworkBody } from '../cluster/network-flags.ts';
 import type { Context } from '../context.ts';

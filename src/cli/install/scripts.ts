@@ -1,7 +1,7 @@
 /** The shell scripts that `install` runs on a host, and the reader of what they print. Pure. */
-import { readyLine, shellWord } from '../../client/ssh-login.ts';
+import { readyLine, shellWord } from '../../client/ssh/login.ts';
 import { defaultDataDir } from '../../model/api-socket.ts';
-import { parseForeignPorts, vxlanScript } from '../../model/foreign-vxlan.ts';
+import { parseForeignPorts, vxlanScript } from '../../model/networks/foreign-vxlan.ts';
 
 export interface Facts {
   readonly hostname: string;

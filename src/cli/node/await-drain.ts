@@ -1,8 +1,8 @@
 /** `node update --availability drain --detach=false`: waits until the host may be switched off. */
 import type { ApiNode, ApiTask, Client } from '../../client/index.ts';
 import { plural, printable } from '../../lib/text.ts';
-import { hasEnded, type MoveDocument } from '../../model/move.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
+import { hasEnded, type MoveDocument } from '../../model/volumes/move.ts';
 import { displayName, parseSlot } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -10,8 +10,8 @@ import { Display } from '../output/display.ts';
 import { nodeName } from '../output/tasks.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readTask } from '../read-task.ts';
-import { ClosedPorts, noteMovingSlots } from '../service/closed-ports.ts';
-import { isStopping, SlowStops } from '../service/slow-stops.ts';
+import { ClosedPorts, noteMovingSlots } from '../service/wait/closed-ports.ts';
+import { isStopping, SlowStops } from '../service/wait/slow-stops.ts';
 import { hasEndedBy, timeLimit, timeoutText, waitUntil } from '../waiting.ts';
 
 /** What is still on the node. */

@@ -1,8 +1,8 @@
 /** Problems as a terminal shows them. A pipe gets one line for each, which scripts may read. */
 
 import { asSentence, printable } from '../../lib/text.ts';
-import { outlineProblem } from '../../model/outline.ts';
 import { type Problem, type RemedyStep, stepText, type Way } from '../../model/problem.ts';
+import { outlineProblem } from '../../model/problem-text.ts';
 import type { Context, Output } from '../context.ts';
 import { getWidth, hasColour, paint, wrapText } from './screen.ts';
 

@@ -2,11 +2,11 @@
 
 import type { ApiService } from '../../client/index.ts';
 import { compareStrings } from '../../lib/compare.ts';
-import { hostText } from '../../live/ports.ts';
-import { scheduleText } from '../../live/schedule.ts';
-import { updateText } from '../../live/update-text.ts';
-import { isJobSpec } from '../../model/job.ts';
+import { isJobSpec } from '../../model/services/job.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { hostText } from '../../presentation/ports.ts';
+import { scheduleText } from '../../presentation/schedule.ts';
+import { updateText } from '../../presentation/update-text.ts';
 import { serviceProgress } from '../../tasks/progress.ts';
 import type { Context } from '../context.ts';
 import { type Column, printList } from './table.ts';

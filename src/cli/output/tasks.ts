@@ -2,9 +2,9 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { capitalize, printableLines } from '../../lib/text.ts';
-import { portText } from '../../live/ports.ts';
-import { isJobSpec } from '../../model/job.ts';
-import { isServer } from '../../model/routing.ts';
+import { isServer } from '../../model/routes/routing.ts';
+import { isJobSpec } from '../../model/services/job.ts';
+import { portText } from '../../presentation/ports.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';

@@ -2,10 +2,10 @@
 
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { makeWay } from '../../model/outline.ts';
-import { linesOf } from '../../stack/notices.ts';
-import { leaderNotices } from '../stack/notices.ts';
-import { summaryText } from '../stack/summary.ts';
+import { makeWay } from '../../model/problem-text.ts';
+import { linesOf } from '../../stack/deploy/notices.ts';
+import { leaderNotices } from '../stack/deploy/notices.ts';
+import { summaryText } from '../stack/deploy/summary.ts';
 import { FakeDaemon } from '../testing/fake-daemon.ts';
 import { fitTable } from './fit-table.ts';
 import { renderProblem } from './problems.ts';

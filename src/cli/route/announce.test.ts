@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import { announceRoutes } from './announce.ts';
 
 test('a route whose server ends before it has answered is not printed as working', async () => {

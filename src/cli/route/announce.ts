@@ -1,15 +1,15 @@
 /** Tells the URLs of services that a command has just written. */
 import { isKind } from '../../lib/errors.ts';
-import { routeWarnings } from '../../live/routes.ts';
 import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
-import { routesOf } from '../../model/routing.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { routesOf } from '../../model/routes/routing.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { routeWarnings } from '../../presentation/routes.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { exitCodes } from '../failure.ts';
 import { printWarnings } from '../output/warnings.ts';
-import { describeWayBack } from '../service/held-release.ts';
+import { describeWayBack } from '../service/wait/held-release.ts';
 import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 
 const certificateWaitMs = 60_000;

@@ -1,7 +1,7 @@
 /** Reads more requests than one answer holds, by asking again and again for earlier ones. */
 import { groupBy } from '../../lib/group-by.ts';
 import type { ApiLoggedRequest, ApiRouteLog } from '../../model/messages/routes.ts';
-import { loggedRequestsMax } from '../../model/route-log.ts';
+import { loggedRequestsMax } from '../../model/routes/log.ts';
 
 interface Paging {
   readonly count: number;

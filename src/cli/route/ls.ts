@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import type { ApiRoute } from '../../model/messages/routes.ts';
 import {
   answersText,
   certificateText,
@@ -6,8 +7,7 @@ import {
   routeWarnings,
   targetText,
   tasksText,
-} from '../../live/routes.ts';
-import type { ApiRoute } from '../../model/messages/routes.ts';
+} from '../../presentation/routes.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';

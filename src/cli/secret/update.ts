@@ -2,12 +2,12 @@
 import type { Command } from 'commander';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
-import type { FileKind } from '../../model/file-versions.ts';
-import { isJobSpec } from '../../model/job.ts';
+import type { FileKind } from '../../model/services/file-versions.ts';
+import { isJobSpec } from '../../model/services/job.ts';
 import type { Context } from '../context.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readData } from '../read-data.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/wait/progress.ts';
 
 export function define(command: Command, ctx: Context): void {
   defineUpdate(command, ctx, 'secret');

@@ -1,19 +1,19 @@
 import type { Command } from 'commander';
-import { pinImage } from '../../client/image.ts';
-import { parseRoute } from '../../model/routes.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { pinImage } from '../../client/images/image.ts';
+import { parseRoute } from '../../model/routes/route.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import { announceRoutes } from '../route/announce.ts';
-import { type CreateFlags, createSpec } from './create-spec.ts';
-import { readEnvFiles } from './env-file.ts';
-import { addCommonFlags } from './flags.ts';
 import { showForecast } from './forecast.ts';
-import { arrangeFlags } from './help.ts';
-import { parseMount } from './parse-mount.ts';
+import { type CreateFlags, createSpec } from './spec/create-spec.ts';
+import { readEnvFiles } from './spec/env-file.ts';
+import { addCommonFlags } from './spec/flags.ts';
+import { arrangeFlags } from './spec/help.ts';
+import { parseMount } from './spec/parse-mount.ts';
 import {
   parseDnsServer,
   parseFileReference,
@@ -22,10 +22,10 @@ import {
   parseNetwork,
   parsePreference,
   parseUlimit,
-} from './parse-values.ts';
-import { waitForServices } from './progress.ts';
-import { resolveConfigs, resolveNetworks, resolveSecrets } from './references.ts';
-import { registryAuth } from './registry-auth.ts';
+} from './spec/parse-values.ts';
+import { resolveConfigs, resolveNetworks, resolveSecrets } from './spec/references.ts';
+import { registryAuth } from './spec/registry-auth.ts';
+import { waitForServices } from './wait/progress.ts';
 
 export function define(command: Command, ctx: Context): void {
   addCommonFlags(command);

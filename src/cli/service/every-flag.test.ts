@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
-import { changeText, diffSpecs } from '../../model/spec-diff.ts';
+import { changeText, diffSpecs } from '../../model/services/spec-diff.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
 import { define as defineCreate } from './create.ts';
 import { define as defineUpdate } from './update.ts';

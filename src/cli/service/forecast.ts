@@ -1,8 +1,8 @@
 import { printable } from '../../lib/text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
+import { changeText, diffSpecs } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { changeText, diffSpecs } from '../../model/spec-diff.ts';
-import { networkNames } from '../../stack/operations.ts';
+import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context, Output } from '../context.ts';
 import { forecastText } from '../output/explain.ts';
 import { getWidth } from '../output/screen.ts';

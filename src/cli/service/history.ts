@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import type { ApiRevision } from '../../client/index.ts';
-import { shortenDigest } from '../../live/images.ts';
-import { outcomeText, shortenCommit } from '../../live/update-text.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
+import { changeText, diffSpecs, type FieldChange } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { changeText, diffSpecs, type FieldChange } from '../../model/spec-diff.ts';
-import { networkNames } from '../../stack/operations.ts';
+import { shortenDigest } from '../../presentation/images.ts';
+import { outcomeText, shortenCommit } from '../../presentation/update-text.ts';
+import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { getWidth } from '../output/screen.ts';

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
 import { capitalize } from '../../lib/text.ts';
-import { hostText } from '../../live/ports.ts';
 import type { ContainerSpec, PortConfig, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
+import { hostText } from '../../presentation/ports.ts';
 import type { Context } from '../context.ts';
 import { defineInspect } from '../inspect.ts';
 import { heading, labelLines, line } from '../output/pretty.ts';

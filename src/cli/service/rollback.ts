@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
-import { findPrevious } from '../../model/rollback.ts';
-import { isScaled } from '../../model/update.ts';
+import { findPrevious } from '../../model/releases/rollback.ts';
+import { isScaled } from '../../model/releases/update.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { uint } from '../options.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { printChanges } from './forecast.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 
 export interface RollbackOptions extends WaitOptions {
   readonly detach?: boolean;

@@ -8,8 +8,8 @@ import { CliError } from '../failure.ts';
 import { collect } from '../options.ts';
 import { Display } from '../output/display.ts';
 import { waitUntil } from '../waiting.ts';
-import { noteHeldRelease } from './held-release.ts';
 import { runJob } from './run-job.ts';
+import { noteHeldRelease } from './wait/held-release.ts';
 
 interface Options {
   readonly entrypoint?: string;

@@ -1,16 +1,16 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
 import { invalid } from '../../lib/errors.ts';
-import { whatDecides } from '../../model/autoscale.ts';
+import { whatDecides } from '../../model/schedules/autoscale.ts';
 import type { ServiceMode } from '../../model/spec.ts';
-import { parseUint } from '../../stack/values.ts';
+import { parseUint } from '../../stack/file/values.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { printServiceWarning } from '../output/warnings.ts';
-import { isStalled, type Target as WaitTarget } from './outcome.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from './progress.ts';
+import { isStalled, type Target as WaitTarget } from './wait/outcome.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from './wait/progress.ts';
 
 interface Options extends WaitOptions {
   readonly detach?: boolean;

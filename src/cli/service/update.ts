@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { pinImage } from '../../client/image.ts';
+import { pinImage } from '../../client/images/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
-import { parseRoute } from '../../model/routes.ts';
+import { parseRoute } from '../../model/routes/route.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -18,10 +18,11 @@ import { CliError } from '../failure.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import { announceRoutes, listWorkingRoutes } from '../route/announce.ts';
-import { addCommonFlags } from './flags.ts';
 import { printChanges, showForecast } from './forecast.ts';
-import { arrangeFlags } from './help.ts';
-import { parseMount } from './parse-mount.ts';
+import { rollback } from './rollback.ts';
+import { addCommonFlags } from './spec/flags.ts';
+import { arrangeFlags } from './spec/help.ts';
+import { parseMount } from './spec/parse-mount.ts';
 import {
   parseDnsServer,
   parseFileReference,
@@ -30,12 +31,11 @@ import {
   parseNetwork,
   parsePreference,
   parseUlimit,
-} from './parse-values.ts';
-import { waitForServices } from './progress.ts';
-import { resolveConfigs, resolveSecrets } from './references.ts';
-import { registryAuth } from './registry-auth.ts';
-import { rollback } from './rollback.ts';
-import { type UpdateFlags, updateSpec } from './update-spec.ts';
+} from './spec/parse-values.ts';
+import { resolveConfigs, resolveSecrets } from './spec/references.ts';
+import { registryAuth } from './spec/registry-auth.ts';
+import { type UpdateFlags, updateSpec } from './spec/update-spec.ts';
+import { waitForServices } from './wait/progress.ts';
 
 export function define(command: Command, ctx: Context): void {
   addCommonFlags(command);

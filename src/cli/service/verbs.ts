@@ -1,16 +1,16 @@
 /** `restart`, `stop` and `start`, of services and of stacks. */
 
 import type { Command } from 'commander';
-import { stackLabel } from '../../model/service-labels.ts';
-import type { Verb } from '../../model/stopped.ts';
-import { groupDependants } from '../../stack/stop-order.ts';
+import { stackLabel } from '../../model/services/labels.ts';
+import type { Verb } from '../../model/services/stopped.ts';
+import { groupDependants } from '../../stack/deploy/stop-order.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { awaitOpenRoutes } from '../route/announce.ts';
 import { timeLimit } from '../waiting.ts';
-import { splitAdvice } from './held-release.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
+import { splitAdvice } from './wait/held-release.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 
 export function verbCommand(verb: Verb, of: 'service' | 'stack') {
   const define = (command: Command, ctx: Context): void => {

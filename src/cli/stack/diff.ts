@@ -4,10 +4,10 @@ import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { getWidth } from '../output/screen.ts';
 import { describeUsageError } from '../usage.ts';
-import { addPlanOptions, type PlanOptions } from './plan.ts';
-import { prepareDeploy } from './prepare.ts';
-import { printNotices } from './print-notices.ts';
-import { summaryText } from './summary.ts';
+import { addPlanOptions, type PlanOptions } from './deploy/plan.ts';
+import { prepareDeploy } from './deploy/prepare.ts';
+import { printNotices } from './deploy/print-notices.ts';
+import { summaryText } from './deploy/summary.ts';
 
 interface Options extends PlanOptions {
   readonly format?: string;

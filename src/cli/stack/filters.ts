@@ -1,5 +1,5 @@
 import type { Filters } from '../../client/index.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 
 /** The user's filters, and only this stack. */
 export function stackFilters(stack: string, filters: Filters | undefined): Filters {

@@ -10,7 +10,7 @@ import { parse } from 'yaml';
 import { TestApi } from '../../api/testing/fake-node.ts';
 import { createClient } from '../../client/index.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
-import { warnOfMovedTags } from './moved-tags.ts';
+import { warnOfMovedTags } from './deploy/moved-tags.ts';
 
 const makeDigest = (letter: string) => `sha256:${letter.repeat(64)}`;
 const said = { port: 'leads past the', tag: 'has moved in its registry', upload: 'only root can read' };

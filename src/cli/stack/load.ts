@@ -2,10 +2,10 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { printable } from '../../lib/text.ts';
+import type { Notice } from '../../stack/deploy/notices.ts';
+import type { ReadRequest } from '../../stack/file/read.ts';
 import { type LoadedStack, loadStack } from '../../stack/index.ts';
-import type { Notice } from '../../stack/notices.ts';
 import { withObstacles } from '../../stack/obstacles.ts';
-import type { ReadRequest } from '../../stack/read.ts';
 import type { Context } from '../context.ts';
 import { collect } from '../options.ts';
 

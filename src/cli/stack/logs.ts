@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { addLogOptions, type Options, printLogs, readQuery } from '../service/logs.ts';
+import { addLogOptions, type Options, printLogs, readQuery } from '../service/logs/logs.ts';
 import { stackFilters } from './filters.ts';
 
 export function define(command: Command, ctx: Context): void {

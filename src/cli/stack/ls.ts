@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
-import { updatesText, updateText } from '../../live/update-text.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { stackLabel } from '../../model/services/labels.ts';
+import { updatesText, updateText } from '../../presentation/update-text.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';

@@ -1,13 +1,13 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { isLost } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { readNode, readTask } from '../read-task.ts';
-import { SlowStops } from '../service/slow-stops.ts';
+import { SlowStops } from '../service/wait/slow-stops.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
 
 export function define(command: Command, ctx: Context): void {

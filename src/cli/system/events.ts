@@ -4,10 +4,10 @@ import { printable } from '../../lib/text.ts';
 import { eventTypes } from '../../model/messages/event.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { secondsOf } from '../moment.ts';
 import { collectFilter } from '../options.ts';
 import { unescapeFormat } from '../output/table.ts';
 import { compileTemplate } from '../output/template.ts';
+import { secondsOf } from '../parse-time.ts';
 
 interface Options {
   readonly filter?: Filters;

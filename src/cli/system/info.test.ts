@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { backupsKind } from '../../model/backup-settings.ts';
+import { backupsKind } from '../../model/backups/settings.ts';
+import { notifyKind } from '../../model/cluster/notify.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
-import { notifyKind } from '../../model/notify.ts';
 import { commandTree } from '../command-tree.ts';
 import { FakeDaemon } from '../testing/fake-daemon.ts';
 

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import type { ApiCluster, ApiInfo } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
-import { formatKeep } from '../../live/backups.ts';
-import { backupSettings } from '../../model/backup-settings.ts';
-import { tunnelPort } from '../../model/data-path.ts';
+import { backupSettings } from '../../model/backups/settings.ts';
+import { tunnelPort } from '../../model/networks/data-path.ts';
+import { formatKeep } from '../../presentation/backups.ts';
 import { changedSettings } from '../cluster/changed-settings.ts';
 import type { Context } from '../context.ts';
 import { inspectFormatHelp } from '../options.ts';

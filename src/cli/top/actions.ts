@@ -9,7 +9,7 @@ import type { Context, Output } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { serviceText, taskText } from '../output/explain.ts';
 import { getWidth } from '../output/screen.ts';
-import { showLogs } from '../service/logs.ts';
+import { showLogs } from '../service/logs/logs.ts';
 import type { Row } from './table.ts';
 import { keysOf } from './view.ts';
 

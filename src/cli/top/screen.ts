@@ -1,11 +1,11 @@
 /** The lines of a view, and the escape codes that draw them. Pure. Colour only repeats words. */
 import { ellipsis, plural, printable } from '../../lib/text.ts';
-import { binarySize, percent } from '../../live/figures.ts';
-import { health, type Level, quorumText } from '../../live/health.ts';
-import { taskName } from '../../live/select.ts';
-import type { ClusterState } from '../../live/state.ts';
 import type { TerminalSize } from '../../model/messages/node-stream.ts';
 import { type ClusterUsage, usageStepMs, usageStepsMax } from '../../model/messages/usage.ts';
+import { binarySize, percent } from '../../presentation/figures.ts';
+import { health, type Level, quorumText } from '../../presentation/health.ts';
+import { taskName } from '../../presentation/select.ts';
+import type { ClusterState } from '../../presentation/state.ts';
 import { wrapText } from '../output/screen.ts';
 import { cellsOf, type Data, type Table, tableOf } from './table.ts';
 import { esc, selectedIndex, type View } from './view.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { serviceRow } from '../../live/rows.ts';
-import { apiService } from '../../live/testing/source.ts';
 import { noUsage } from '../../model/messages/usage.ts';
+import { serviceRow } from '../../presentation/rows.ts';
+import { apiService } from '../../presentation/testing/source.ts';
 import { cellsOf, tableOf } from './table.ts';
 
 function shown(NanoCPUs: number) {

@@ -1,11 +1,18 @@
 /** The rows of a view, filtered and sorted. Pure. */
 
 import { groupBy } from '../../lib/group-by.ts';
-import { binarySize, fullText, gaugesOf, optionalPercent, percent } from '../../live/figures.ts';
-import { type Level, nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../live/health.ts';
-import { allocated, hasEnded, sortedByName, taskName } from '../../live/select.ts';
-import type { ClusterState } from '../../live/state.ts';
 import type { ClusterUsage, UsageRates } from '../../model/messages/usage.ts';
+import { binarySize, fullText, gaugesOf, optionalPercent, percent } from '../../presentation/figures.ts';
+import {
+  type Level,
+  nodeStatus,
+  replicasText,
+  serviceStatus,
+  taskStatus,
+  troubleFirst,
+} from '../../presentation/health.ts';
+import { allocated, hasEnded, sortedByName, taskName } from '../../presentation/select.ts';
+import type { ClusterState } from '../../presentation/state.ts';
 import { ago } from '../output/time.ts';
 import type { Subject, View } from './view.ts';
 

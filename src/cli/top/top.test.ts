@@ -5,8 +5,8 @@ import { expect, test } from 'vitest';
 import type { Client } from '../../client/index.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { apiNode, apiService, apiTask, MemorySource } from '../../live/testing/source.ts';
 import { type ClusterUsage, noUsage } from '../../model/messages/usage.ts';
+import { apiNode, apiService, apiTask, MemorySource } from '../../presentation/testing/source.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
 import { esc } from './view.ts';
 

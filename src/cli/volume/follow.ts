@@ -1,7 +1,7 @@
 /** Prints the progress of moves. The leader does them, so they go on when the command ends. */
 
 import { printable } from '../../lib/text.ts';
-import { hasEnded, type MoveDocument } from '../../model/move.ts';
+import { hasEnded, type MoveDocument } from '../../model/volumes/move.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { timeLimit, waitUntil } from '../waiting.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiVolume, ApiVolumeOnNode, Filters } from '../../client/index.ts';
-import { claimText, formatConsumers, formatSize } from '../../live/volumes.ts';
+import { claimText, formatConsumers, formatSize } from '../../presentation/volumes.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';

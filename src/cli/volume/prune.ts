@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
-import { replacedKeepDays } from '../../model/replaced-copy.ts';
+import { replacedKeepDays } from '../../model/volumes/replaced-copy.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collectFilter } from '../options.ts';

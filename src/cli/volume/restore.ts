@@ -5,8 +5,8 @@ import { followJob } from '../backups/follow.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { isStalled, type Target } from '../service/outcome.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from '../service/progress.ts';
+import { isStalled, type Target } from '../service/wait/outcome.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from '../service/wait/progress.ts';
 
 interface Options extends WaitOptions {
   readonly all?: true;

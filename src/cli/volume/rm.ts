@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiVolumeOnNode, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
-import { claimText, formatSize } from '../../live/volumes.ts';
+import { claimText, formatSize } from '../../presentation/volumes.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';

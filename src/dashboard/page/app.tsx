@@ -1,7 +1,7 @@
 /** The frame around every screen: navigation, keys, and the notice of a lost connection. */
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { ClusterState } from '../../live/state.ts';
+import type { ClusterState } from '../../presentation/state.ts';
 import { type About, listKinds } from '../protocol.ts';
 import { decoded } from './format.ts';
 import { AboutContext, useCall, useCluster, useTick, useWindowEvent } from './hooks.ts';

@@ -4,8 +4,8 @@ import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact
 import { type Cancel, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { Loop } from '../../lib/loop.ts';
-import { applyPatch, type ClusterState, emptyState } from '../../live/state.ts';
 import { usageStepMs } from '../../model/messages/usage.ts';
+import { applyPatch, type ClusterState, emptyState } from '../../presentation/state.ts';
 import type { About, Calls, Selection, Streams } from '../protocol.ts';
 import { call, follow } from './api.ts';
 import { clock } from './clock.ts';

@@ -6,7 +6,7 @@
  */
 import { checkStored } from '../../lib/assert.ts';
 import { DueQueue } from '../../lib/due.ts';
-import { Ring } from '../../model/address-ring.ts';
+import { Ring } from '../../model/networks/address-ring.ts';
 import type { Network, NetworkAddresses, NetworkAllocation } from '../../model/objects.ts';
 
 interface Rings {

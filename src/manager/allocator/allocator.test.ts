@@ -3,14 +3,14 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { onBrokenInvariant } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
-import { Ring } from '../../model/address-ring.ts';
 import { defaultClusterSpec as clusterSpec } from '../../model/defaults.ts';
+import { Ring } from '../../model/networks/address-ring.ts';
 import type { ClusterNetwork, Network, Task } from '../../model/objects.ts';
 import type { EndpointSpec, NetworkSpec, PortConfig } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { HandClock, nginx, nodeDraft, World } from '../orchestrator/testing/world.ts';
-import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { createStore } from '../store/store.ts';
+import { quarantineNodeNetwork } from '../writes/quarantine.ts';
 import { createAllocator } from './index.ts';
 
 afterEach(() =>

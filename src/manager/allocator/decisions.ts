@@ -5,13 +5,13 @@
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { sameSpec } from '../../model/equal.ts';
-import { encryptionOf, networksOf } from '../../model/network.ts';
+import { encryptionOf, networksOf } from '../../model/networks/network.ts';
 import type { NetworkAddresses, NetworkAllocation, NodeNetwork, ServiceEndpoint, Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isWanted } from '../../tasks/task.ts';
 import type { Transaction } from '../store/port.ts';
-import { quarantineAddresses } from '../store/quarantine.ts';
+import { quarantineAddresses } from '../writes/quarantine.ts';
 import { fits, isAllocated, needsEndpoint } from './endpoint.ts';
 
 /** The allocation for one object, or the reason why it failed (`err`). */

@@ -1,6 +1,6 @@
 /** Allocates a service's virtual IPs and published ports, all or nothing. */
 import { sameSpec } from '../../model/equal.ts';
-import { dynamicPorts, hasIngressPorts, networksOf } from '../../model/network.ts';
+import { dynamicPorts, hasIngressPorts, networksOf } from '../../model/networks/network.ts';
 import type { Network, NetworkAddresses, Service, ServiceEndpoint } from '../../model/objects.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { portInUse, portKey, publishMode } from '../../model/values/ports.ts';

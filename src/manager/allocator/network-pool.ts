@@ -3,7 +3,7 @@
  * nodes may still have its link.
  */
 import { DueQueue } from '../../lib/due.ts';
-import { ingressVni, quarantineMs } from '../../model/network.ts';
+import { ingressVni, quarantineMs } from '../../model/networks/network.ts';
 import type { NetworkAllocation } from '../../model/objects.ts';
 import { parseBlock } from '../../model/values/ip.ts';
 import { vxlanIdMax } from '../../model/values/network-options.ts';

@@ -2,8 +2,8 @@
  * Decides what each object gets. Everything that a decision allocates stays reserved until the
  * outcome of its write is known, so nothing is allocated twice.
  */
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { networksOf } from '../../model/network.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
+import { networksOf } from '../../model/networks/network.ts';
 import type { NetworkAddresses, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Transaction } from '../store/port.ts';

@@ -3,8 +3,8 @@
  * events keep them current. The pools also tell the backlog about unallocated objects and released
  * resources.
  */
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { quarantineMs } from '../../model/network.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
+import { quarantineMs } from '../../model/networks/network.ts';
 import type { Cluster, Network, NetworkAddresses, Node, NodeNetwork, Service, Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { withoutPrefix } from '../../model/values/ip.ts';

@@ -3,7 +3,7 @@
  * have the same host-mode port.
  */
 import { sameSpec } from '../../model/equal.ts';
-import { dynamicPorts } from '../../model/network.ts';
+import { dynamicPorts } from '../../model/networks/network.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { collide, portKey } from '../../model/values/ports.ts';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
-import { Ring } from '../../model/address-ring.ts';
+import { Ring } from '../../model/networks/address-ring.ts';
 import type { NetworkAddresses } from '../../model/objects.ts';
 import type { EndpointSpec, PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -9,7 +9,7 @@ import { formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { collide, portKey } from '../../model/values/ports.ts';
 import type { Change } from '../../model/view.ts';
 import { nginx, World } from '../orchestrator/testing/world.ts';
-import { quarantineAddresses, quarantineNodeNetwork } from '../store/quarantine.ts';
+import { quarantineAddresses, quarantineNodeNetwork } from '../writes/quarantine.ts';
 import { SubnetPool } from './subnet-pool.ts';
 
 const networkIds = ['a', 'b', 'c'];

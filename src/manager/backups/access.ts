@@ -2,10 +2,10 @@
 
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf, refused } from '../../lib/errors.ts';
-import { newRepositoryText } from '../../model/backup-settings.ts';
+import { adviseOnResticEnv } from '../../model/backups/restic-advice.ts';
+import { getLocalFolder, parseResticEnv, type ResticEnv, readResticEnv } from '../../model/backups/restic-env.ts';
+import { newRepositoryText } from '../../model/backups/settings.ts';
 import type { BackupRun, ClusterBackups } from '../../model/messages/backups.ts';
-import { adviseOnResticEnv } from '../../model/restic-advice.ts';
-import { getLocalFolder, parseResticEnv, type ResticEnv, readResticEnv } from '../../model/restic-env.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Dialer } from '../../rpc/port.ts';
 import { getHostname } from '../../tasks/name.ts';

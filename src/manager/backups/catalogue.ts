@@ -7,7 +7,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
 import { quote } from '../../lib/text.ts';
-import type { RunMark, SavedClaim } from '../../model/backup.ts';
+import type { RunMark, SavedClaim } from '../../model/backups/backup.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { Snapshot } from './repository.ts';
 

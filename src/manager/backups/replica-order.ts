@@ -3,9 +3,9 @@
  * `sortNewestFirst`. A node that is slow to fetch the image would otherwise be overtaken.
  */
 
-import { isJobSpec } from '../../model/job.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isStopped } from '../../model/stopped.ts';
+import { isJobSpec } from '../../model/services/job.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hasContainer, isLiveOn } from '../../tasks/task.ts';
 import { listRestoredOwners } from '../../volumes/backups.ts';

@@ -3,20 +3,20 @@
 import { ClusterError } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { suggestion } from '../../lib/suggestion.ts';
-import type { SavedClaim } from '../../model/backup.ts';
+import type { SavedClaim } from '../../model/backups/backup.ts';
 import { hintOf, lookup, stackVolumeHint } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import type { Labels } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listHeldNodeIds, type VolumeHold } from '../../model/volume-hold.ts';
+import { listHeldNodeIds, type VolumeHold } from '../../model/volumes/volume-hold.ts';
 import { chooseRestoreTarget, findRestoreRefusal } from '../../scheduler/index.ts';
-import { imaginedTask } from '../../tasks/imagined.ts';
+import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isMigration } from '../../tasks/releases/migration.ts';
 import { mayRunOn } from '../../tasks/task.ts';
-import { findDefinition, isRemote, listMounts } from '../../tasks/volumes.ts';
+import { findDefinition, isRemote, listMounts } from '../../tasks/volumes/volumes.ts';
 import {
   findBackupRecord,
   findPresentCopy,

@@ -6,10 +6,10 @@
 import { messageOf } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { humanSize, plural } from '../../lib/text.ts';
-import { isJobSpec } from '../../model/job.ts';
 import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { Node } from '../../model/objects.ts';
-import { isStopped } from '../../model/stopped.ts';
+import { isJobSpec } from '../../model/services/job.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { findLackOfRoom, prepareAdvice } from '../../scheduler/index.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
@@ -17,7 +17,7 @@ import { describeOtherVolumes, findUsableCopy, formatAge, listRestoredOwners } f
 import { listOwningSlots } from '../../volumes/data-notes.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import { describeMixedMoments } from '../../volumes/stack-backups.ts';
-import { abandonHolds } from '../volumes/holds.ts';
+import { abandonHolds } from '../writes/volume-holds.ts';
 import { lookUpRun, type Run, type SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { letReplicaStart } from './replica-order.ts';

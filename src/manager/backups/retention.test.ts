@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { backupSettings } from '../../model/backup-settings.ts';
+import { backupSettings } from '../../model/backups/settings.ts';
 import { parseRuns } from './catalogue.ts';
 import { listExpiredSnapshots } from './retention.ts';
 import { Shelf } from './testing/shelf.ts';

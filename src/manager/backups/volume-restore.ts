@@ -1,5 +1,6 @@
 /**
- * Replaces the files of one volume by those of a backup, under a hold (`model/volume-hold.ts`).
+ * Replaces the files of one volume by those of a backup, under a hold
+ * (`model/volumes/volume-hold.ts`).
  *
  * 1. One transaction stores the hold, and asks the volume's tasks to leave. Their successors wait
  *    in the scheduler.
@@ -10,11 +11,12 @@
  *    The successors then start on them.
  *
  * If a step fails, the hold is abandoned and the claim stays as it was. If the leader is lost, the
- * next one abandons the hold (`loop.ts`), and nobody resumes the restore. `mover/holds.ts` ends an
- * abandoned hold once the node has taken or dropped the files, is down, or stays silent. The
- * successors then start on the claimed copy, which has the restored files only if the swap has
- * happened there. If no node has a claim, rule 8 of `model/claim.ts` keeps them waiting for a
- * restore. Where it does not apply, they adopt a copy, maybe the restored one, or start empty.
+ * next one abandons the hold (`loop.ts`), and nobody resumes the restore.
+ * `manager/volumes/holds.ts` ends an abandoned hold once the node has taken or dropped the files,
+ * is down, or stays silent. The successors then start on the claimed copy, which has the restored
+ * files only if the swap has happened there. If no node has a claim, rule 8 of
+ * `model/volumes/claim.ts` keeps them waiting for a restore. Where it does not apply, they adopt a
+ * copy, maybe the restored one, or start empty.
  *
  * A user cannot cancel a restore: Ctrl-C only ends the command's wait. The node deletes an archive
  * that it has unpacked in part (`worker/storage/drafts.ts`), and undoes half a swap (`swaps.ts`),
@@ -28,7 +30,7 @@ import { ClusterError, isKind, refused, toClusterError } from '../../lib/errors.
 import { stopGraceMs } from '../../model/defaults.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { VolumeHold } from '../../model/volume-hold.ts';
+import type { VolumeHold } from '../../model/volumes/volume-hold.ts';
 import { findRestartRefusal } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { hostnameOf } from '../../tasks/name.ts';
@@ -37,10 +39,10 @@ import { findPresentCopy, findUsableCopy } from '../../volumes/backups.ts';
 import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
-import { askToLeave } from '../store/leave.ts';
 import type { Transaction } from '../store/port.ts';
-import { adoptRestored } from '../volumes/backups.ts';
-import { abandonHolds, beginHold, endHold } from '../volumes/holds.ts';
+import { adoptRestored } from '../writes/backups.ts';
+import { askToLeave } from '../writes/leave.ts';
+import { abandonHolds, beginHold, endHold } from '../writes/volume-holds.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { makeStreamError, withNodeStream } from './node-stream.ts';

@@ -1,7 +1,7 @@
 /** What a restore says of the files that it has replaced. Pure. */
 
-import { isJobSpec } from '../../model/job.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
+import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
 import { getCopy, listConsumers } from '../../volumes/claims.ts';

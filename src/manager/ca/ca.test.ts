@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { certGraceLabel } from '../../model/cluster-labels.ts';
+import { certGraceLabel } from '../../model/cluster/labels.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeState } from '../../model/objects.ts';
 import { createRequest, generateKey, issueNodeCertificate, subjectOf } from '../../pki/certificate.ts';

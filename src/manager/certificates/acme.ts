@@ -6,8 +6,8 @@ import { createHash, createHmac, createPublicKey, sign } from 'node:crypto';
 import { defined } from '../../lib/defined.ts';
 import { asList, isRecord } from '../../lib/record.ts';
 import { printable } from '../../lib/text.ts';
-import type { Order } from '../../model/certificate.ts';
-import type { ExternalAccount } from '../../model/routing.ts';
+import type { Order } from '../../model/routes/certificate.ts';
+import type { ExternalAccount } from '../../model/routes/routing.ts';
 import { renewalId, siteRequest } from '../../pki/site.ts';
 import type { WebAnswer, WebRequest } from '../internet.ts';
 

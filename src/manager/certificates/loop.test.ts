@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { letsEncrypt } from '../../model/route-settings.ts';
-import { routingOf } from '../../model/routing.ts';
+import { routingOf } from '../../model/routes/routing.ts';
+import { letsEncrypt } from '../../model/routes/settings.ts';
 import { isTrusted } from '../../pki/facts.ts';
 import { createInternalRoot, issueSite, renewalId } from '../../pki/site.ts';
 import { answer, FakeCa, fakeDirectory } from './testing/fake-ca.ts';

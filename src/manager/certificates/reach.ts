@@ -2,7 +2,7 @@
 import { abortable } from '../../lib/abortable.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
-import { trialToken } from '../../model/proxy.ts';
+import { trialToken } from '../../model/routes/proxy.ts';
 import type { Internet } from '../internet.ts';
 
 const shownMax = 8;

@@ -1,8 +1,8 @@
 /** Keeps the table in step with the routes, as far as that needs no CA. */
 import { defined } from '../../lib/defined.ts';
 import { invalid, messageOf } from '../../lib/errors.ts';
-import { acmeAccountId, type Certificate, certificateId, internalRootId } from '../../model/certificate.ts';
-import type { Route } from '../../model/routes.ts';
+import { acmeAccountId, type Certificate, certificateId, internalRootId } from '../../model/routes/certificate.ts';
+import type { Route } from '../../model/routes/route.ts';
 import { secretText } from '../../model/secret.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { generateKey } from '../../pki/certificate.ts';

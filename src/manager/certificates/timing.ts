@@ -3,7 +3,7 @@
  * Encrypt (letsencrypt.org/docs/rate-limits). Pure.
  */
 import { between, type Random } from '../../lib/random.ts';
-import type { AcmeAccount, Certificate, Issued } from '../../model/certificate.ts';
+import type { AcmeAccount, Certificate, Issued } from '../../model/routes/certificate.ts';
 import type { RenewalWindow } from './acme.ts';
 
 const minuteMs = 60_000;

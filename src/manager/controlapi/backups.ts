@@ -2,12 +2,12 @@
 
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
-import { backupSettings } from '../../model/backup-settings.ts';
+import { getBackupSecretName, readResticEnv } from '../../model/backups/restic-env.ts';
+import { backupSettings } from '../../model/backups/settings.ts';
 import type { Cluster } from '../../model/objects.ts';
-import { getBackupSecretName, readResticEnv } from '../../model/restic-env.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { changeBackupStatus } from '../volumes/backups.ts';
+import { changeBackupStatus } from '../writes/backups.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 
 export const beginBackupWork: Handler<'backups.begin'> = async (options, { work, by }) => {

@@ -1,10 +1,10 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
-import { checkBackupSettings } from '../../model/backup-schedule.ts';
-import { addedAddressPools, addressPoolsLabel, addressPoolsMax } from '../../model/cluster-labels.ts';
-import { checkClusterSpec } from '../../model/cluster-spec.ts';
+import { checkBackupSettings } from '../../model/backups/schedule.ts';
+import { addedAddressPools, addressPoolsLabel, addressPoolsMax } from '../../model/cluster/labels.ts';
+import { checkClusterSpec } from '../../model/cluster/spec.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ControlRequest } from '../../model/messages/control.ts';
-import { defaultClusterNetwork } from '../../model/network.ts';
+import { defaultClusterNetwork } from '../../model/networks/network.ts';
 import type { Cluster } from '../../model/objects.ts';
 import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { checkBackupSecretUnused, deriveBackupStatus } from './backups.ts';

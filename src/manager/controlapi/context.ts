@@ -1,6 +1,7 @@
 import { outOfSequence } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
+import type { Receiver } from '../../model/cluster/notify.ts';
 import type { ManagerMessage } from '../../model/messages/assignment.ts';
 import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
 import type {
@@ -11,7 +12,6 @@ import type {
   RaftMemberInfo,
 } from '../../model/messages/control.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
-import type { Receiver } from '../../model/notify.ts';
 import type { Access, Cluster, Meta, RootCa } from '../../model/objects.ts';
 import type { Store } from '../store/port.ts';
 

@@ -6,9 +6,9 @@ import { seededRandom } from '../../lib/random.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ControlRequest, RaftMemberInfo } from '../../model/messages/control.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
+import { rolledBack } from '../../model/releases/update.ts';
 import type { ContainerSpec, NodeSpec, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { rolledBack } from '../../model/update.ts';
 import { MemoryStore } from '../store/store.ts';
 import { createControlApi } from './index.ts';
 

@@ -1,6 +1,6 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { checkTunnelPort, dataPathModes, dataPathOf, isChanging, nextOrder } from '../../model/data-path.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
+import { checkTunnelPort, dataPathModes, dataPathOf, isChanging, nextOrder } from '../../model/networks/data-path.ts';
 import { knownObstacles, refusalText } from '../data-path/obstacles.ts';
 import type { Handler } from './context.ts';
 

@@ -3,7 +3,7 @@ import { detailsToSend, type ImageList } from '../../model/messages/image.ts';
 import type { NodeReply } from '../../model/messages/node-request.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imageNameOf, neededImages } from '../../tasks/images.ts';
+import { imageNameOf, neededImages } from '../../tasks/images/needed.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import type { Handler } from './context.ts';
 

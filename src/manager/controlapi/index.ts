@@ -16,16 +16,13 @@ import { beginBackupWork, openRepository, resumeBackups, showBackupJob } from '.
 import { showUnlockKey, testNotify, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { changeDataPath } from './data-path.ts';
-import { dryRunService } from './dry-run.ts';
 import { listImages, pruneImages } from './images.ts';
 import { admitLimited } from './limited.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './node.ts';
-import { runOneOff } from './one-off.ts';
 import { checkPlan } from './plan.ts';
 import { recordImage, removeImage, reportCopies } from './pushed-images.ts';
 import { rebalance } from './rebalance.ts';
-import { startRun } from './schedule.ts';
 import {
   createConfig,
   createSecret,
@@ -35,12 +32,15 @@ import {
   updateConfig,
   updateSecret,
 } from './secrets-and-configs.ts';
-import { createService, removeService, rollbackService, updateService } from './service.ts';
-import { moveTask } from './task.ts';
-import { actOnServices } from './verbs.ts';
-import { adoptVolume, holdVolume, releaseVolume } from './volume-adopt.ts';
-import { moveVolume } from './volume-move.ts';
-import { createVolume, listVolumes, removeVolume } from './volumes.ts';
+import { dryRunService } from './services/dry-run.ts';
+import { runOneOff } from './services/one-off.ts';
+import { startRun } from './services/schedule.ts';
+import { createService, removeService, rollbackService, updateService } from './services/service.ts';
+import { actOnServices } from './services/verbs.ts';
+import { adoptVolume, holdVolume, releaseVolume } from './volumes/adopt.ts';
+import { moveVolume } from './volumes/move.ts';
+import { moveTask } from './volumes/task-move.ts';
+import { createVolume, listVolumes, removeVolume } from './volumes/volumes.ts';
 
 export type { ControlApiOptions } from './context.ts';
 

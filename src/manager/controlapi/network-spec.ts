@@ -3,7 +3,7 @@
  * some.
  */
 import { invalid, unsupported } from '../../lib/errors.ts';
-import { ingressVni } from '../../model/network.ts';
+import { ingressVni } from '../../model/networks/network.ts';
 import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
 import { type Block, contains, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { checkName } from '../../model/values/names.ts';

@@ -1,9 +1,9 @@
 /** Creates and removes networks. The allocator assigns their addresses. */
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
 import { lookup } from '../../model/lookup.ts';
-import { isPseudoNetwork } from '../../model/network.ts';
+import { isPseudoNetwork } from '../../model/networks/network.ts';
 import type { Network } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
 import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';

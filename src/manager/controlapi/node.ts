@@ -11,11 +11,11 @@ import { forecastNodeRemoval, forecastNodeUpdate } from '../../scheduler/index.t
 import { nodeReference } from '../../tasks/name.ts';
 import { needsDemotion } from '../../tasks/node-removal.ts';
 import type { Transaction } from '../store/port.ts';
-import { quarantineNodeNetwork } from '../store/quarantine.ts';
-import { loseClaims } from '../volumes/claims.ts';
+import { loseClaims } from '../writes/claims.ts';
+import { quarantineNodeNetwork } from '../writes/quarantine.ts';
 import { longestCertExpiry } from './cluster.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
-import { warnOfDrainedProxy } from './route-exposure.ts';
+import { warnOfDrainedProxy } from './routes/exposure.ts';
 
 const graceMs = 7 * 24 * 3600 * 1000;
 /** How long a readmission is valid. */

@@ -5,14 +5,14 @@
 
 import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
-import { listIdleAliases } from '../../model/aliases.ts';
 import { sameSpec } from '../../model/equal.ts';
-import { sameContent } from '../../model/file-versions.ts';
-import { listForeignNames } from '../../model/foreign-names.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { CheckedService, PlannedService, PlanRequest, PlanResult } from '../../model/messages/control.ts';
-import { dynamicPorts } from '../../model/network.ts';
+import { listIdleAliases } from '../../model/networks/aliases.ts';
+import { listForeignNames } from '../../model/networks/foreign-names.ts';
+import { dynamicPorts } from '../../model/networks/network.ts';
 import type { Service } from '../../model/objects.ts';
+import { sameContent } from '../../model/services/file-versions.ts';
 import type { SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import { checkTemplateSizes } from '../../model/values/template.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -22,12 +22,12 @@ import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { createNetwork } from './network.ts';
-import { findExposures } from './route-exposure.ts';
-import { checkRoutesHandedOver } from './routes.ts';
+import { checkRoutesHandedOver } from './routes/checks.ts';
+import { findExposures } from './routes/exposure.ts';
 import { createConfig, createSecret, restoreSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
-import { createService, removeService, updateService } from './service.ts';
-import { shortages } from './shortages.ts';
-import { groupVolumeWarnings } from './volume-warnings.ts';
+import { createService, removeService, updateService } from './services/service.ts';
+import { shortages } from './services/shortages.ts';
+import { groupVolumeWarnings } from './volumes/warnings.ts';
 
 export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   checkTemplates(plan);

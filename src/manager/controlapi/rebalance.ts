@@ -1,6 +1,6 @@
 import { ClusterError } from '../../lib/errors.ts';
+import { isUnderWay, runAfter } from '../../model/cluster/rebalancing.ts';
 import { lookup } from '../../model/lookup.ts';
-import { isUnderWay, runAfter } from '../../model/rebalancing.ts';
 import { planRebalance } from '../../scheduler/index.ts';
 import type { Handler } from './context.ts';
 

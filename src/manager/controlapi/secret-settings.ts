@@ -1,8 +1,8 @@
 /** Keeps the secrets usable that the settings of the cluster name. */
 
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { type SecretSetting, secretSettings } from '../../model/cluster/secret-settings.ts';
 import type { Secret } from '../../model/objects.ts';
-import { type SecretSetting, secretSettings } from '../../model/secret-settings.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type DataPath, dataPathKind, type TunnelReport } from '../../model/data-path.ts';
+import { type DataPath, dataPathKind, type TunnelReport } from '../../model/networks/data-path.ts';
 import type { Node } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { encryptionPlugin } from '../../model/values/network-options.ts';

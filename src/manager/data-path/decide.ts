@@ -1,7 +1,14 @@
 /** The next step of a change of the data path. Pure. */
-import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { type DataPath, dataPathOf, isChanging, isTrial, nextOrder, otherMode } from '../../model/data-path.ts';
-import { hasCarriedOut, lateNodes } from '../../model/data-path-order.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
+import {
+  type DataPath,
+  dataPathOf,
+  isChanging,
+  isTrial,
+  nextOrder,
+  otherMode,
+} from '../../model/networks/data-path.ts';
+import { hasCarriedOut, lateNodes } from '../../model/networks/data-path-order.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { knownObstacles, refusalText, reportedObstacles, silences } from './obstacles.ts';
 

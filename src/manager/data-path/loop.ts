@@ -4,8 +4,8 @@
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
-import { type DataPathOrder, dataPathOf, isChanging, isTrial } from '../../model/data-path.ts';
-import { hasCarriedOut, membersOf } from '../../model/data-path-order.ts';
+import { type DataPathOrder, dataPathOf, isChanging, isTrial } from '../../model/networks/data-path.ts';
+import { hasCarriedOut, membersOf } from '../../model/networks/data-path-order.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { Store } from '../store/port.ts';
 import { decideDataPath } from './decide.ts';

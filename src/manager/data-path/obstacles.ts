@@ -1,7 +1,8 @@
 /** Which nodes hold up a change of the data path, and why. Pure. */
-import { type DataPathMode, type DataPathOrder, dataPathKind, tunnelPort } from '../../model/data-path.ts';
-import { hasCarriedOut, lateNodes, membersOf } from '../../model/data-path-order.ts';
+
 import { kindsReadBy } from '../../model/kinds.ts';
+import { type DataPathMode, type DataPathOrder, dataPathKind, tunnelPort } from '../../model/networks/data-path.ts';
+import { hasCarriedOut, lateNodes, membersOf } from '../../model/networks/data-path-order.ts';
 import type { Node } from '../../model/objects.ts';
 import { encryptionPlugin } from '../../model/values/network-options.ts';
 import type { ClusterView } from '../../model/view.ts';

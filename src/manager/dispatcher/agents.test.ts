@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isServing } from '../../tasks/serving.ts';
-import { measureWorkMs } from '../../tasks/worked.ts';
+import { measureWorkMs } from '../../tasks/work-duration.ts';
 import { TestCluster, type TestHost, taskDraft } from './testing/cluster.ts';
 
 async function clusterWith(...nodeIds: string[]): Promise<{ cluster: TestCluster; hosts: TestHost[] }> {

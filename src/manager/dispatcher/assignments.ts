@@ -5,9 +5,8 @@
  */
 import { assert } from '../../lib/assert.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
-import type { TaskClaim, VolumeStamp } from '../../model/claim.ts';
 import { sameSpec } from '../../model/equal.ts';
-import type { ImageCopy } from '../../model/image.ts';
+import type { ImageCopy } from '../../model/images/image.ts';
 import type {
   AssignedConfig,
   AssignedCredentials,
@@ -17,13 +16,14 @@ import type {
 } from '../../model/messages/assignment.ts';
 import type { TaskTryout } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
-import { registryAuthFor } from '../../model/registry-auth.ts';
+import { registryAuthFor } from '../../model/services/registry-auth.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import type { DesiredState } from '../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import type { TaskClaim, VolumeStamp } from '../../model/volumes/claim.ts';
 import { isLive, isRemnant, isWanted } from '../../tasks/task.ts';
-import { fillInDefinitions, hasNamedVolume } from '../../tasks/volumes.ts';
+import { fillInDefinitions, hasNamedVolume } from '../../tasks/volumes/volumes.ts';
 import { listStamps, listTaskClaims } from './claims.ts';
 
 /** A part is full with this many tasks, or with this much payload (measured roughly). */

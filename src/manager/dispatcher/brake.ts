@@ -6,7 +6,7 @@
  */
 
 import type { Cancel, Clock } from '../../lib/clock.ts';
-import { failoverBrakeLabel } from '../../model/cluster-labels.ts';
+import { failoverBrakeLabel } from '../../model/cluster/labels.ts';
 import type { Node } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { ReportedVolume } from '../../model/volume.ts';
+import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import { type World, worldOf } from '../orchestrator/testing/world.ts';
-import { applyReport } from '../volumes/claims.ts';
+import { applyReport } from '../writes/claims.ts';
 import { listTaskClaims } from './claims.ts';
 
 const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d' }] as const;

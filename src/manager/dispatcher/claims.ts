@@ -1,10 +1,10 @@
-/** What a node is told of claims (`model/claim.ts`). Pure. */
+/** What a node is told of claims (`model/volumes/claim.ts`). Pure. */
 
-import type { TaskClaim, VolumeStamp } from '../../model/claim.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import type { TaskClaim, VolumeStamp } from '../../model/volumes/claim.ts';
 import { isLive, isOnNode } from '../../tasks/task.ts';
-import { hasNamedVolume, listLastingVolumes } from '../../tasks/volumes.ts';
+import { hasNamedVolume, listLastingVolumes } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
   findDefect,

@@ -1,4 +1,4 @@
-import { nodeGraceLabel } from '../../model/cluster-labels.ts';
+import { nodeGraceLabel } from '../../model/cluster/labels.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { DispatcherLimits } from './limits.ts';

@@ -16,11 +16,9 @@ import type { Log } from '../../lib/log.ts';
 import type { Pace } from '../../lib/pace.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
-import { logRetentionLabel, nodeGraceLabel } from '../../model/cluster-labels.ts';
-import { assertKnowsTunnel } from '../../model/data-path.ts';
-import { keptEncryption } from '../../model/data-path-order.ts';
+import { logRetentionLabel, nodeGraceLabel } from '../../model/cluster/labels.ts';
 import { sameSpec } from '../../model/equal.ts';
-import type { ImageCopy } from '../../model/image.ts';
+import type { ImageCopy } from '../../model/images/image.ts';
 import type {
   AgentMessage,
   DesiredCertificate,
@@ -28,13 +26,15 @@ import type {
   ManagerPeer,
   TaskReport,
 } from '../../model/messages/assignment.ts';
+import { assertKnowsTunnel } from '../../model/networks/data-path.ts';
+import { keptEncryption } from '../../model/networks/data-path-order.ts';
 import type { Cluster, NodeDescription } from '../../model/objects.ts';
 import { address, within } from '../../model/values/parse.ts';
-import type { ReportedVolume } from '../../model/volume.ts';
+import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import type { Identity } from '../../rpc/port.ts';
-import { neededImages } from '../../tasks/images.ts';
+import { neededImages } from '../../tasks/images/needed.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
-import { isReportKnown } from '../volumes/claims.ts';
+import { isReportKnown } from '../writes/claims.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
 import { Brake } from './brake.ts';

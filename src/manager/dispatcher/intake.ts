@@ -13,7 +13,7 @@ import { type IsHeard, noteAbsentDependency } from '../../tasks/absent-dependenc
 import { boundCheckOutput, boundedOutput } from '../../tasks/output.ts';
 import { isSameCondition, reported } from '../../tasks/report.ts';
 import type { Store, Transaction } from '../store/port.ts';
-import { bindClaims } from '../volumes/claims.ts';
+import { bindClaims } from '../writes/claims.ts';
 
 interface Item {
   readonly nodeId: string;

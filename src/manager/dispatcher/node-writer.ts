@@ -3,12 +3,12 @@ import { defined, nonEmpty } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
-import type { TunnelReport } from '../../model/data-path.ts';
-import { keptEncryption } from '../../model/data-path-order.ts';
+import type { TunnelReport } from '../../model/networks/data-path.ts';
+import { keptEncryption } from '../../model/networks/data-path-order.ts';
 import type { NetworkProblem, Node, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
-import type { ReportedVolume } from '../../model/volume.ts';
+import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import type { Store, Transaction } from '../store/port.ts';
-import { applyReport } from '../volumes/claims.ts';
+import { applyReport } from '../writes/claims.ts';
 
 /** Absent fields keep their value. */
 export interface NodeUpdate {

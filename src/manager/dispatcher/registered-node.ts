@@ -1,6 +1,6 @@
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { ReportedVolume } from '../../model/volume.ts';
+import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import type { Assignments } from './assignments.ts';
 import type { Session } from './session.ts';
 

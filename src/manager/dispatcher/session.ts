@@ -9,7 +9,7 @@ import {
   type TaskReport,
 } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import type { ReportedVolume } from '../../model/volume.ts';
+import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import type { Identity } from '../../rpc/port.ts';
 
 export type NetworkAck = Extract<AgentMessage, { kind: 'networkAck' }>;

@@ -2,11 +2,11 @@
 
 import { unreachable } from '../../lib/assert.ts';
 import { replicasOf } from '../../model/defaults.ts';
-import { isRemovedFile } from '../../model/file-versions.ts';
 import type { ClusterEvent } from '../../model/messages/event.ts';
 import type { Network, Node, Service, Task } from '../../model/objects.ts';
-import { lapseText, runText, type ScheduleStatus } from '../../model/runs.ts';
-import { isStopped } from '../../model/stopped.ts';
+import { lapseText, runText, type ScheduleStatus } from '../../model/schedules/runs.ts';
+import { isRemovedFile } from '../../model/services/file-versions.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
 import { displayName, ownerAttributes } from '../../tasks/name.ts';

@@ -2,9 +2,9 @@
 
 import { defined } from '../../lib/defined.ts';
 import { listed } from '../../lib/listed.ts';
+import { moveText } from '../../model/cluster/rebalancing.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Cluster } from '../../model/objects.ts';
-import { moveText } from '../../model/rebalancing.ts';
 import type { TableEvent } from '../../model/view.ts';
 
 /** Returns the event's attributes. `bookkeeping` marks a write that is no news for people. */

@@ -1,8 +1,8 @@
 /** Pushed images as a tar archive of their blobs, for backups. The store has all the rest. */
 
 import { archiveOf, readTar } from '../../lib/tar.ts';
-import type { BlobStore } from '../../model/blob-store.ts';
-import { covers, type Image } from '../../model/image.ts';
+import type { BlobStore } from '../../model/images/blob-store.ts';
+import { covers, type Image } from '../../model/images/image.ts';
 import { contentsOf, unlessIncomplete } from './contents.ts';
 import type { Uploads } from './uploads.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Image } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { expiredImages, isOnAll } from '../../tasks/cluster-images.ts';
+import { expiredImages, isOnAll } from '../../tasks/images/cluster-images.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 
 /** The change wakes the caller again for the rest. */

@@ -1,9 +1,9 @@
 /** What an image consists of, read from the blobs of this manager. */
 
 import { messageOf } from '../../lib/errors.ts';
-import type { BlobStore } from '../../model/blob-store.ts';
-import type { ImageSummary } from '../../model/image.ts';
-import { declaredType, type Manifest, parseImageConfig, parseManifest } from '../../model/manifest.ts';
+import type { BlobStore } from '../../model/images/blob-store.ts';
+import type { ImageSummary } from '../../model/images/image.ts';
+import { declaredType, type Manifest, parseImageConfig, parseManifest } from '../../model/images/manifest.ts';
 import { manifestBytesMax, PushError } from '../../model/messages/cluster-images.ts';
 import { joined } from '../../rpc/blobs.ts';
 

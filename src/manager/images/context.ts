@@ -1,7 +1,7 @@
 import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
-import type { BlobStore } from '../../model/blob-store.ts';
+import type { BlobStore } from '../../model/images/blob-store.ts';
 import type { Control } from '../../model/messages/control.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';

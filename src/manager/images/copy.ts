@@ -2,14 +2,14 @@
 
 import { ByteStream } from '../../lib/byte-stream.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { fullBelowPercent, shortBelowPercent } from '../../model/blob-store.ts';
-import { choosePlatform, type IndexEntry, type Manifest } from '../../model/manifest.ts';
+import { fullBelowPercent, shortBelowPercent } from '../../model/images/blob-store.ts';
+import { choosePlatform, type IndexEntry, type Manifest } from '../../model/images/manifest.ts';
 import type { Image } from '../../model/objects.ts';
 import { canonicalArchitecture } from '../../model/values/platform.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { BlobFetch, type WantedBlob } from '../../rpc/blobs.ts';
 import type { Peer } from '../../rpc/port.ts';
-import { pinnedDigest } from '../../tasks/cluster-images.ts';
+import { pinnedDigest } from '../../tasks/images/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { manifestOf, readDocument } from './contents.ts';
 import type { ImagesOptions } from './context.ts';

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { isKind, messageOf } from '../../lib/errors.ts';
-import type { BlobStore } from '../../model/blob-store.ts';
+import type { BlobStore } from '../../model/images/blob-store.ts';
 import { discardIfDamaged } from '../../rpc/blobs.ts';
 import { contentsOf } from './contents.ts';
 import type { ImagesOptions } from './context.ts';

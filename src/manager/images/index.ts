@@ -4,8 +4,8 @@ import { createHash } from 'node:crypto';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
-import { isDigest } from '../../model/blob-store.ts';
-import { covers, type ImageCopy } from '../../model/image.ts';
+import { isDigest } from '../../model/images/blob-store.ts';
+import { covers, type ImageCopy } from '../../model/images/image.ts';
 import { assertWritable } from '../../model/kinds.ts';
 import type { PrunedBuilds, PruneFilter } from '../../model/messages/cluster-images.ts';
 import {
@@ -18,7 +18,7 @@ import {
 } from '../../model/messages/cluster-images.ts';
 import type { ImageRequest, NodeStream } from '../../model/messages/node-stream.ts';
 import { familiarName, familiarRepository, parseImageReference } from '../../model/values/image-reference.ts';
-import { digestOf, isOnAll, pulledImages, pushedImage } from '../../tasks/cluster-images.ts';
+import { digestOf, isOnAll, pulledImages, pushedImage } from '../../tasks/images/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { lackingImages, packImages, unpackImages } from './archive.ts';
 import { contentsOf, manifestOf, notAnImage, readDocument, unlessIncomplete } from './contents.ts';

@@ -1,9 +1,9 @@
 /** The one way of bytes onto a manager's disk: it verifies them, and leaves room for Raft's log. */
 
 import { createHash } from 'node:crypto';
-import { type BlobWriter, freePercent } from '../../model/blob-store.ts';
+import { type BlobWriter, freePercent } from '../../model/images/blob-store.ts';
 import { PushError } from '../../model/messages/cluster-images.ts';
-import { describeUnneededImages } from '../../tasks/unneeded-images.ts';
+import { describeUnneededImages } from '../../tasks/images/unneeded.ts';
 import type { ImagesOptions } from './context.ts';
 
 const checkEveryBytes = 4 * 1024 * 1024;

@@ -1,9 +1,9 @@
 /** Removes dangling builds early. Any manager may, since each has its own disk. */
 import { isKind } from '../../lib/errors.ts';
-import { freePercent, shortBelowPercent } from '../../model/blob-store.ts';
+import { freePercent, shortBelowPercent } from '../../model/images/blob-store.ts';
 import type { PrunedBuilds, PruneFilter } from '../../model/messages/cluster-images.ts';
 import type { Image } from '../../model/objects.ts';
-import { danglingImages, pushGraceMs } from '../../tasks/cluster-images.ts';
+import { danglingImages, pushGraceMs } from '../../tasks/images/cluster-images.ts';
 import { contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';
 import type { Copies } from './copies.ts';

@@ -5,7 +5,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import type { BlobRequest, NodeStream } from '../../model/messages/node-stream.ts';
 import { noCopy, sendBlob } from '../../rpc/blobs.ts';
-import { digestOf } from '../../tasks/cluster-images.ts';
+import { digestOf } from '../../tasks/images/cluster-images.ts';
 import { isLive } from '../../tasks/task.ts';
 import { type Contents, contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';

@@ -3,7 +3,7 @@
 import { abortable } from '../../lib/abortable.ts';
 import { newId } from '../../lib/ids.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import { fullBelowPercent, isDigest } from '../../model/blob-store.ts';
+import { fullBelowPercent, isDigest } from '../../model/images/blob-store.ts';
 import { PushError } from '../../model/messages/cluster-images.ts';
 import type { ImagesOptions } from './context.ts';
 import { assertRoom, Intake } from './intake.ts';

@@ -5,20 +5,20 @@
 
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { Claim, ClaimState } from '../../model/claim.ts';
-import { claimSlotsMax, claimsKind, getLatestGeneration } from '../../model/claim.ts';
-import { isJobSpec } from '../../model/job.ts';
 import { isFirstRelease, kindsReadBy } from '../../model/kinds.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { isJobSpec } from '../../model/services/job.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { ReportedVolume, VolumeUse } from '../../model/volume.ts';
-import { importUser, listUses, reportedVolumesMax } from '../../model/volume.ts';
+import type { Claim, ClaimState } from '../../model/volumes/claim.ts';
+import { claimSlotsMax, claimsKind, getLatestGeneration } from '../../model/volumes/claim.ts';
+import type { ReportedVolume, VolumeUse } from '../../model/volumes/volume.ts';
+import { importUser, listUses, reportedVolumesMax } from '../../model/volumes/volume.ts';
 import { parseSlot } from '../../tasks/name.ts';
 import { isKept, isLive, isPending, isRunningOn } from '../../tasks/task.ts';
-import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { hasNamedVolume } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { getCopy, getMainLineage, hasFiles, listCopies } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
@@ -26,7 +26,7 @@ import { getConsumer, isWritingOwner } from '../../volumes/consumers.ts';
 import { findActiveMove, findReported, usesAny } from '../../volumes/moves.ts';
 import { CommitLoop, type CommitLoopOptions } from '../store/commit-loop.ts';
 import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
-import { drawStamp, putClaim, transferClaim } from '../volumes/claims.ts';
+import { drawStamp, putClaim, transferClaim } from '../writes/claims.ts';
 
 /** Until it has a generation: when the folder was last used, as far as the store knew. */
 type Derived = Claim & { readonly usedAt?: number };

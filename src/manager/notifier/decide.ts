@@ -5,7 +5,7 @@
  */
 
 import { groupBy } from '../../lib/group-by.ts';
-import type { Missed, Notice, Notices } from '../../model/cluster.ts';
+import type { Missed, Notice, Notices } from '../../model/cluster/cluster.ts';
 import type { Problem } from '../../model/problem.ts';
 import { isFault, mergeByCause, partsMax, worstFirst } from '../../model/problem.ts';
 

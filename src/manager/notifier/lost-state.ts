@@ -6,7 +6,7 @@
 import { Backoff } from '../../lib/backoff.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
-import { getReceiverUrl } from '../../model/notify.ts';
+import { getReceiverUrl } from '../../model/cluster/notify.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { getHostname } from '../../tasks/name.ts';
 import type { Internet } from '../internet.ts';

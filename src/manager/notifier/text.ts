@@ -2,9 +2,9 @@
 import { Buffer } from 'node:buffer';
 import { listed } from '../../lib/listed.ts';
 import { ellipsis, plural, printable } from '../../lib/text.ts';
-import { makeWay } from '../../model/outline.ts';
 import type { Problem, Way } from '../../model/problem.ts';
 import { stepText, worstFirst } from '../../model/problem.ts';
+import { makeWay } from '../../model/problem-text.ts';
 import type { Message } from './decide.ts';
 
 /**

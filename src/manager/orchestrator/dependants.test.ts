@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { started, stopped } from '../../model/services/stopped.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
-import { started, stopped } from '../../model/stopped.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isLive } from '../../tasks/task.ts';
 import { nginx, obedient, rests, type World, worldOf } from './testing/world.ts';

@@ -10,10 +10,10 @@ import { followedBy, hasNeighbours, mayFollow } from '../../tasks/neighbours.ts'
 import { mayMove } from '../../tasks/restarts.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
-import { ownsVolume } from '../../tasks/volumes.ts';
+import { ownsVolume } from '../../tasks/volumes/volumes.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
-import { askToLeave } from '../store/leave.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
+import { askToLeave } from '../writes/leave.ts';
 import type { OrchestratorOptions } from './options.ts';
 
 /**

@@ -7,6 +7,7 @@
  */
 
 import type { LeaderLoop } from '../store/port.ts';
+import { ScheduleLoop } from './cron/loop.ts';
 import { createDependantsLoop } from './dependants.ts';
 import { followersLoop } from './followers.ts';
 import { NodesLoop } from './nodes.ts';
@@ -15,7 +16,6 @@ import { OutputsLoop } from './outputs.ts';
 import { ReaperLoop } from './reaper.ts';
 import { RebalanceLoop } from './rebalance.ts';
 import { ReconcileLoop } from './reconcile/loop.ts';
-import { ScheduleLoop } from './schedule/loop.ts';
 import { StopWaitsLoop } from './stop-waits.ts';
 import { SweeperLoop } from './sweeper.ts';
 import { UpdateLoop } from './update/loop.ts';

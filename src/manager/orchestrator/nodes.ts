@@ -12,12 +12,12 @@ import { hasRoom, NodeInfo } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
-import { waitsForData } from '../../tasks/volumes.ts';
+import { waitsForData } from '../../tasks/volumes/volumes.ts';
 import { type Alarms } from '../store/alarms.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import { askToLeave, cancelLeave } from '../store/leave.ts';
 import type { Transaction } from '../store/port.ts';
+import { askToLeave, cancelLeave } from '../writes/leave.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { orphan } from './reconcile/apply.ts';
 

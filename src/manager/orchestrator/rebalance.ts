@@ -4,19 +4,19 @@
  */
 
 import { newId } from '../../lib/ids.ts';
-import { rebalanceMode } from '../../model/cluster-labels.ts';
+import { rebalanceMode } from '../../model/cluster/labels.ts';
+import { isUnderWay, movesMax, moveText, type Rebalancing, runAfter } from '../../model/cluster/rebalancing.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import { isUnfit } from '../../model/node.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
-import { isUnderWay, movesMax, moveText, type Rebalancing, runAfter } from '../../model/rebalancing.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { planRebalance, whyStays } from '../../scheduler/index.ts';
 import { describeClosedPort } from '../../tasks/closed-port.ts';
 import { isHealthyOn } from '../../tasks/serving.ts';
 import { isWanted, mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import { askToLeave } from '../store/leave.ts';
 import type { Transaction } from '../store/port.ts';
+import { askToLeave } from '../writes/leave.ts';
 import type { OrchestratorOptions } from './options.ts';
 
 /** How long a node has to be ready before tasks move to it unasked. */

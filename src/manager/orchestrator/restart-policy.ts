@@ -11,7 +11,7 @@ import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isDependencyBack } from '../../tasks/absent-dependency.ts';
 import { crashLoopRestarts, endOf, restartPolicyOf } from '../../tasks/restarts.ts';
-import { measureRunMs } from '../../tasks/worked.ts';
+import { measureRunMs } from '../../tasks/work-duration.ts';
 
 /** After this many quick failures in a row, each restart doubles the delay. */
 const failuresBeforeBackOff = 3;

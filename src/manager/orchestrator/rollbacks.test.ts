@@ -2,8 +2,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
-import { fileKinds, listVersions } from '../../model/file-versions.ts';
 import { find } from '../../model/lookup.ts';
+import { fileKinds, listVersions } from '../../model/services/file-versions.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { createControlApi } from '../controlapi/index.ts';
 import { eventsOf } from '../events/attributes.ts';

@@ -4,8 +4,8 @@
 import { describe, expect, test } from 'vitest';
 import { stepsPerTurn } from '../../lib/pace.ts';
 import type { Task } from '../../model/objects.ts';
+import { respecced } from '../../model/releases/update.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { respecced } from '../../model/update.ts';
 import type { Transaction } from '../store/port.ts';
 import { newTask, templateOf } from './task.ts';
 import { nginx, nodeDraft, obedient, rests, stays, World, worldOf } from './testing/world.ts';

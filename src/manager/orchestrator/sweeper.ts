@@ -4,14 +4,14 @@
  * the first one can still keep it.
  */
 
-import { fileKinds, neededVersions } from '../../model/file-versions.ts';
 import type { TableName } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
+import { fileKinds, neededVersions } from '../../model/services/file-versions.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { collectNeededFiles } from '../../tasks/releases/needed-files.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import { dropRevisions } from '../store/revisions.ts';
+import { dropRevisions } from '../writes/revisions.ts';
 import type { OrchestratorOptions } from './options.ts';
 
 const sweepMs = 15_000;

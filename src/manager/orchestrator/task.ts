@@ -1,5 +1,5 @@
 /** Creates tasks of a service. */
-import { needsAllocation } from '../../model/network.ts';
+import { needsAllocation } from '../../model/networks/network.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { EndpointSpec, TaskSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';

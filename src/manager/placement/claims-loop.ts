@@ -4,13 +4,13 @@
  * successor.
  */
 
-import { claimSlotsMax, getLatestGeneration } from '../../model/claim.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import { claimSlotsMax, getLatestGeneration } from '../../model/volumes/claim.ts';
 import { isDeparting, isOnNode, isWanted, mayRunOn } from '../../tasks/task.ts';
-import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { hasNamedVolume } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
   getCopy,
@@ -27,9 +27,9 @@ import { findHome } from '../../volumes/home.ts';
 import { findMoveOfCopy } from '../../volumes/moves.ts';
 import type { CommitLoopOptions, Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import { askToLeave } from '../store/leave.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
-import { putClaim, recordSlot, renewClaim } from '../volumes/claims.ts';
+import { putClaim, recordSlot, renewClaim } from '../writes/claims.ts';
+import { askToLeave } from '../writes/leave.ts';
 export function createClaimsLoop(options: Pick<CommitLoopOptions, 'store' | 'clock' | 'log'>): LeaderLoop {
   const { view } = options.store;
   const nodeIds = new Set<string>();

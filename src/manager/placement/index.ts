@@ -38,13 +38,13 @@ import {
 } from '../../scheduler/index.ts';
 import { isHealthy, isServing } from '../../tasks/serving.ts';
 import { isOnNode, isPending } from '../../tasks/task.ts';
-import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { hasNamedVolume } from '../../tasks/volumes/volumes.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
 import { findHomes, takesAllAlong } from '../../volumes/home.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
-import { recordSlot, transferClaim } from '../volumes/claims.ts';
+import { recordSlot, transferClaim } from '../writes/claims.ts';
 import type { PendingGroup } from './pending.ts';
 import { Pending } from './pending.ts';
 

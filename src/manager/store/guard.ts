@@ -1,10 +1,10 @@
 /** The store of a limited access. It judges what would be stored, whichever method writes it. */
 import { ClusterError } from '../../lib/errors.ts';
 import { findStack, isLimited, type LimitedAccess, owns, ownsName } from '../../model/access.ts';
-import { listAliases } from '../../model/aliases.ts';
-import { networksOf } from '../../model/network.ts';
+import { listAliases } from '../../model/networks/aliases.ts';
+import { networksOf } from '../../model/networks/network.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
-import type { Hold } from '../../model/service.ts';
+import type { Hold } from '../../model/services/service.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listClosingNeeds, listWaysBack } from '../../tasks/access/causes.ts';
 import { checkOpen } from '../../tasks/access/closure.ts';
@@ -19,7 +19,7 @@ import {
   needOwnership,
 } from '../../tasks/access/needs.ts';
 import { type Caller, describeRefusal, findRemedy, formatRemedy } from '../../tasks/access/remedies.ts';
-import { usersByDigest } from '../../tasks/cluster-images.ts';
+import { usersByDigest } from '../../tasks/images/cluster-images.ts';
 import { isOutlived } from '../../tasks/releases/stopped-hold.ts';
 import { isLive } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';

@@ -4,8 +4,7 @@
  */
 
 import { assert } from '../../lib/assert.ts';
-import type { FileKind } from '../../model/file-versions.ts';
-import { networksOf } from '../../model/network.ts';
+import { networksOf } from '../../model/networks/network.ts';
 import type {
   Access,
   Cluster,
@@ -19,8 +18,9 @@ import type {
   Task,
 } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
+import type { FileKind } from '../../model/services/file-versions.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { isNamedVolume } from '../../model/volume.ts';
+import { isNamedVolume } from '../../model/volumes/volume.ts';
 import { slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import type { Cell, CellChange } from './indexes.ts';
 import { GroupIndex, PrefixIndex, ReferenceIndex, rowsOf, SlotIndex } from './indexes.ts';

@@ -5,7 +5,6 @@
  */
 
 import { ClusterError } from '../../lib/errors.ts';
-import type { FileKind } from '../../model/file-versions.ts';
 import type {
   Cluster,
   Config,
@@ -19,6 +18,7 @@ import type {
   Task,
 } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
+import type { FileKind } from '../../model/services/file-versions.ts';
 import type { Change } from '../../model/view.ts';
 import type { Document } from './codec.ts';
 import { deepFreeze } from './freeze.ts';

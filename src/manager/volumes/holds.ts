@@ -1,54 +1,79 @@
-/** Every change of a hold (`model/volume-hold.ts`). Each function belongs into one transaction. */
-
-import { ClusterError } from '../../lib/errors.ts';
-import { listHeldNodeIds, type VolumeHold, volumeHoldsMax } from '../../model/volume-hold.ts';
-import { restartDeadlines } from '../../volumes/moves.ts';
-import { listBlockingOperations, listHolds, listOperations, refuseDuring } from '../../volumes/operations.ts';
-import type { Transaction } from '../store/port.ts';
-
 /**
- * Stores the hold, unless it is stored already. Errors: `conflict` while another operation has the
- * volume.
+ * Ends the holds whose restore or import is gone. A task that reached the node in the middle of a
+ * swap would be rejected there, so the node has to say first that it has taken or dropped the
+ * files.
  */
-export function beginHold(tx: Transaction, hold: VolumeHold): void {
-  const holds = listHolds(tx);
-  if (holds.some(({ id }) => id === hold.id)) return;
-  refuseDuring([...listBlockingOperations(tx, hold.volume), ...listOperations(tx, hold.volume, hold.to)]);
-  if (holds.length >= volumeHoldsMax)
-    throw new ClusterError('conflict', `${volumeHoldsMax} imports are under way: try again after them`);
-  putHolds(tx, [...holds, hold]);
-  // A move writes its nodes too, so one that begins at the same moment conflicts with this.
-  for (const node of listHeldNodeIds(hold).flatMap((id) => tx.get('node', id) ?? [])) tx.update('node', node);
+
+import { abortable } from '../../lib/abortable.ts';
+import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
+import type { VolumeHold } from '../../model/volumes/volume-hold.ts';
+import { listHolds } from '../../volumes/operations.ts';
+import { CommitLoop, type CommitLoopOptions } from '../store/commit-loop.ts';
+import { endHold } from '../writes/volume-holds.ts';
+
+export interface HoldLoopOptions extends Pick<CommitLoopOptions, 'store' | 'clock' | 'log'> {
+  readonly ask: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
 }
 
-/**
- * Marks the holds of operations that have ended without knowing what the node has done.
- * `mover/holds.ts` finds that out, and ends them.
- */
-export function abandonHolds(tx: Transaction, isMeant: (hold: VolumeHold) => boolean): void {
-  const holds = listHolds(tx);
-  if (!holds.some((hold) => isMeant(hold) && !hold.isAbandoned)) return;
-  putHolds(
-    tx,
-    holds.map((hold) => (isMeant(hold) ? { ...hold, isAbandoned: true } : hold)),
-  );
-}
+const lookMs = { abandoned: 250, other: 5_000 };
+/** Any manager may run an import, and die. One that lives adopts the files within this time. */
+const importIdleMs = 45_000;
+/** For a node that is up, but does not answer. From then on, only its own lock guards the files. */
+const silenceLimitMs = 10 * 60_000;
 
-/** Removes the hold, so that the tasks which have waited for it can start. */
-export function endHold(tx: Transaction, id: string): void {
-  const holds = listHolds(tx);
-  const hold = holds.find((one) => one.id === id);
-  if (hold === undefined) return;
-  putHolds(
-    tx,
-    holds.filter((one) => one !== hold),
-  );
-  for (const task of restartDeadlines(tx, [hold.volume], tx.now)) tx.update('task', task);
-}
+export class HoldLoop extends CommitLoop {
+  readonly #options: HoldLoopOptions;
+  /** By hold: when its node was last known to be at work, by the monotonic clock. */
+  readonly #busyAt = new Map<string, number>();
+  readonly #stopped = new AbortController();
 
-function putHolds(tx: Transaction, holds: readonly VolumeHold[]): void {
-  const stored = tx.cluster();
-  if (stored === undefined) return;
-  const { volumeHolds: _, ...cluster } = stored;
-  tx.update('cluster', holds.length === 0 ? cluster : { ...cluster, volumeHolds: holds });
+  constructor(options: HoldLoopOptions) {
+    super({
+      ...options,
+      name: 'holds',
+      doing: 'ending holds of volumes',
+      record: (events) => listHolds(options.store.view).length > 0 && events.some(({ table }) => table === 'cluster'),
+      run: () => this.#run(),
+    });
+    this.#options = options;
+  }
+
+  /** A node that does not answer must not keep this manager from resigning. */
+  override stop(): Promise<void> {
+    this.#stopped.abort();
+    return super.stop();
+  }
+
+  async #run(): Promise<void> {
+    const { store, clock } = this.#options;
+    // The leader's own restore ends its hold, or abandons it.
+    const watched = () => listHolds(store.view).filter(({ by, isAbandoned }) => isAbandoned || by === 'import');
+    await Promise.all(
+      watched().map(async (hold) => {
+        if ((await this.#isOver(hold)) && !this.isStopped) await store.transact((tx) => endHold(tx, hold.id));
+      }),
+    );
+    const left = watched();
+    for (const id of this.#busyAt.keys()) if (!left.some((hold) => hold.id === id)) this.#busyAt.delete(id);
+    const afterMs = left.some(({ isAbandoned }) => isAbandoned) ? lookMs.abandoned : lookMs.other;
+    this.wakeAt(left.length === 0 ? undefined : clock.now() + afterMs);
+  }
+
+  /** Asks the hold's node, and returns whether the hold may end. */
+  async #isOver({ id, volume, to, isAbandoned }: VolumeHold): Promise<boolean> {
+    const { store, clock, ask } = this.#options;
+    const state = store.view.get('node', to)?.status.state ?? 'down';
+    // Nobody adopts what it may have unpacked, and its own tasks wait for it in any case.
+    if (state === 'down') return true;
+    const request = { kind: 'listVolumes', withSizes: false, name: volume } as const;
+    const reply = state === 'ready' ? abortable(ask(to, request), this.#stopped.signal) : undefined;
+    const volumes = (await reply?.catch(() => undefined))?.volumes;
+    const isBusy = volumes?.some(({ name, isArriving }) => name === volume && isArriving) === true;
+    if (isBusy || !this.#busyAt.has(id)) this.#busyAt.set(id, clock.monotonic());
+    const idleMs = clock.monotonic() - (this.#busyAt.get(id) ?? 0);
+    // A node that does not answer may still be unpacking.
+    if (volumes === undefined) return idleMs >= silenceLimitMs;
+    // A living import needs time to begin, and to adopt its files.
+    return !isBusy && (isAbandoned === true || idleMs >= importIdleMs);
+  }
 }

@@ -3,9 +3,8 @@
  * `src/api/conformance.ts` holds the converters to them.
  */
 
-import type { ClaimState } from '../claim.ts';
 import type { Problem } from '../problem.ts';
-import type { Deployed, FileVersion, ServiceOutcome, TakenBack, UndoneImage } from '../service.ts';
+import type { Deployed, FileVersion, ServiceOutcome, TakenBack, UndoneImage } from '../services/service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -19,6 +18,7 @@ import type {
   TaskSpec,
 } from '../spec.ts';
 import type { WaitReason } from '../task.ts';
+import type { ClaimState } from '../volumes/claim.ts';
 import type { ApiTaskOutput } from './explain.ts';
 import type { ApiSchedule } from './schedule.ts';
 
@@ -307,7 +307,7 @@ export interface ApiVolume {
   readonly Status?: { readonly Nodes?: readonly ApiVolumeOnNode[] };
 }
 
-/** See `model/claim.ts`. */
+/** See `model/volumes/claim.ts`. */
 export interface ApiClaim {
   readonly State: ClaimState;
   readonly Slots: readonly string[];

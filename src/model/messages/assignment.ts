@@ -1,13 +1,13 @@
 /** The messages between dispatcher and agent, which the session stream carries. */
 import { defined } from '../../lib/defined.ts';
-import type { TaskClaim, VolumeStamp } from '../claim.ts';
-import type { TunnelReport } from '../data-path.ts';
-import type { ImageCopy } from '../image.ts';
+import type { ImageCopy } from '../images/image.ts';
 import type { LeaseGrant, LeaseRequest } from '../lease.ts';
-import type { NetworkSet } from '../network.ts';
+import type { TunnelReport } from '../networks/data-path.ts';
+import type { NetworkSet } from '../networks/network.ts';
 import type { NetworkProblem, NodeCertificate, NodeDescription, Task, TaskStatus } from '../objects.ts';
 import type { ConfigSpec, NodeRole, SecretSpec } from '../spec.ts';
-import type { ReportedVolume } from '../volume.ts';
+import type { TaskClaim, VolumeStamp } from '../volumes/claim.ts';
+import type { ReportedVolume } from '../volumes/volume.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
 
 /**

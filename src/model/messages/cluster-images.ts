@@ -1,7 +1,7 @@
 /** The images that the managers keep, as the API sees them: `design/images.md`. */
 
 import { ClusterError, type ErrorKind } from '../../lib/errors.ts';
-import type { RegistryTag } from '../image.ts';
+import type { RegistryTag } from '../images/image.ts';
 
 const refusalKinds = {
   DIGEST_INVALID: 'invalid',

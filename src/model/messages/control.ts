@@ -6,20 +6,20 @@
 
 import type { Histogram } from '../../lib/histogram.ts';
 import type { Limit } from '../access.ts';
-import type { IdleAlias } from '../aliases.ts';
-import type { RunMark } from '../backup.ts';
-import type { ClusterChanges } from '../cluster-spec.ts';
-import type { DataPathMode } from '../data-path.ts';
-import type { ForeignName } from '../foreign-names.ts';
-import type { ImageSummary, RegistryTag } from '../image.ts';
+import type { RunMark } from '../backups/backup.ts';
+import type { Receiver } from '../cluster/notify.ts';
+import { type RebalancePlan } from '../cluster/rebalancing.ts';
+import type { ClusterChanges } from '../cluster/spec.ts';
+import type { ImageSummary, RegistryTag } from '../images/image.ts';
 import type { WithPast } from '../log-read.ts';
-import type { MoveDocument } from '../move.ts';
-import type { NetworkState } from '../network.ts';
-import type { Receiver } from '../notify.ts';
+import type { IdleAlias } from '../networks/aliases.ts';
+import type { DataPathMode } from '../networks/data-path.ts';
+import type { ForeignName } from '../networks/foreign-names.ts';
+import type { NetworkState } from '../networks/network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
-import type { OneOffCommand } from '../one-off.ts';
-import { type RebalancePlan } from '../rebalancing.ts';
-import type { DeployStep, SecretChange } from '../service.ts';
+import type { OneOffCommand } from '../services/one-off.ts';
+import type { DeployStep, SecretChange } from '../services/service.ts';
+import type { Verb } from '../services/stopped.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -30,9 +30,9 @@ import type {
   ServiceSpec,
   VolumeSpec,
 } from '../spec.ts';
-import type { Verb } from '../stopped.ts';
 import type { ChangeEvent, ClusterView } from '../view.ts';
-import type { VolumeList } from '../volume.ts';
+import type { MoveDocument } from '../volumes/move.ts';
+import type { VolumeList } from '../volumes/volume.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
 import type { BackupJob, BackupRequest, ClusterBackups } from './backups.ts';
 import type { ClusterImages, RemovedImage } from './cluster-images.ts';

@@ -1,6 +1,6 @@
 /** Images as nodes and managers exchange them. Times are ms since the epoch. */
 
-import type { ImageConfig } from '../manifest.ts';
+import type { ImageConfig } from '../images/manifest.ts';
 import type { ClusterImageRow } from './cluster-images.ts';
 
 export interface StoredImage {

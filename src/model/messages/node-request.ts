@@ -1,6 +1,6 @@
 /** What managers ask of a node, besides its tasks. */
 
-import type { VolumeFacts } from '../volume.ts';
+import type { VolumeFacts } from '../volumes/volume.ts';
 import type { ImageInventory } from './image.ts';
 
 export type VolumeQuestion =

@@ -8,12 +8,12 @@
 
 import type { ByteStream } from '../../lib/byte-stream.ts';
 import { plural } from '../../lib/text.ts';
-import type { ImageSummary } from '../image.ts';
+import type { ImageSummary } from '../images/image.ts';
 import type { LogRead } from '../log-read.ts';
-import type { RouteAnswers } from '../proxy.ts';
-import type { RouteLog, RouteLogQuery } from '../route-log.ts';
+import type { RouteLog, RouteLogQuery } from '../routes/log.ts';
+import type { RouteAnswers } from '../routes/proxy.ts';
 import type { Labels } from '../spec.ts';
-import type { VolumeFacts } from '../volume.ts';
+import type { VolumeFacts } from '../volumes/volume.ts';
 import type { AssignedTask } from './assignment.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { ImageDetails } from './image.ts';

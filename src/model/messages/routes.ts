@@ -1,6 +1,6 @@
 /** The answers of `GET /tscluster/routes` and `GET /tscluster/routes/logs`. */
-import type { AnswerCounts } from '../proxy.ts';
-import type { Protection, Route } from '../routes.ts';
+import type { AnswerCounts } from '../routes/proxy.ts';
+import type { Protection, Route } from '../routes/route.ts';
 
 export interface ApiRoutes {
   readonly Routes: readonly ApiRoute[];

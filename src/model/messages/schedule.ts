@@ -1,5 +1,5 @@
 /** A scheduled job as the API shows it. */
-import type { RunEnd, ScheduleStatus } from '../runs.ts';
+import type { RunEnd, ScheduleStatus } from '../schedules/runs.ts';
 
 export interface ApiSchedule {
   /** Absent while the job is stopped. */

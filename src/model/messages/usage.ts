@@ -2,7 +2,7 @@
  * What tasks, services and nodes use. Each node samples its containers and keeps the samples in
  * memory. Managers ask the nodes when a client asks: usage is never written to Raft.
  */
-import type { DiskRoom } from '../blob-store.ts';
+import type { DiskRoom } from '../images/blob-store.ts';
 
 /** Between two samples. */
 export const usageStepMs = 10_000;

@@ -3,7 +3,7 @@
  * for it, so it lives in service labels, which every client preserves. A node grants only the
  * access listed in `daemon --allow`.
  */
-import { ownLabels } from '../service-labels.ts';
+import { ownLabels } from '../services/labels.ts';
 import type { Labels } from '../spec.ts';
 import type { DeviceRule, DeviceUse } from './host-values.ts';
 

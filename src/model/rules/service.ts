@@ -6,7 +6,6 @@
  */
 
 import { invalid, unsupported } from '../../lib/errors.ts';
-import { checkAutoscale } from '../autoscale.ts';
 import {
   defaultRestartPolicy,
   defaultUpdateConfig,
@@ -14,9 +13,10 @@ import {
   restartConditions,
   updateOrders,
 } from '../defaults.ts';
-import { isJobSpec } from '../job.ts';
 import { isExclusive } from '../lease.ts';
-import { checkServiceLabels, ownLabels } from '../service-labels.ts';
+import { checkAutoscale } from '../schedules/autoscale.ts';
+import { isJobSpec } from '../services/job.ts';
+import { checkServiceLabels, ownLabels } from '../services/labels.ts';
 import type {
   EndpointSpec,
   GenericResource,

@@ -1,7 +1,8 @@
 /**
  * The process of one `cp`. It loads all of its code from the host, and then gets the container's
- * root as its own, see `worker/containerd/copy-root.ts`. It prints the `PathStat`, and exchanges
- * the archive with the daemon over a socket. It reports a failure as JSON on standard error.
+ * root as its own, see `worker/containerd/exec/copy-root.ts`. It prints the `PathStat`, and
+ * exchanges the archive with the daemon over a socket. It reports a failure as JSON on standard
+ * error.
  */
 
 import { once } from 'node:events';
@@ -13,7 +14,7 @@ import { ClusterError, invalid, messageOf, toClusterError } from '../../lib/erro
 import { toByteString, toBytes } from '../../lib/tar.ts';
 import type { PathStat } from '../../model/messages/node-stream.ts';
 import { noSuchFile } from '../../model/messages/node-stream.ts';
-import type { CopyJob } from '../../worker/containerd/copy-root.ts';
+import type { CopyJob } from '../../worker/containerd/exec/copy-root.ts';
 import { uncompressed } from '../../worker/system/uncompressed.ts';
 import { cannot, hasCode } from './failure.ts';
 import { pack } from './pack.ts';

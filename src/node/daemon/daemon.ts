@@ -18,10 +18,10 @@ import { realClock, realRandom, terminalLog } from '../../lib/real.ts';
 import { MetricsServer } from '../../metrics/server.ts';
 import { socketGroup } from '../../model/api-socket.ts';
 import type { NodeInfo } from '../../model/messages/control.ts';
-import { parseRegistryAuth } from '../../model/registry-auth.ts';
-import { describeUnneededImages } from '../../tasks/unneeded-images.ts';
+import { parseRegistryAuth } from '../../model/services/registry-auth.ts';
+import { describeUnneededImages } from '../../tasks/images/unneeded.ts';
 import { createExaminer } from '../../worker/agent/host-examiner.ts';
-import { createFileTaskDb } from '../../worker/agent/task-db-file.ts';
+import { createFileTaskDb } from '../../worker/agent/tasks/task-db-file.ts';
 import { ApiRelay } from '../../worker/containerd/api-relay.ts';
 import {
   type ContainerdExecutor,
@@ -38,8 +38,8 @@ import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
 import { VxlanPorts } from '../member/vxlan-ports.ts';
 import { explainDisk } from '../recovery/disk-errors.ts';
-import { Restic } from '../recovery/restic.ts';
-import { ResticCache } from '../recovery/restic-cache.ts';
+import { ResticCache } from '../recovery/restic/cache.ts';
+import { Restic } from '../recovery/restic/restic.ts';
 import { SpareRoom } from '../recovery/spare-room.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import type { Log } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
-import { NodeTasks } from '../../worker/agent/node-tasks.ts';
-import { createFileTaskDb } from '../../worker/agent/task-db-file.ts';
+import { NodeTasks } from '../../worker/agent/tasks/node-tasks.ts';
+import { createFileTaskDb } from '../../worker/agent/tasks/task-db-file.ts';
 import type { Executor } from '../../worker/executor/port.ts';
 import type { RouteProxy } from '../../worker/network/network-driver.ts';
 

@@ -4,8 +4,8 @@
  */
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
-import { listAdvertisable } from '../../model/advertised-address.ts';
 import type { AddressRequest } from '../../model/messages/control.ts';
+import { listAdvertisable } from '../../model/networks/advertised-address.ts';
 import { addressAt, canonicalAddress, contains, parseAddress, parseBlock, rangeOf } from '../../model/values/ip.ts';
 import { type HostAddress, hostOf, isReachable, joinAddress, listenAddress, portOf } from './system.ts';
 

@@ -11,7 +11,7 @@ import { listed } from '../../lib/listed.ts';
 import type { Repository } from '../../manager/backups/repository.ts';
 import { availabilityOf } from '../../manager/ca/ca.ts';
 import { makeNoBackupsError } from '../../manager/controlapi/backups.ts';
-import { type HostNetwork, planAddresses } from '../../model/address-plan.ts';
+import { parseResticEnv } from '../../model/backups/restic-env.ts';
 import type {
   AddressRequest,
   FinalBackup,
@@ -22,7 +22,7 @@ import type {
   NodeInfo,
   ResolvedImage,
 } from '../../model/messages/control.ts';
-import { parseResticEnv } from '../../model/restic-env.ts';
+import { type HostNetwork, planAddresses } from '../../model/networks/address-plan.ts';
 import { unlockIdentity } from '../../pki/autolock.ts';
 import { type OpenedBackup, openBackup } from '../../pki/backup.ts';
 import { createRequest, generateKey } from '../../pki/certificate.ts';

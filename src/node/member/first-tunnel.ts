@@ -2,7 +2,7 @@
 
 import { ClusterError } from '../../lib/errors.ts';
 import { pollUntil } from '../../lib/poll.ts';
-import { tunnelPort } from '../../model/data-path.ts';
+import { tunnelPort } from '../../model/networks/data-path.ts';
 import type { AppliedNetworks } from '../../worker/agent/node-networks.ts';
 import type { NodeTunnel } from '../../worker/network/network-driver.ts';
 import { type Waiting, waitUntil } from './wait.ts';

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
-import type { ClusterChanges } from '../../model/cluster-spec.ts';
+import type { ClusterChanges } from '../../model/cluster/spec.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
-import { defaultClusterNetwork } from '../../model/network.ts';
+import { defaultClusterNetwork } from '../../model/networks/network.ts';
 import { newCluster } from './founding.ts';
 
 async function settingsOf(spec: ClusterChanges) {

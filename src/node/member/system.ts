@@ -2,7 +2,7 @@
 import { createServer, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { ClusterError } from '../../lib/errors.ts';
-import type { HostNetwork } from '../../model/address-plan.ts';
+import type { HostNetwork } from '../../model/networks/address-plan.ts';
 import { parseBlock } from '../../model/values/ip.ts';
 import { ingressLink, linkPrefix } from '../../worker/network/host/names.ts';
 import { isTunnelLink } from '../../worker/network/kernel/tunnel-link.ts';

@@ -9,7 +9,7 @@ import {
   usedPortFile,
   type VxlanUse,
   vxlanScript,
-} from '../../model/foreign-vxlan.ts';
+} from '../../model/networks/foreign-vxlan.ts';
 import { run } from '../../worker/system/run.ts';
 
 export class VxlanPorts {

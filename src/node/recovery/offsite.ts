@@ -6,7 +6,7 @@ import { plural } from '../../lib/text.ts';
 import { countRemovedVolumes, lookUpRun, parseRuns, type Run } from '../../manager/backups/catalogue.ts';
 import type { Repository } from '../../manager/backups/repository.ts';
 import { readState } from '../../manager/backups/state-archive.ts';
-import type { RunMark } from '../../model/backup.ts';
+import type { RunMark } from '../../model/backups/backup.ts';
 
 /**
  * `at`: the id of a run, or empty for the newest. `mustBeWhole` refuses a run that has lost

@@ -10,7 +10,7 @@ import { GroupDiscovery } from '../../manager/group.ts';
 import { Notifier } from '../../manager/notifier/index.ts';
 import { nginx, nodeDraft, World, worldOf } from '../../manager/orchestrator/testing/world.ts';
 import { tableNames } from '../../model/objects.ts';
-import { started } from '../../model/stopped.ts';
+import { started } from '../../model/services/stopped.ts';
 import { createAuthority } from '../../pki/root.ts';
 import { addresses, host, until } from '../testing/host.ts';
 import { recordRecovery } from './recovery.ts';

@@ -11,27 +11,27 @@ import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import { serialise } from '../../manager/store/snapshot.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
-import type { Backup } from '../../model/backup.ts';
-import { backupSettings } from '../../model/backup-settings.ts';
-import { addressPoolsLabel } from '../../model/cluster-labels.ts';
-import { dataPathOf, encryptedAtInit } from '../../model/data-path.ts';
+import type { Backup } from '../../model/backups/backup.ts';
+import { getBackupSecretName } from '../../model/backups/restic-env.ts';
+import { backupSettings } from '../../model/backups/settings.ts';
+import { addressPoolsLabel } from '../../model/cluster/labels.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
-import { isJobSpec } from '../../model/job.ts';
 import { newKindsOf } from '../../model/kinds.ts';
+import { dataPathOf, encryptedAtInit } from '../../model/networks/data-path.ts';
 import type { Cluster, Network, RootCa, Secret, Service, TableName, Tables, Volume } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
-import { getBackupSecretName } from '../../model/restic-env.ts';
-import { formatRoute } from '../../model/routes.ts';
-import { routesOf } from '../../model/routing.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { formatRoute } from '../../model/routes/route.ts';
+import { routesOf } from '../../model/routes/routing.ts';
+import { isJobSpec } from '../../model/services/job.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import type { Labels, Mount, NetworkAttachmentConfig, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import type { Change, ClusterView } from '../../model/view.ts';
 import type { OpenedBackup } from '../../pki/backup.ts';
 import { newJoinToken } from '../../pki/join-token.ts';
 import { createAuthority } from '../../pki/root.ts';
 import { isMigration } from '../../tasks/releases/migration.ts';
-import { findDefinition, isDefined, isRemote } from '../../tasks/volumes.ts';
+import { findDefinition, isDefined, isRemote } from '../../tasks/volumes/volumes.ts';
 
 /** What a rehearsal does not take from the backup. */
 export interface Rehearsal {

@@ -10,7 +10,7 @@ import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
 import { freePort } from '../../lib/testing/free-port.ts';
 import type { Internet } from '../../manager/internet.ts';
-import { MemoryTaskDisk } from '../../worker/agent/task-db.ts';
+import { MemoryTaskDisk } from '../../worker/agent/tasks/task-db.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
 

@@ -5,19 +5,19 @@
  */
 import { groupBy } from '../../lib/group-by.ts';
 import { listed } from '../../lib/listed.ts';
-import { autoscaleOf } from '../../model/autoscale.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
-import { type Advice, offerCommand } from '../../model/outline.ts';
+import { type Advice, offerCommand } from '../../model/problem-text.ts';
+import { autoscaleOf } from '../../model/schedules/autoscale.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import { quoteConstraint } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { successorOf } from '../../tasks/imagined.ts';
+import { successorOf } from '../../tasks/hypothetical-task.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { rank } from '../../tasks/rank.ts';
 import { slotsOf } from '../../tasks/slot.ts';
 import { isWanted } from '../../tasks/task.ts';
-import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { hasNamedVolume } from '../../tasks/volumes/volumes.ts';
 import { filtersFor, findLastingRefusal } from '../filters.ts';
 import type { FitContext } from '../node-fit.ts';
 import { hostPortNames } from '../node-info.ts';

@@ -4,10 +4,11 @@
  * node is overbooked. Bookings follow from the store alone. Changes mark slots and nodes, and only
  * those are looked at again. Pure.
  */
-import { isBetweenRuns } from '../../model/job.ts';
+
 import type { Service, Task } from '../../model/objects.ts';
+import { isBetweenRuns } from '../../model/services/job.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { imaginedTask } from '../../tasks/imagined.ts';
+import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { collectUpstream } from '../../tasks/releases/dependencies.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf } from '../../tasks/slot.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';

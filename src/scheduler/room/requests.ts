@@ -1,14 +1,14 @@
 /** The room that a slot asks to have set aside before its task is placed. Pure. */
 import { defined } from '../../lib/defined.ts';
-import { isBetweenRuns } from '../../model/job.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { openRun } from '../../model/runs.ts';
-import { isStopped } from '../../model/stopped.ts';
+import { openRun } from '../../model/schedules/runs.ts';
+import { isBetweenRuns } from '../../model/services/job.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import type { KeptRoom } from '../../model/task.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { constraintsMatch } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imaginedTask } from '../../tasks/imagined.ts';
+import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { followedBy } from '../../tasks/neighbours.ts';
 import { slotOutcome } from '../../tasks/outcome.ts';
 import { isSetAside } from '../../tasks/releases/migration.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { moveTask } from '../../manager/controlapi/task.ts';
+import { moveTask } from '../../manager/controlapi/volumes/task-move.ts';
 import { type World, worldOf } from '../../manager/orchestrator/testing/world.ts';
-import { applyReport } from '../../manager/volumes/claims.ts';
-import { claimsKind } from '../../model/claim.ts';
+import { applyReport } from '../../manager/writes/claims.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { claimsKind } from '../../model/volumes/claim.ts';
 import { dataNotes } from '../../problems/testing/data-notes.ts';
 
 const mounting = (ReadOnly: boolean, more = {}) => ({

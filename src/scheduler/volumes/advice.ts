@@ -3,9 +3,9 @@
  * depends on far more than the task that waits. `offers.ts` checks each command. Pure.
  */
 
-import { isJobSpec } from '../../model/job.ts';
 import type { Task } from '../../model/objects.ts';
-import { type Advice, type Advised, addAdvice } from '../../model/outline.ts';
+import { type Advice, type Advised, addAdvice } from '../../model/problem-text.ts';
+import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
 import { adviseOnSilentNodes } from '../../tasks/node-removal.ts';

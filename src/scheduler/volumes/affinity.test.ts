@@ -4,7 +4,7 @@ import { nginx, World, worldOf } from '../../manager/orchestrator/testing/world.
 import type { Node, Service } from '../../model/objects.ts';
 import type { Labels, Mount } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
-import type { ReportedVolume } from '../../model/volume.ts';
+import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import { explainService } from '../../problems/explain.ts';
 import { forecast } from '../forecast.ts';
 

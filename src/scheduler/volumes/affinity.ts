@@ -6,17 +6,17 @@
 
 import { defined } from '../../lib/defined.ts';
 import { listed } from '../../lib/listed.ts';
-import type { Move, MoveSpec } from '../../model/move.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { listUnmetConstraints, nameConstraints } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listHeldNodeIds } from '../../model/volume-hold.ts';
+import type { Move, MoveSpec } from '../../model/volumes/move.ts';
+import { listHeldNodeIds } from '../../model/volumes/volume-hold.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
-import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes.ts';
+import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes/volumes.ts';
 import { listAwaitedBackups } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {

@@ -1,16 +1,16 @@
 /** Chooses the node on which a task's volumes begin, with their other consumers in mind. Pure. */
 
 import { listed } from '../../lib/listed.ts';
-import { claimSlotsMax } from '../../model/claim.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { claimSlotsMax } from '../../model/volumes/claim.ts';
 import { deployStepMs } from '../../tasks/releases/order.ts';
 import { isGlobal } from '../../tasks/slot.ts';
 import { isLive, isOnNode } from '../../tasks/task.ts';
-import { isOneNode, isPerSlot, writesTo } from '../../tasks/volumes.ts';
+import { isOneNode, isPerSlot, writesTo } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { hasFiles, listCopies } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';

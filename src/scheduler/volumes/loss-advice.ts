@@ -5,10 +5,10 @@
 
 import { sortByPreference } from '../../lib/compare.ts';
 import { listed } from '../../lib/listed.ts';
-import type { BackupRecord } from '../../model/backup.ts';
-import { isJobSpec } from '../../model/job.ts';
+import type { BackupRecord } from '../../model/backups/backup.ts';
 import type { Node } from '../../model/objects.ts';
-import { type Advice, offerCommand } from '../../model/outline.ts';
+import { type Advice, offerCommand } from '../../model/problem-text.ts';
+import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { adviseOnSilentNodes } from '../../tasks/node-removal.ts';

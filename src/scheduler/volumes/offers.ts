@@ -4,10 +4,10 @@
  */
 
 import { ClusterError } from '../../lib/errors.ts';
-import type { BackupRecord } from '../../model/backup.ts';
+import type { BackupRecord } from '../../model/backups/backup.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Node } from '../../model/objects.ts';
-import { type Advice, offerCommand } from '../../model/outline.ts';
+import { type Advice, offerCommand } from '../../model/problem-text.ts';
 import { listUnmetConstraints, quoteConstraint } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';

@@ -1,11 +1,11 @@
 /** The question where a task has to go for its volumes, and its answers. */
 
 import { defined } from '../../lib/defined.ts';
-import type { MoveSpec } from '../../model/move.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { WaitReason } from '../../model/task.ts';
 import type { ClusterView } from '../../model/view.ts';
+import type { MoveSpec } from '../../model/volumes/move.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { ClusterIndex } from '../cluster-index.ts';

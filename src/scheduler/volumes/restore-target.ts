@@ -1,13 +1,13 @@
 /** Chooses the node for a volume that is restored from a backup. Pure. */
 
-import type { SavedClaim } from '../../model/backup.ts';
-import { claimsKind } from '../../model/claim.ts';
+import type { SavedClaim } from '../../model/backups/backup.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
 import { isUnfit } from '../../model/node.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imagineSuccessor } from '../../tasks/imagined.ts';
+import { claimsKind } from '../../model/volumes/claim.ts';
+import { imagineSuccessor } from '../../tasks/hypothetical-task.ts';
 import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { sortFollowersLast } from '../../tasks/neighbours.ts';
 import { findPresentCopy, listRestoredOwners } from '../../volumes/backups.ts';

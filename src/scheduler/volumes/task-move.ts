@@ -2,17 +2,17 @@
 
 import { ClusterError, invalid, refused } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
-import type { ClaimState } from '../../model/claim.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { find, lookup } from '../../model/lookup.ts';
 import type { ControlRequest } from '../../model/messages/control.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imagineSuccessor } from '../../tasks/imagined.ts';
+import type { ClaimState } from '../../model/volumes/claim.ts';
+import { imagineSuccessor } from '../../tasks/hypothetical-task.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { currentTask } from '../../tasks/slot.ts';
 import { isKept, isOnNode, isWanted } from '../../tasks/task.ts';
-import { ownsVolume, writesTo } from '../../tasks/volumes.ts';
+import { ownsVolume, writesTo } from '../../tasks/volumes/volumes.ts';
 import { listAwaitedBackups } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findDefect, getCopy, hasFiles, isOutOfReach } from '../../volumes/claims.ts';

@@ -2,9 +2,9 @@
 
 import { ClusterError, refused } from '../../lib/errors.ts';
 import { stackVolumeHint } from '../../model/lookup.ts';
-import type { MoveSpec } from '../../model/move.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import type { MoveSpec } from '../../model/volumes/move.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { hasFiles, listCopies } from '../../volumes/claims.ts';
 import { listOperations, refuseDuring } from '../../volumes/operations.ts';

@@ -2,10 +2,10 @@
 
 import { listed } from '../../lib/listed.ts';
 import { isRecord } from '../../lib/record.ts';
-import { databaseAt, holdsSettings } from '../../model/data-folders.ts';
-import type { ServiceEntry } from '../document.ts';
+import { databaseAt, holdsSettings } from '../../model/volumes/data-folders.ts';
+import type { Notice } from '../deploy/notices.ts';
+import type { ServiceEntry } from '../file/document.ts';
 import { cleanTarget } from '../names.ts';
-import type { Notice } from '../notices.ts';
 import { refusals } from '../refusals.ts';
 import type { Choice, ClusterFacts, Content } from './choose.ts';
 import { holdersOf, holdsDatabase, linesToChoose, mountLine, nodesThatAre } from './choose.ts';

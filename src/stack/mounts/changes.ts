@@ -1,14 +1,14 @@
 /** Compares what a service mounts at each target now with what a deploy will mount there. Pure. */
 
 import { defined } from '../../lib/defined.ts';
-import { volumeBackupLabel } from '../../model/backup-settings.ts';
-import { isPacked } from '../../model/packed-files.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { volumeBackupLabel } from '../../model/backups/settings.ts';
+import { stackLabel } from '../../model/services/labels.ts';
+import { isPacked } from '../../model/services/packed-files.ts';
+import { hasSameImage } from '../../model/services/renamed.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
-import { hasSameImage } from '../../model/twin.ts';
-import { oneNodeLabel } from '../../model/volume.ts';
+import { oneNodeLabel } from '../../model/volumes/volume.ts';
 import type { ServicePlan } from '../convert.ts';
-import type { StackFile } from '../document.ts';
+import type { StackFile } from '../file/document.ts';
 import { cleanTarget, scopedName } from '../names.ts';
 import { type ClusterFacts, holdersOf, mountsOfSpec, yamlText } from './choose.ts';
 

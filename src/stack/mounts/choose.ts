@@ -2,11 +2,11 @@
 
 import { invalid } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
-import { databaseAt } from '../../model/data-folders.ts';
 import type { NodePaths } from '../../model/messages/paths.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
-import type { MountKind } from '../document.ts';
-import { mountKinds } from '../document.ts';
+import { databaseAt } from '../../model/volumes/data-folders.ts';
+import type { MountKind } from '../file/document.ts';
+import { mountKinds } from '../file/document.ts';
 import { refusals } from '../refusals.ts';
 import type { BoundPath, MountSource, SourceUse } from './sources.ts';
 import { contains, isWritten } from './sources.ts';

@@ -1,9 +1,9 @@
 /** Replaces the bind mounts of a plan by what their sources have become. Pure. */
 
 import { nonEmpty } from '../../lib/defined.ts';
-import { packedLabel, packedMode } from '../../model/packed-files.ts';
+import { packedLabel, packedMode } from '../../model/services/packed-files.ts';
 import type { Mount } from '../../model/spec.ts';
-import { oneNodeLabel } from '../../model/volume.ts';
+import { oneNodeLabel } from '../../model/volumes/volume.ts';
 import type { PlannedMount, ServicePlan, StackPlan } from '../convert.ts';
 import { cleanTarget, stackLabels } from '../names.ts';
 import type { Choice, Content } from './choose.ts';

@@ -1,12 +1,12 @@
 /** The paths that a stack binds, each with all its mounts. Pure. */
 import { createHash } from 'node:crypto';
 import { isAbsolute, posix, relative, resolve, sep } from 'node:path';
-import { toFolderWords } from '../../model/folder-names.ts';
+import { toFolderWords } from '../../model/volumes/folder-names.ts';
 import { findBoundDevice } from '../convert-mount.ts';
-import type { ServiceEntry, VolumeUse } from '../document.ts';
+import type { ServiceEntry, VolumeUse } from '../file/document.ts';
+import type { Origin } from '../file/parse.ts';
+import type { LoadedStack } from '../file/read.ts';
 import { dnsName } from '../names.ts';
-import type { Origin } from '../parse.ts';
-import type { LoadedStack } from '../read.ts';
 
 export interface SourceUse {
   /** The key of the service, and its name in the cluster. */

@@ -12,18 +12,18 @@ import {
   splitGrant,
   stateOf,
 } from '../../model/access.ts';
+import { secretSettings } from '../../model/cluster/secret-settings.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
-import { findSourceRevision } from '../../model/rollback.ts';
-import { secretSettings } from '../../model/secret-settings.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { revisionsOf, withPresentNetworks } from '../../model/releases/revisions.ts';
+import { findSourceRevision } from '../../model/releases/rollback.ts';
+import { isUpdating } from '../../model/releases/update.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { isUpdating } from '../../model/update.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { isNamedVolume } from '../../model/volume.ts';
+import { isNamedVolume } from '../../model/volumes/volume.ts';
 import { getFollowed, judgeTrial } from '../releases/trial.ts';
 import { isLive } from '../task.ts';
 import { listFiles, listServiceNeeds, type Need, nameNeeds, ownImageAdvice } from './needs.ts';

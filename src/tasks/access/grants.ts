@@ -1,9 +1,9 @@
 /** What a grant gives, for the user who is about to give it. Pure. */
 import { hasStack, isGranted, type Limit, owns, readPrefix, splitGrant } from '../../model/access.ts';
-import { imageIn } from '../../model/image-pin.ts';
 import type { Service } from '../../model/objects.ts';
-import { routesOf } from '../../model/routing.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { imageIn } from '../../model/releases/image-pin.ts';
+import { routesOf } from '../../model/routes/routing.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listForeignSpecs } from './needs.ts';

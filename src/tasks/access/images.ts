@@ -3,7 +3,7 @@ import { type Limit, ownsName, ownsRepository } from '../../model/access.ts';
 import type { Image } from '../../model/objects.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { usersByDigest } from '../cluster-images.ts';
+import { usersByDigest } from '../images/cluster-images.ts';
 
 /** Whether the name is one of its stacks'. A digest would find its image under any name. */
 export function ownsImageName(limit: Limit, name: string): boolean {

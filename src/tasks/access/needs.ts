@@ -16,11 +16,11 @@ import {
   stackNameRule,
 } from '../../model/access.ts';
 import { find } from '../../model/lookup.ts';
-import { isPseudoNetwork } from '../../model/network.ts';
-import { oneOffLabel } from '../../model/one-off.ts';
-import { type Route, routeAddress } from '../../model/routes.ts';
-import { routesOf } from '../../model/routing.ts';
-import { ownLabels, stackLabel } from '../../model/service-labels.ts';
+import { isPseudoNetwork } from '../../model/networks/network.ts';
+import { type Route, routeAddress } from '../../model/routes/route.ts';
+import { routesOf } from '../../model/routes/routing.ts';
+import { ownLabels, stackLabel } from '../../model/services/labels.ts';
+import { oneOffLabel } from '../../model/services/one-off.ts';
 import type { Labels, Mount, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { collide } from '../../model/values/ports.ts';

@@ -1,6 +1,6 @@
 /** What the maker of a limited access should hear at once, and not from a later deploy. Pure. */
 import { isGranted, type LimitedAccess, owns, ownsName, splitGrant } from '../../model/access.ts';
-import { clusterRoutes } from '../../model/routing.ts';
+import { clusterRoutes } from '../../model/routes/routing.ts';
 import { findImageOwner, listLimited } from './causes.ts';
 import { explainClosure } from './closure.ts';
 import { describeGrant, givesRoot, reachesOtherStack } from './grants.ts';

@@ -1,10 +1,10 @@
 /** What the guard would refuse of a whole stack, so that a user hears of all at once. Pure. */
 import { groupBy } from '../../lib/group-by.ts';
 import { hasStack, type Named, owns } from '../../model/access.ts';
-import { imageIn } from '../../model/image-pin.ts';
 import type { AccessRefusal } from '../../model/messages/api-types.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { imageIn } from '../../model/releases/image-pin.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { listClosingNeeds } from './causes.ts';
 import {

@@ -1,11 +1,11 @@
 /** Finds what an access would own by its name, although it is of another stack. Pure. */
 import { type Limit, ownsName, ownsRepository } from '../../model/access.ts';
-import { isFolderOf } from '../../model/folder-names.ts';
-import { imageIn } from '../../model/image-pin.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { imageIn } from '../../model/releases/image-pin.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { pushedImage } from '../cluster-images.ts';
+import { isFolderOf } from '../../model/volumes/folder-names.ts';
+import { pushedImage } from '../images/cluster-images.ts';
 import { listForeignSpecs } from './needs.ts';
 
 /** Names the first such thing that the new `stacks` of the limit would cover. */

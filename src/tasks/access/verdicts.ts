@@ -1,9 +1,9 @@
 /** What a limited access may write into a spec. An option without a row here is refused. Pure. */
 
-import { volumeBackupLabel } from '../../model/backup-settings.ts';
-import type { Route } from '../../model/routes.ts';
-import type { ownLabels } from '../../model/service-labels.ts';
-import { oneNodeLabel } from '../../model/volume.ts';
+import { volumeBackupLabel } from '../../model/backups/settings.ts';
+import type { Route } from '../../model/routes/route.ts';
+import type { ownLabels } from '../../model/services/labels.ts';
+import { oneNodeLabel } from '../../model/volumes/volume.ts';
 
 /**
  * `free`: it stays inside the stack. `judged`: `needs.ts` looks at its value. `never`: only full

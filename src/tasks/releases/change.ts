@@ -1,7 +1,7 @@
 import type { Service, Task } from '../../model/objects.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { isUpdating } from '../../model/releases/update.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { isUpdating } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isOneShot } from '../progress.ts';
 import { isHealthy, isServing } from '../serving.ts';

@@ -1,10 +1,10 @@
 /** Which services a service waits for, by their labels. Pure. */
 
-import { hasSchedule } from '../../model/job.ts';
 import type { Service } from '../../model/objects.ts';
-import { ownLabels, type StartCondition } from '../../model/service-labels.ts';
+import { hasSchedule } from '../../model/services/job.ts';
+import { ownLabels, type StartCondition } from '../../model/services/labels.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import type { Labels } from '../../model/spec.ts';
-import { isStopped } from '../../model/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isJob } from '../slot.ts';
 

@@ -3,9 +3,10 @@
  * against a new password, so a version has failed only if it has crashed code that serves with
  * another version. Pure.
  */
-import { isSameFile, usesVersion, withVersions } from '../../model/file-versions.ts';
+
 import type { Revision, Service, Task } from '../../model/objects.ts';
-import type { FileVersion } from '../../model/service.ts';
+import { isSameFile, usesVersion, withVersions } from '../../model/services/file-versions.ts';
+import type { FileVersion } from '../../model/services/service.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { endedByItself } from '../task.ts';

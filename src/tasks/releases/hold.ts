@@ -1,6 +1,6 @@
 /** Reads the record of code that was asked for, and has yet to get its first task. Pure. */
 import type { Service, Task } from '../../model/objects.ts';
-import type { Hold } from '../../model/service.ts';
+import type { Hold } from '../../model/services/service.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { endedByItself, isOnNode } from '../task.ts';
 

@@ -5,10 +5,10 @@
  */
 import { sameTaskSpec } from '../../model/equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { findTakenBack, staysOffRelease } from '../../model/releases/taken-back.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import type { Labels, TaskSpec } from '../../model/spec.ts';
-import { isStopped } from '../../model/stopped.ts';
-import { findTakenBack, staysOffRelease } from '../../model/taken-back.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { completionOf } from '../outcome.ts';

@@ -1,7 +1,8 @@
 /** Which secrets and configs have to outlast their removal. Pure. */
-import { listVersions } from '../../model/file-versions.ts';
+
 import type { Service } from '../../model/objects.ts';
-import { isRollback, isUpdated } from '../../model/update.ts';
+import { isRollback, isUpdated } from '../../model/releases/update.ts';
+import { listVersions } from '../../model/services/file-versions.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isLive } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';

@@ -1,10 +1,11 @@
 /** Which old task a slot copies while the service's new code is held. Pure. */
-import { autoscaleOf } from '../../model/autoscale.ts';
+
 import { sameSpec } from '../../model/equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { revisionId } from '../../model/revisions.ts';
+import { revisionId } from '../../model/releases/revisions.ts';
+import { isScaled } from '../../model/releases/update.ts';
+import { autoscaleOf } from '../../model/schedules/autoscale.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { isScaled } from '../../model/update.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { endOf } from '../restarts.ts';
 import { isJob } from '../slot.ts';

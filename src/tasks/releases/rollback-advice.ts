@@ -1,10 +1,10 @@
 /** Chooses the rollback to advise for a change that has failed. Pure. */
 
-import { listVersions } from '../../model/file-versions.ts';
-import { hasSchedule } from '../../model/job.ts';
 import type { Service } from '../../model/objects.ts';
 import type { Problem } from '../../model/problem.ts';
-import { stackLabel } from '../../model/service-labels.ts';
+import { listVersions } from '../../model/services/file-versions.ts';
+import { hasSchedule } from '../../model/services/job.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isJob } from '../slot.ts';

@@ -3,8 +3,8 @@
  * could end it, so it would otherwise collect the failures of months until the start. Pure.
  */
 import type { Service } from '../../model/objects.ts';
-import type { Hold } from '../../model/service.ts';
-import { isStopped } from '../../model/stopped.ts';
+import type { Hold } from '../../model/services/service.ts';
+import { isStopped } from '../../model/services/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { runsOnce } from './change.ts';
 import { type Dependency, listAwaited } from './dependencies.ts';

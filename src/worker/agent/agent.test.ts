@@ -6,7 +6,7 @@ import { TaskState } from '../../model/task-state.ts';
 import { MemoryExecutor } from '../executor/memory.ts';
 import { assignedTask } from '../testing/tasks.ts';
 import { createAgent } from './agent.ts';
-import type { StoredTask } from './task-db.ts';
+import type { StoredTask } from './tasks/task-db.ts';
 
 test('an agent that stops while a container does neither waits for it nor complains when it has stopped', async () => {
   const clock = new VirtualClock();

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { HandClock } from '../../manager/orchestrator/testing/world.ts';
-import { answerCounts } from '../../model/proxy.ts';
+import { answerCounts } from '../../model/routes/proxy.ts';
 import { FailingRoutes } from './failing-routes.ts';
 
 const times = (count: number, sample: object) => Array(count).fill(sample);

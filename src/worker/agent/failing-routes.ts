@@ -6,9 +6,9 @@
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import type { NetworkProblem } from '../../model/node.ts';
-import type { AnswerCounts, RouteAnswers, SiteRecord } from '../../model/proxy.ts';
-import { answerCounts, statusClasses } from '../../model/proxy.ts';
-import { routeAddress } from '../../model/routes.ts';
+import type { AnswerCounts, RouteAnswers, SiteRecord } from '../../model/routes/proxy.ts';
+import { answerCounts, statusClasses } from '../../model/routes/proxy.ts';
+import { routeAddress } from '../../model/routes/route.ts';
 import type { ProblemSource } from '../executor/port.ts';
 
 const sampleMs = 10_000;

@@ -6,7 +6,7 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
-import { freePercent, fullBelowPercent } from '../../model/blob-store.ts';
+import { freePercent, fullBelowPercent } from '../../model/images/blob-store.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { DiskStock, ProblemSource, StartProbes } from '../executor/port.ts';
 

@@ -8,8 +8,8 @@ import { TaskState } from '../../model/task-state.ts';
 import { MemoryExecutor } from '../executor/memory.ts';
 import { assignedTask } from '../testing/tasks.ts';
 import { Halt } from './halt.ts';
-import { NodeTasks } from './node-tasks.ts';
-import { MemoryTaskDisk } from './task-db.ts';
+import { NodeTasks } from './tasks/node-tasks.ts';
+import { MemoryTaskDisk } from './tasks/task-db.ts';
 
 const nothing = { tasks: [], secrets: [], configs: [], removedTasks: [], removedSecrets: [], removedConfigs: [] };
 

@@ -9,12 +9,12 @@ import { deferred } from '../../lib/deferred.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import { drainLimitMs } from '../../model/service-labels.ts';
+import { drainLimitMs } from '../../model/services/labels.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { RouteProxy } from '../network/network-driver.ts';
-import type { NodeTasks } from './node-tasks.ts';
 import type { Reporter } from './reporter.ts';
 import type { ManagerSession } from './session.ts';
+import type { NodeTasks } from './tasks/node-tasks.ts';
 
 export interface HaltOptions {
   readonly tasks: NodeTasks;

@@ -7,12 +7,12 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import { type DiskRoom, freePercent, fullBelowPercent, shortBelowPercent } from '../../model/blob-store.ts';
+import { type DiskRoom, freePercent, fullBelowPercent, shortBelowPercent } from '../../model/images/blob-store.ts';
 import type { AgentMessage, AssignedTask } from '../../model/messages/assignment.ts';
 import { type ImageFacts, type ImageInventory, imagesMax } from '../../model/messages/image.ts';
 import type { ImageQuestion } from '../../model/messages/node-request.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
-import { imageNameOf } from '../../tasks/images.ts';
+import { imageNameOf } from '../../tasks/images/needed.ts';
 import type { DiskSpace, NodeImages, ProblemSource } from '../executor/port.ts';
 
 export interface ImageCollectorOptions {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import type { AgentMessage } from '../../model/messages/assignment.ts';
-import type { NetworkSet, NetworkState, PeerRecord } from '../../model/network.ts';
+import type { NetworkSet, NetworkState, PeerRecord } from '../../model/networks/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { ProblemSource } from '../executor/port.ts';
 import { NetworkInbox } from './network-inbox.ts';

@@ -6,9 +6,9 @@
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
-import type { NetworkSet, NetworkState, PeerRecord, SelfRecord } from '../../model/network.ts';
+import type { NetworkSet, NetworkState, PeerRecord, SelfRecord } from '../../model/networks/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
-import type { TrustRecord } from '../../model/proxy.ts';
+import type { TrustRecord } from '../../model/routes/proxy.ts';
 import type { Reader } from '../../model/values/parse.ts';
 import { recordReaders } from '../network/readers.ts';
 

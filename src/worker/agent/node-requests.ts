@@ -3,7 +3,7 @@ import { detailsOf, messageOf } from '../../lib/errors.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 import type { ImageCollector } from './image-collector.ts';
-import { answerQuestion } from './volume-reports.ts';
+import { answerQuestion } from './volumes/reports.ts';
 
 interface Storage {
   readonly volumes: NodeVolumes | undefined;

@@ -11,9 +11,9 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { fraction, type Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
-import type { TunnelReport } from '../../model/data-path.ts';
 import { readableKinds } from '../../model/kinds.ts';
 import type { AgentMessage, ManagerMessage, ManagerPeer } from '../../model/messages/assignment.ts';
+import type { TunnelReport } from '../../model/networks/data-path.ts';
 import type { NodeCertificate, NodeDescription } from '../../model/objects.ts';
 import type { Dialer, Peer } from '../../rpc/port.ts';
 

@@ -2,7 +2,7 @@
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
-import type { BlobStore } from '../../model/blob-store.ts';
+import type { BlobStore } from '../../model/images/blob-store.ts';
 import type { AgentMessage } from '../../model/messages/assignment.ts';
 import { imagesMax } from '../../model/messages/image.ts';
 

@@ -11,15 +11,15 @@ import type { NetworkDriver } from '../network/network-driver.ts';
 import type { TaskFiles } from '../storage/task-files.ts';
 import type { Volumes } from '../storage/volumes.ts';
 import type { ApiRelay } from './api-relay.ts';
-import type { AppArmor } from './apparmor.ts';
 import type { Containerd } from './client.ts';
-import type { DeviceOptions } from './devices.ts';
-import type { DockerFiles } from './docker-files.ts';
-import type { ImageStore } from './image-store.ts';
+import type { OciRuntimes } from './host/runtimes.ts';
+import type { ImageStore } from './images/store.ts';
 import type { Pauses } from './pauses.ts';
 import type { Runtime } from './runtime.ts';
-import type { OciRuntimes } from './runtimes.ts';
-import type { HostFacts } from './spec.ts';
+import type { AppArmor } from './spec/apparmor.ts';
+import type { DeviceOptions } from './spec/devices.ts';
+import type { DockerFiles } from './spec/docker-files.ts';
+import type { HostFacts } from './spec/spec.ts';
 import type { TaskStates } from './task-state.ts';
 
 export interface ImageFiles {

@@ -5,8 +5,9 @@
  * starts in it, the runtime is there too, and still has containerd's namespaces. containerd names
  * the main process only once the creation has ended.
  */
-import { processesIn } from './cgroups.ts';
+
 import type { ExecutorContext } from './context.ts';
+import { processesIn } from './host/cgroups.ts';
 
 type Context = Pick<ExecutorContext, 'runtime' | 'cgroupParent'>;
 

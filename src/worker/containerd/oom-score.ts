@@ -3,7 +3,7 @@
  * When memory runs out, the kernel then kills the daemon and the proxy before that process.
  */
 import { readFile, writeFile } from 'node:fs/promises';
-import { processesIn } from './cgroups.ts';
+import { processesIn } from './host/cgroups.ts';
 
 /** Undefined: the process has ended. */
 function readOf(pid: number, name: string): Promise<string | undefined> {

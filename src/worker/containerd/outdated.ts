@@ -3,11 +3,11 @@ import { messageOf } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { hostAccess } from '../../model/rules/host.ts';
 import type { ExecutorContext } from './context.ts';
+import type { OciProcess } from './exec/process.ts';
 import { type Container, ContainersService } from './gen/containerd/containers.ts';
+import { readRuntimeName } from './host/runtimes.ts';
 import { findMainProcess } from './main-process.ts';
 import { hasInheritedScore } from './oom-score.ts';
-import type { OciProcess } from './process.ts';
-import { readRuntimeName } from './runtimes.ts';
 
 /** A node's description has room for these. */
 const reportedMax = 500;

@@ -10,9 +10,9 @@ import { SnapshotsService } from './gen/containerd/snapshots.ts';
 import { type Process, Status } from './gen/containerd/task.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import type { Mount } from './gen/containerd/types.ts';
-import { throwSnapshotError } from './layers.ts';
-import { type OciRuntime, runtimeField } from './runtimes.ts';
-import { encodeSpec } from './spec.ts';
+import { type OciRuntime, runtimeField } from './host/runtimes.ts';
+import { throwSnapshotError } from './images/layers.ts';
+import { encodeSpec } from './spec/spec.ts';
 
 export interface NewContainer {
   readonly id: string;

@@ -7,11 +7,11 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import type { PortConfig } from '../../model/spec.ts';
-import type { AnonymousVolume } from '../../model/volume.ts';
+import type { AnonymousVolume } from '../../model/volumes/volume.ts';
 import type { Exit, Verdict } from '../executor/port.ts';
 import { isMissing, readOrUndefined, removeTree, writeSmallFile } from '../system/files.ts';
 import { run } from '../system/run.ts';
-import type { HealthPlan } from './health.ts';
+import type { HealthPlan } from './health/health.ts';
 
 export interface ContainerRecord {
   readonly snapshotter: string;

@@ -7,7 +7,7 @@ import { availableParallelism, freemem, totalmem } from 'node:os';
 import { type ProcessInfo, processesMax, type Usage } from '../../model/messages/node-stream.ts';
 import type { Throttling } from '../../model/messages/usage.ts';
 import type { Meter } from '../executor/port.ts';
-import { processesIn, readCgroup } from './cgroups.ts';
+import { processesIn, readCgroup } from './host/cgroups.ts';
 
 /** USER_HZ is 100. */
 const tickMs = 10;

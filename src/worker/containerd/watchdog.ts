@@ -18,7 +18,7 @@ import type { Watchdog } from '../executor/port.ts';
 import { embed } from '../system/embedded.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
 import { run } from '../system/run.ts';
-import { cgroupFolder } from './cgroups.ts';
+import { cgroupFolder } from './host/cgroups.ts';
 
 const watch = embed('src/worker/containerd/embedded/watchdog.sh');
 /** The lock ends this shell if that of an earlier daemon still runs. */

@@ -1,6 +1,6 @@
 /** The order in which a node asks the managers and the registry for an image that it lacks. */
 import { ClusterError, isKind } from '../../lib/errors.ts';
-import type { ImageCopy } from '../../model/image.ts';
+import type { ImageCopy } from '../../model/images/image.ts';
 
 export interface ImageSources<T> {
   /** Errors: `not_found` when no manager gives it. */

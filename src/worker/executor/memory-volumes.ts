@@ -2,11 +2,11 @@
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { GenerationStamp } from '../../model/claim.ts';
-import { isLater } from '../../model/claim.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { hidePasswords } from '../../model/values/volume-options.ts';
+import type { GenerationStamp } from '../../model/volumes/claim.ts';
+import { isLater } from '../../model/volumes/claim.ts';
 import {
   addUse,
   checkMark,
@@ -14,9 +14,9 @@ import {
   findReplacedMark,
   importUser,
   type VolumeFacts,
-} from '../../model/volume.ts';
+} from '../../model/volumes/volume.ts';
 import { displayName } from '../../tasks/name.ts';
-import { listTaskVolumes } from '../../tasks/volumes.ts';
+import { listTaskVolumes } from '../../tasks/volumes/volumes.ts';
 import type { NodeVolumes, Transfer, VolumeMoves, VolumesChanged } from './port.ts';
 
 export interface MemoryVolumesOptions {

@@ -3,7 +3,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { flatten } from '../../lib/testing/flatten.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { defaultClusterNetwork, emptyNetworkState, type NetworkState } from '../../model/network.ts';
+import { defaultClusterNetwork, emptyNetworkState, type NetworkState } from '../../model/networks/network.ts';
 import { assignedTask } from '../testing/tasks.ts';
 import { MemoryExecutor } from './memory.ts';
 import { executorContract } from './testing/contract.ts';

@@ -12,7 +12,7 @@ import { stopGraceMs } from '../../model/defaults.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { ProcessInfo, Usage } from '../../model/messages/node-stream.ts';
 import type { ContainerStatus, NodeDescription } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
+import { isOneOff } from '../../model/services/one-off.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
 import { Foreground, noOneOff } from './foreground.ts';

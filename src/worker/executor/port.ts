@@ -5,8 +5,7 @@
  * so in memory, `executor/testing/contract.ts` is the suite both pass.
  */
 
-import type { BlobStore } from '../../model/blob-store.ts';
-import type { GenerationStamp } from '../../model/claim.ts';
+import type { BlobStore } from '../../model/images/blob-store.ts';
 import type { PastReader } from '../../model/log-read.ts';
 import type {
   AssignedConfig,
@@ -31,7 +30,8 @@ import type {
 import type { Throttling } from '../../model/messages/usage.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { Labels, PortConfig } from '../../model/spec.ts';
-import type { CopyMark, VolumeFacts } from '../../model/volume.ts';
+import type { GenerationStamp } from '../../model/volumes/claim.ts';
+import type { CopyMark, VolumeFacts } from '../../model/volumes/volume.ts';
 import type { BlobFetch } from '../../rpc/blobs.ts';
 
 /**
@@ -41,7 +41,7 @@ import type { BlobFetch } from '../../rpc/blobs.ts';
 export interface Dependencies {
   secret(id: string): AssignedSecret | undefined;
   config(id: string): AssignedConfig | undefined;
-  /** For the image of one task, see `model/registry-auth.ts`. Absent: there are none. */
+  /** For the image of one task, see `model/services/registry-auth.ts`. Absent: there are none. */
   registryAuth?(taskId: string): string | undefined;
   /** Reads the image with this digest from the managers. Absent: there are none. */
   readonly fromManagers?: ((digest: string) => BlobFetch) | undefined;

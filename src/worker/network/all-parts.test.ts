@@ -1,7 +1,7 @@
 /** The order in which the tunnel and the other parts change. */
 import { expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
-import { emptyNetworkState } from '../../model/network.ts';
+import { emptyNetworkState } from '../../model/networks/network.ts';
 import { AllParts } from './all-parts.ts';
 import type { Desired, DriverPart, SandboxRecord, TunnelPart } from './parts.ts';
 

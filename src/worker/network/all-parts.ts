@@ -6,9 +6,9 @@
 
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
-import type { TunnelReport } from '../../model/data-path.ts';
+import type { TunnelReport } from '../../model/networks/data-path.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
-import type { RouteAnswers } from '../../model/proxy.ts';
+import type { RouteAnswers } from '../../model/routes/proxy.ts';
 import type { Reach, RouteProxy } from './network-driver.ts';
 import {
   allFailed,

@@ -6,7 +6,7 @@ import { deferred } from '../../lib/deferred.ts';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { emptyNetworkState, type NetworkState } from '../../model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../../model/networks/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import { composeDriver } from './driver.ts';
 import type { DriverPart, SandboxRecord } from './parts.ts';

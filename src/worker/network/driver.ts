@@ -14,10 +14,15 @@ import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
-import type { TunnelReport } from '../../model/data-path.ts';
-import { emptyNetworkState, type NetworkState, type ProxyRecords, type SelfRecord } from '../../model/network.ts';
+import type { TunnelReport } from '../../model/networks/data-path.ts';
+import {
+  emptyNetworkState,
+  type NetworkState,
+  type ProxyRecords,
+  type SelfRecord,
+} from '../../model/networks/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { RouteAnswers } from '../../model/proxy.ts';
+import type { RouteAnswers } from '../../model/routes/proxy.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';

@@ -4,7 +4,7 @@
  */
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
-import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../model/network.ts';
+import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../model/networks/network.ts';
 import type { SandboxRequest } from './network-driver.ts';
 
 export class KnownState {

@@ -4,11 +4,11 @@
  * `driver.ts` is the real driver, `fake.ts` one in memory; both pass the suite in `contract.ts`.
  */
 
-import type { TunnelReport } from '../../model/data-path.ts';
-import type { NetworkState, ProxyRecords } from '../../model/network.ts';
+import type { TunnelReport } from '../../model/networks/data-path.ts';
+import type { NetworkState, ProxyRecords } from '../../model/networks/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { RouteAnswers } from '../../model/proxy.ts';
-import type { RouteLog, RouteLogQuery } from '../../model/route-log.ts';
+import type { RouteLog, RouteLogQuery } from '../../model/routes/log.ts';
+import type { RouteAnswers } from '../../model/routes/proxy.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Listener } from '../../model/task.ts';
 import type { HostPort } from '../../model/values/ports.ts';

@@ -9,7 +9,7 @@
  * - `tunnel/`: WireGuard under the VXLAN of the first two.
  * - `namespaces.ts`: the network namespaces of tasks.
  */
-import type { NetworkState } from '../../model/network.ts';
+import type { NetworkState } from '../../model/networks/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import type { HostPort } from '../../model/values/ports.ts';
 import type { NodeTunnel } from './network-driver.ts';

@@ -3,9 +3,15 @@
  * they stand for.
  */
 
-import { tunnelBytes, usesTunnel } from '../../model/data-path.ts';
 import { type Path, probedPortsMax } from '../../model/messages/doctor.ts';
-import { encryptedPort, ingressVni, type NetworkState, type PeerRecord, type SelfRecord } from '../../model/network.ts';
+import { tunnelBytes, usesTunnel } from '../../model/networks/data-path.ts';
+import {
+  encryptedPort,
+  ingressVni,
+  type NetworkState,
+  type PeerRecord,
+  type SelfRecord,
+} from '../../model/networks/network.ts';
 import { addressAt, canonicalAddress, macOf, parseBlock } from '../../model/values/ip.ts';
 import { gatewayAddress, probeLink } from './host/names.ts';
 import { fed, settingLines } from './kernel/kernel.ts';

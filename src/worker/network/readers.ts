@@ -3,7 +3,7 @@
  * `bridge`, `nft`, `conntrack` and HAProxy. Names are free text, and never reach those tools.
  */
 import { invalid } from '../../lib/errors.ts';
-import { type DataPathOrder, dataPathModes, dataPathSteps, tunnelKeyPattern } from '../../model/data-path.ts';
+import { type DataPathOrder, dataPathModes, dataPathSteps, tunnelKeyPattern } from '../../model/networks/data-path.ts';
 import type {
   NetworkRecord,
   PeerRecord,
@@ -11,11 +11,11 @@ import type {
   ServiceNetwork,
   ServiceRecord,
   TaskRecord,
-} from '../../model/network.ts';
+} from '../../model/networks/network.ts';
 import type { NetworkAddresses, NetworkKey, NetworkSubnet } from '../../model/objects.ts';
-import type { RouteGuard, SiteRecord, SiteRoute, TrustRecord } from '../../model/proxy.ts';
-import { readHeaders } from '../../model/route-headers.ts';
-import { routeHost, routePath } from '../../model/routes.ts';
+import { readHeaders } from '../../model/routes/headers.ts';
+import type { RouteGuard, SiteRecord, SiteRoute, TrustRecord } from '../../model/routes/proxy.ts';
+import { routeHost, routePath } from '../../model/routes/route.ts';
 import { vxlanIdMax } from '../../model/values/network-options.ts';
 import {
   address,

@@ -20,7 +20,7 @@ import {
   type SelfRecord,
   type ServiceRecord,
   type TaskRecord,
-} from '../../model/network.ts';
+} from '../../model/networks/network.ts';
 import type { Reader } from '../../model/values/parse.ts';
 import { readOrUndefined, removeTree, writeSmallFile } from '../system/files.ts';
 import type { SandboxRecord } from './parts.ts';

@@ -3,7 +3,7 @@
  * have.
  */
 import { ClusterError } from '../../lib/errors.ts';
-import type { SelfRecord } from '../../model/network.ts';
+import type { SelfRecord } from '../../model/networks/network.ts';
 import { addressAt, contains, parseAddress, parseBlock } from '../../model/values/ip.ts';
 import type { HostPort } from '../../model/values/ports.ts';
 import { nameDevice } from './kernel/names.ts';

@@ -2,7 +2,7 @@
  * Registry authentication: reading challenges and making Authorization headers. Pure; the token
  * request is in `access.ts`.
  */
-import type { RegistryCredentials } from '../../model/registry-auth.ts';
+import type { RegistryCredentials } from '../../model/services/registry-auth.ts';
 import { sha256 } from './manifest.ts';
 
 export type RegistryAuth = RegistryCredentials;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { ImageStore } from '../containerd/image-store.ts';
+import { ImageStore } from '../containerd/images/store.ts';
 import { Outbound } from '../outbound/outbound.ts';
 import { type Answer, localhost, serve, temporaryFolder } from '../outbound/testing/servers.ts';
 import { sha256 } from './manifest.ts';

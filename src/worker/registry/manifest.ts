@@ -1,8 +1,8 @@
 /** Digests, and the platform of this host. Pure. */
 import { createHash } from 'node:crypto';
-import type { ImagePlatform } from '../../model/manifest.ts';
+import type { ImagePlatform } from '../../model/images/manifest.ts';
 
-export * from '../../model/manifest.ts';
+export * from '../../model/images/manifest.ts';
 
 export function sha256(data: Uint8Array | string): string {
   return `sha256:${createHash('sha256').update(data).digest('hex')}`;

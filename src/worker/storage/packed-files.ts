@@ -1,11 +1,13 @@
-/** Unpacks what travels with a deploy (`model/packed-files.ts`). It never follows a link. */
+/**
+ * Unpacks what travels with a deploy (`model/services/packed-files.ts`). It never follows a link.
+ */
 import { chmod, lchown, lstat, mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { invalid } from '../../lib/errors.ts';
 import { readTar, toBytes } from '../../lib/tar.ts';
 import { quote } from '../../lib/text.ts';
-import { packedRoot } from '../../model/packed-files.ts';
+import { packedRoot } from '../../model/services/packed-files.ts';
 
 export interface Owner {
   readonly uid: number;

@@ -9,7 +9,7 @@ import { chmod, chown, mkdir, readdir, rmdir, writeFile } from 'node:fs/promises
 import { join, posix } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import { isPacked } from '../../model/packed-files.ts';
+import { isPacked } from '../../model/services/packed-files.ts';
 import type { FileTarget } from '../../model/spec.ts';
 import { isMissing, removeTree } from '../system/files.ts';
 import { isMemory, memoryFolderName, privateDirectory, sharedMemory } from '../system/memory-folder.ts';

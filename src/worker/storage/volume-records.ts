@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { syncFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { GenerationStamp } from '../../model/claim.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Labels } from '../../model/spec.ts';
 import {
@@ -16,6 +15,7 @@ import {
   type VolumeFileSystem,
   type VolumePlugin,
 } from '../../model/values/volume-options.ts';
+import type { GenerationStamp } from '../../model/volumes/claim.ts';
 import {
   addUse,
   anonymousLabel,
@@ -23,7 +23,7 @@ import {
   type VolumeFacts,
   type VolumeUse,
   type VolumeUses,
-} from '../../model/volume.ts';
+} from '../../model/volumes/volume.ts';
 import { namesIn, readJson } from '../system/files.ts';
 
 /** A volume has at most one of the two. With neither, it is local. */

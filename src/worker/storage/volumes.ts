@@ -11,9 +11,9 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import type { GenerationStamp } from '../../model/claim.ts';
-import { isLater } from '../../model/claim.ts';
 import { checkVolumeName, isVolumeName } from '../../model/values/volume-options.ts';
+import type { GenerationStamp } from '../../model/volumes/claim.ts';
+import { isLater } from '../../model/volumes/claim.ts';
 import {
   type CopyMark,
   checkMark,
@@ -21,7 +21,7 @@ import {
   findReplacedMark,
   isLocalVolume,
   type VolumeFacts,
-} from '../../model/volume.ts';
+} from '../../model/volumes/volume.ts';
 import type { NodeVolumes, Transfer, VolumeMoves, VolumesChanged } from '../executor/port.ts';
 import { removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { parse } from 'yaml';
-import { stackLabel } from '../../../src/model/service-labels.ts';
+import { stackLabel } from '../../../src/model/services/labels.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { specOf } from '../run.ts';
 import { endingShapes, type Shape, shapeNames, shapes } from '../shapes.ts';

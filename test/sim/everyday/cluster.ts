@@ -2,13 +2,13 @@
 import { expect, vi } from 'vitest';
 import { VirtualClock } from '../../../src/lib/testing/virtual-clock.ts';
 import { replicasOf } from '../../../src/model/defaults.ts';
-import { hasSchedule, isJobSpec } from '../../../src/model/job.ts';
 import type { AssignedTask } from '../../../src/model/messages/assignment.ts';
-import { hasEnded } from '../../../src/model/move.ts';
 import type { Service } from '../../../src/model/objects.ts';
+import { hasSchedule, isJobSpec } from '../../../src/model/services/job.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { TaskState } from '../../../src/model/task-state.ts';
 import { constraintsMatch } from '../../../src/model/values/constraint.ts';
+import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { createAuthority } from '../../../src/pki/root.ts';
 import { neighboursOf } from '../../../src/tasks/neighbours.ts';
 import { isWanted } from '../../../src/tasks/task.ts';

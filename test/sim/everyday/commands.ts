@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import { replicasOf } from '../../../src/model/defaults.ts';
-import { hasSchedule } from '../../../src/model/job.ts';
+import { hasSchedule } from '../../../src/model/services/job.ts';
 import { unpack } from '../archives.ts';
 import { mountsOf } from '../files.ts';
 import type { Application } from './applications.ts';

@@ -4,10 +4,10 @@
  * that runs. It watches each slot from when that is at rest, until another command on its service.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { hasEnded } from '../../../src/model/move.ts';
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { TaskState } from '../../../src/model/task-state.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
+import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { mountsOf } from '../files.ts';
 import type { Terminal } from './terminal.ts';
 

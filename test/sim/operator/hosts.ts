@@ -1,7 +1,7 @@
 /** The operator's commands on nodes and on the cluster, and the disasters that call for them. */
 import { sleep } from '../../../src/lib/clock.ts';
-import { hasEnded } from '../../../src/model/move.ts';
 import type { Availability } from '../../../src/model/spec.ts';
+import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { fetchState } from '../../../src/node/recovery/offsite.ts';
 import type { AgentHost } from '../agent-host.ts';
 import { ProcessClock } from '../process-clock.ts';

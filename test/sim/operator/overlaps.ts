@@ -1,7 +1,8 @@
 /** Which operations were under way at one time. Faults hide where two features meet. */
-import { hasEnded } from '../../../src/model/move.ts';
+
 import type { Service } from '../../../src/model/objects.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
+import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { findMigrationWait } from '../../../src/tasks/releases/migration.ts';
 import { mountsOf } from '../files.ts';
 import type { Terminal } from './terminal.ts';

@@ -3,10 +3,10 @@
  * no seed repeats. So this makes its writes, and asks its rules what returns.
  */
 import { sleep } from '../../../src/lib/clock.ts';
-import { withImage } from '../../../src/model/image-pin.ts';
 import type { Service } from '../../../src/model/objects.ts';
+import { withImage } from '../../../src/model/releases/image-pin.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { findStaying, listChangedStores, type ServiceChange } from '../../../src/stack/failed-deploy.ts';
+import { findStaying, listChangedStores, type ServiceChange } from '../../../src/stack/deploy/failed-deploy.ts';
 import { brokenImage } from './services.ts';
 import type { Terminal } from './terminal.ts';
 

@@ -4,7 +4,7 @@ import { ClusterError, type ErrorKind } from '../../../src/lib/errors.ts';
 import { between, type Random } from '../../../src/lib/random.ts';
 import type { ControlMethod, ControlRequest, ManagerBackend } from '../../../src/model/messages/control.ts';
 import type { Service } from '../../../src/model/objects.ts';
-import { isOneOff } from '../../../src/model/one-off.ts';
+import { isOneOff } from '../../../src/model/services/one-off.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
 import type { ManagerHost } from '../manager-host.ts';
 import type { World } from '../world.ts';

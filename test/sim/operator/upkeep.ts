@@ -2,7 +2,7 @@
 
 import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
-import { isOneOff } from '../../../src/model/one-off.ts';
+import { isOneOff } from '../../../src/model/services/one-off.ts';
 import { HostBlobs } from '../blobs.ts';
 import { changeAccess } from './access.ts';
 import type { HostCommands } from './hosts.ts';

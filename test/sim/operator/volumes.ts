@@ -1,11 +1,11 @@
 /** The operator's commands on volumes. Each tells the model of the files what it gives up. */
 import { explainFailedAdoption } from '../../../src/api/volumes/archive.ts';
-import { listPrunableCopies } from '../../../src/api/volumes/routes.ts';
+import { listPrunableCopies } from '../../../src/api/volumes/handlers.ts';
 import { sleep } from '../../../src/lib/clock.ts';
 import { ClusterError } from '../../../src/lib/errors.ts';
-import { isJobSpec } from '../../../src/model/job.ts';
 import type { ManagerBackend } from '../../../src/model/messages/control.ts';
 import type { Task } from '../../../src/model/objects.ts';
+import { isJobSpec } from '../../../src/model/services/job.ts';
 
 import { mountsOf } from '../files.ts';
 import { checkFailure } from '../violations.ts';

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { asSentence, capitalize } from '../../../lib/text.ts';
-import { type Status } from '../../../live/health.ts';
+import { type Status } from '../../../presentation/health.ts';
 import { clock } from '../clock.ts';
 import { agoText, linkTo } from '../format.ts';
 import { useTick } from '../hooks.ts';

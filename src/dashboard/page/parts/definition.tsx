@@ -1,10 +1,10 @@
 /** What a service is meant to be, and what it was before, in the words of a stack file. */
 
 import { groupBy } from '../../../lib/group-by.ts';
-import type { Level } from '../../../live/health.ts';
-import { runTexts } from '../../../live/schedule.ts';
-import type { ServiceRow } from '../../../live/state.ts';
 import type { ApiSchedule } from '../../../model/messages/schedule.ts';
+import type { Level } from '../../../presentation/health.ts';
+import { runTexts } from '../../../presentation/schedule.ts';
+import type { ServiceRow } from '../../../presentation/state.ts';
 import type { ServiceDetails } from '../../protocol.ts';
 import { clock } from '../clock.ts';
 import { Action } from './action.tsx';

@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
 import { groupBy } from '../../../lib/group-by.ts';
-import { describeEvent } from '../../../live/event-text.ts';
-import type { ClusterState } from '../../../live/state.ts';
 import type { ApiEvent } from '../../../model/messages/api-types.ts';
+import { describeEvent } from '../../../presentation/event-text.ts';
+import type { ClusterState } from '../../../presentation/state.ts';
 import type { Selection } from '../../protocol.ts';
 import { linkTo, timeText } from '../format.ts';
 import { useFeed } from '../hooks.ts';

@@ -3,9 +3,9 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { plural } from '../../../lib/text.ts';
-import { allProblems, health, problemStatus, quorumText, type Status } from '../../../live/health.ts';
-import type { ClusterState } from '../../../live/state.ts';
 import { isFault, type Problem, withMeasured } from '../../../model/problem.ts';
+import { allProblems, health, problemStatus, quorumText, type Status } from '../../../presentation/health.ts';
+import type { ClusterState } from '../../../presentation/state.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Ago, Badge } from './basics.tsx';
 import { ProblemList } from './problems.tsx';

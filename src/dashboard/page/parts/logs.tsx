@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { taskName } from '../../../live/select.ts';
-import type { ClusterState } from '../../../live/state.ts';
+import { taskName } from '../../../presentation/select.ts';
+import type { ClusterState } from '../../../presentation/state.ts';
 import type { Calls, LogLine, Selection } from '../../protocol.ts';
 import { clock } from '../clock.ts';
 import { formatMoment, timeText } from '../format.ts';

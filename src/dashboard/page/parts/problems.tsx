@@ -2,10 +2,10 @@
 
 import { useState } from 'preact/hooks';
 import { asSentence } from '../../../lib/text.ts';
-import { problemStatus } from '../../../live/health.ts';
-import { groupByDeadNode, isRemedyOf, type ProblemGroup } from '../../../live/problem-groups.ts';
-import { outlineProblem } from '../../../model/outline.ts';
 import { type Problem, stepText, type Way } from '../../../model/problem.ts';
+import { outlineProblem } from '../../../model/problem-text.ts';
+import { problemStatus } from '../../../presentation/health.ts';
+import { groupByDeadNode, isRemedyOf, type ProblemGroup } from '../../../presentation/problem-groups.ts';
 import { linkTo } from '../format.ts';
 import { Badge } from './basics.tsx';
 import { Command } from './commands.tsx';

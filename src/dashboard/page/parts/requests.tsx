@@ -2,8 +2,8 @@
 
 import { useState } from 'preact/hooks';
 import { asSentence } from '../../../lib/text.ts';
-import type { Level } from '../../../live/health.ts';
 import type { ApiLoggedRequest } from '../../../model/messages/routes.ts';
+import type { Level } from '../../../presentation/health.ts';
 import { timeText } from '../format.ts';
 import { useCall, useTick } from '../hooks.ts';
 import { Problem, Section } from './basics.tsx';

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
-import { hasEnded, sortedByName, taskName } from '../../../live/select.ts';
-import type { ClusterState } from '../../../live/state.ts';
+import { hasEnded, sortedByName, taskName } from '../../../presentation/select.ts';
+import type { ClusterState } from '../../../presentation/state.ts';
 import type { Calls } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
 import { useCall } from '../hooks.ts';

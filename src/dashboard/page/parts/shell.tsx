@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { TaskRow } from '../../../live/state.ts';
+import type { TaskRow } from '../../../presentation/state.ts';
 import { Empty } from './basics.tsx';
 
 /** Runs nothing until the user asks, so that no link can start a command. */

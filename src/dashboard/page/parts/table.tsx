@@ -1,8 +1,8 @@
 /** The one table of all screens. It sorts by any column, and its filter reads all of them. */
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { severity } from '../../../live/health.ts';
-import { collator } from '../../../live/select.ts';
+import { severity } from '../../../presentation/health.ts';
+import { collator } from '../../../presentation/select.ts';
 import type { Cell } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
 import { Ago, Badge, Empty, Filter, Header, Link, matches } from './basics.tsx';

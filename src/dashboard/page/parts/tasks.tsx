@@ -1,12 +1,12 @@
 /** Tasks as the screens of services, nodes and tasks show them. */
 
 import { groupBy } from '../../../lib/group-by.ts';
-import { binarySize, percent } from '../../../live/figures.ts';
-import { taskStatus } from '../../../live/health.ts';
-import { sortedByName, taskName } from '../../../live/select.ts';
-import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskExplanation } from '../../../model/messages/explain.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
+import { binarySize, percent } from '../../../presentation/figures.ts';
+import { taskStatus } from '../../../presentation/health.ts';
+import { sortedByName, taskName } from '../../../presentation/select.ts';
+import type { ClusterState, TaskRow } from '../../../presentation/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo, timeText } from '../format.ts';
 import { Ago, Badge, Link } from './basics.tsx';

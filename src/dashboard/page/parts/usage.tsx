@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { humanSize, plural } from '../../../lib/text.ts';
-import { binarySize, type Gauge, percent } from '../../../live/figures.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
+import { binarySize, type Gauge, percent } from '../../../presentation/figures.ts';
 import { timeText } from '../format.ts';
 import type { Answer } from '../hooks.ts';
 import { Empty, Section } from './basics.tsx';

@@ -2,11 +2,11 @@
 
 import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize, humanSize } from '../../../lib/text.ts';
-import { formatLongestPause, formatOutcome } from '../../../live/backups.ts';
-import { allProblems } from '../../../live/health.ts';
-import { sortedByName } from '../../../live/select.ts';
-import type { ClusterState } from '../../../live/state.ts';
 import type { BackupRun } from '../../../model/messages/backups.ts';
+import { formatLongestPause, formatOutcome } from '../../../presentation/backups.ts';
+import { allProblems } from '../../../presentation/health.ts';
+import { sortedByName } from '../../../presentation/select.ts';
+import type { ClusterState } from '../../../presentation/state.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Empty, Facts, Header, Problem, Section } from '../parts/basics.tsx';
 import { Command, Restore } from '../parts/commands.tsx';

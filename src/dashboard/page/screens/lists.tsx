@@ -1,8 +1,8 @@
 /** Routes, volumes, images, networks, secrets and configs. The server makes their cells. */
 import { useState } from 'preact/hooks';
 import { capitalize } from '../../../lib/text.ts';
-import { sortedByName } from '../../../live/select.ts';
-import type { ClusterState } from '../../../live/state.ts';
+import { sortedByName } from '../../../presentation/select.ts';
+import type { ClusterState } from '../../../presentation/state.ts';
 import type { Listing, ListKind } from '../../protocol.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';

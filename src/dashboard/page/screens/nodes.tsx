@@ -1,11 +1,11 @@
 import { groupBy } from '../../../lib/group-by.ts';
 import { plural } from '../../../lib/text.ts';
-import { binarySize, coresText, gauge, gaugesOf, resources } from '../../../live/figures.ts';
-import { nodeStatus, troubleFirst } from '../../../live/health.ts';
-import { allocated, drainBlocker, hasEnded, sortedByName, taskName } from '../../../live/select.ts';
-import type { ClusterState, NodeRow, TaskRow } from '../../../live/state.ts';
 import type { ClusterUsage } from '../../../model/messages/usage.ts';
 import { isFault } from '../../../model/problem.ts';
+import { binarySize, coresText, gauge, gaugesOf, resources } from '../../../presentation/figures.ts';
+import { nodeStatus, troubleFirst } from '../../../presentation/health.ts';
+import { allocated, drainBlocker, hasEnded, sortedByName, taskName } from '../../../presentation/select.ts';
+import type { ClusterState, NodeRow, TaskRow } from '../../../presentation/state.ts';
 import { linkTo } from '../format.ts';
 import { useCall, useTick, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';

@@ -2,11 +2,11 @@
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { groupBy } from '../../../lib/group-by.ts';
-import { fullText, gaugesOf, resources } from '../../../live/figures.ts';
-import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../live/health.ts';
-import { currentTasks, isReplaced, sortedByName, taskName } from '../../../live/select.ts';
-import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
 import { addUsage, type ClusterUsage, noUsage } from '../../../model/messages/usage.ts';
+import { fullText, gaugesOf, resources } from '../../../presentation/figures.ts';
+import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../presentation/health.ts';
+import { currentTasks, isReplaced, sortedByName, taskName } from '../../../presentation/select.ts';
+import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../presentation/state.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useUsage } from '../hooks.ts';
 import { Badge, Empty, Link, Section, Site, useTitle } from '../parts/basics.tsx';

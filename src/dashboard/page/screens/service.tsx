@@ -1,10 +1,10 @@
 import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize } from '../../../lib/text.ts';
-import { isTrouble, replicasText, serviceStatus } from '../../../live/health.ts';
-import { scheduleText } from '../../../live/schedule.ts';
-import { hasEnded, hasFailed } from '../../../live/select.ts';
-import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
 import type { ServiceExplanation } from '../../../model/messages/explain.ts';
+import { isTrouble, replicasText, serviceStatus } from '../../../presentation/health.ts';
+import { scheduleText } from '../../../presentation/schedule.ts';
+import { hasEnded, hasFailed } from '../../../presentation/select.ts';
+import type { ClusterState, ServiceRow, TaskRow } from '../../../presentation/state.ts';
 import type { ServiceDetails } from '../../protocol.ts';
 import { clock } from '../clock.ts';
 import { linkTo } from '../format.ts';

@@ -8,10 +8,10 @@ import {
   serviceStatus,
   severity,
   troubleFirst,
-} from '../../../live/health.ts';
-import { scheduleText } from '../../../live/schedule.ts';
-import { sortedByName } from '../../../live/select.ts';
-import type { ClusterState, ServiceRow } from '../../../live/state.ts';
+} from '../../../presentation/health.ts';
+import { scheduleText } from '../../../presentation/schedule.ts';
+import { sortedByName } from '../../../presentation/select.ts';
+import type { ClusterState, ServiceRow } from '../../../presentation/state.ts';
 import { clock } from '../clock.ts';
 import { useAbout, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';

@@ -1,7 +1,7 @@
 import { capitalize } from '../../../lib/text.ts';
-import { taskStatus } from '../../../live/health.ts';
-import { hasEnded, hasFailed, taskName } from '../../../live/select.ts';
-import type { ClusterState, TaskRow } from '../../../live/state.ts';
+import { taskStatus } from '../../../presentation/health.ts';
+import { hasEnded, hasFailed, taskName } from '../../../presentation/select.ts';
+import type { ClusterState, TaskRow } from '../../../presentation/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';

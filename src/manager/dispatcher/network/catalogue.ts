@@ -5,7 +5,13 @@
  */
 import { assert } from '../../../lib/assert.ts';
 import type { Pace } from '../../../lib/pace.ts';
-import type { NetworkRecord, PeerRecord, SelfRecord, ServiceRecord, TaskRecord } from '../../../model/network.ts';
+import type {
+  NetworkRecord,
+  PeerRecord,
+  SelfRecord,
+  ServiceRecord,
+  TaskRecord,
+} from '../../../model/networks/network.ts';
 import type { Node, Task } from '../../../model/objects.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { between, fraction, type Random, seededRandom } from '../../../lib/random.ts';
-import type { NetworkSet, NetworkState } from '../../../model/network.ts';
+import type { NetworkSet, NetworkState } from '../../../model/networks/network.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { NetworkInbox } from '../../../worker/agent/network-inbox.ts';
 import type { Transaction } from '../../store/port.ts';

@@ -8,7 +8,7 @@
 
 import { assert } from '../../../lib/assert.ts';
 import type { Pace } from '../../../lib/pace.ts';
-import type { NetworkSet, SelfRecord, ServiceRecord } from '../../../model/network.ts';
+import type { NetworkSet, SelfRecord, ServiceRecord } from '../../../model/networks/network.ts';
 import type { Cluster } from '../../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { Catalogue, type TrackedTask } from './catalogue.ts';

@@ -8,11 +8,11 @@
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
 import type { Pace } from '../../../lib/pace.ts';
-import type { TunnelReport } from '../../../model/data-path.ts';
 import { boundedProblems } from '../../../model/messages/assignment.ts';
-import type { NetworkSet } from '../../../model/network.ts';
+import type { TunnelReport } from '../../../model/networks/data-path.ts';
+import type { NetworkSet } from '../../../model/networks/network.ts';
 import type { NetworkProblem, Node, Task } from '../../../model/objects.ts';
-import { ownLabels } from '../../../model/service-labels.ts';
+import { ownLabels } from '../../../model/services/labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';

@@ -3,7 +3,7 @@
  * Pure.
  */
 import type { Task } from '../../../model/objects.ts';
-import { isProxyNode } from '../../../model/routing.ts';
+import { isProxyNode } from '../../../model/routes/routing.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { countTasks } from '../../../tasks/count.ts';
 import { isServingOn } from '../../../tasks/serving.ts';

@@ -1,5 +1,5 @@
 import { type Pace, stepsPerTurn } from '../../../lib/pace.ts';
-import type { NetworkSet } from '../../../model/network.ts';
+import type { NetworkSet } from '../../../model/networks/network.ts';
 import type { Push } from './feed.ts';
 
 /** A node with more waiting messages gets them at once, however long that turn becomes. */

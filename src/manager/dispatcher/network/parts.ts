@@ -6,8 +6,8 @@ import type {
   SelfRecord,
   ServiceRecord,
   TaskRecord,
-} from '../../../model/network.ts';
-import type { SiteRecord, TrustRecord } from '../../../model/proxy.ts';
+} from '../../../model/networks/network.ts';
+import type { SiteRecord, TrustRecord } from '../../../model/routes/proxy.ts';
 
 /** The contents of one set, before it is cut into messages. */
 export interface Contents {

@@ -1,9 +1,9 @@
 /** Converts store objects into the records sent to nodes. Unallocated objects have none. Pure. */
 
 import { defined } from '../../../lib/defined.ts';
-import { listAliases } from '../../../model/aliases.ts';
-import { clusterNetworkOf } from '../../../model/cluster-labels.ts';
-import { dataPathOf } from '../../../model/data-path.ts';
+import { clusterNetworkOf } from '../../../model/cluster/labels.ts';
+import { listAliases } from '../../../model/networks/aliases.ts';
+import { dataPathOf } from '../../../model/networks/data-path.ts';
 import {
   type NetworkRecord,
   networksOf,
@@ -12,9 +12,9 @@ import {
   type ServiceNetwork,
   type ServiceRecord,
   type TaskRecord,
-} from '../../../model/network.ts';
+} from '../../../model/networks/network.ts';
 import type { Cluster, Network, Node, Service, Task } from '../../../model/objects.ts';
-import { listRoutedPorts } from '../../../model/routing.ts';
+import { listRoutedPorts } from '../../../model/routes/routing.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import { contains, parseAddress, parseBlock } from '../../../model/values/ip.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
@@ -22,7 +22,7 @@ import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
 import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
 
-import { identifyRelease } from '../../../tasks/release.ts';
+import { identifyRelease } from '../../../tasks/releases/identity.ts';
 import { isEnding, isHealthy, isHealthyOn, listRefusedPorts } from '../../../tasks/serving.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
 

@@ -1,8 +1,8 @@
 /** The sites, with their keys and passwords, and which nodes have them: proxy nodes alone. Pure. */
 import { defined } from '../../../lib/defined.ts';
-import type { ProxyRecords } from '../../../model/network.ts';
+import type { ProxyRecords } from '../../../model/networks/network.ts';
 import type { Node } from '../../../model/objects.ts';
-import type { SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
+import type { SiteRecord, SiteRoute, TrustRecord } from '../../../model/routes/proxy.ts';
 import {
   changesRouting,
   isProxyNode,
@@ -10,7 +10,7 @@ import {
   type Routing,
   routingOf,
   type ServedRoute,
-} from '../../../model/routing.ts';
+} from '../../../model/routes/routing.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isEnding } from '../../../tasks/serving.ts';

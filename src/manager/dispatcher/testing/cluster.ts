@@ -21,7 +21,7 @@ import type { FromNode, ToNode } from '../../../model/messages/node-stream.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { Dialer, Peer } from '../../../rpc/port.ts';
 import { type Agent, createAgent } from '../../../worker/agent/agent.ts';
-import { MemoryTaskDisk } from '../../../worker/agent/task-db.ts';
+import { MemoryTaskDisk } from '../../../worker/agent/tasks/task-db.ts';
 import { MemoryExecutor } from '../../../worker/executor/memory.ts';
 import { LogBroker } from '../../logs/index.ts';
 import { NodeStreams } from '../../node-streams.ts';

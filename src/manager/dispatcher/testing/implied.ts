@@ -1,15 +1,15 @@
 /**
  * Test oracle: the network state that the store implies for a node. It is a naive implementation of
- * `model/network.ts`, independent of the code under test.
+ * `model/networks/network.ts`, independent of the code under test.
  */
 
 import { defined } from '../../../lib/defined.ts';
 import { isRecord } from '../../../lib/record.ts';
-import type { NetworkState } from '../../../model/network.ts';
+import type { NetworkState } from '../../../model/networks/network.ts';
 import type { NetworkAddresses, Node, Service, Task } from '../../../model/objects.ts';
-import { routesOf } from '../../../model/routing.ts';
+import { routesOf } from '../../../model/routes/routing.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { identifyRelease } from '../../../tasks/release.ts';
+import { identifyRelease } from '../../../tasks/releases/identity.ts';
 
 type Item = Readonly<Record<string, unknown>>;
 

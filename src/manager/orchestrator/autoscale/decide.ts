@@ -1,8 +1,9 @@
 /** How many replicas a service needs, by the rules of Kubernetes' horizontal autoscaler. Pure. */
-import { autoscaleOf, cpuBaseOf, tolerance, within } from '../../../model/autoscale.ts';
+
 import { replicasOf } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isPaused, isUpdating } from '../../../model/update.ts';
+import { isPaused, isUpdating } from '../../../model/releases/update.ts';
+import { autoscaleOf, cpuBaseOf, tolerance, within } from '../../../model/schedules/autoscale.ts';
 import type { ScaleRange } from '../../../model/values/scale-range.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { keepsCrashing } from '../../../tasks/restarts.ts';

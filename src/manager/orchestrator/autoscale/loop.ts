@@ -3,11 +3,11 @@
  * that has changed. Without such a service it sleeps.
  */
 import { abortable } from '../../../lib/abortable.ts';
-import { autoscaleOf } from '../../../model/autoscale.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import { type NodeUsage, usageStepMs } from '../../../model/messages/usage.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
-import { isStopped } from '../../../model/stopped.ts';
+import { autoscaleOf } from '../../../model/schedules/autoscale.ts';
+import { isStopped } from '../../../model/services/stopped.ts';
 import { isLive } from '../../../tasks/task.ts';
 import { CommitLoop, type Step } from '../../store/commit-loop.ts';
 import type { Transaction } from '../../store/port.ts';

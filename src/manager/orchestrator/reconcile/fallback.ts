@@ -14,7 +14,7 @@ import { endedByItself, mayHaveStarted } from '../../../tasks/task.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
 import type { SlotContext } from './action.ts';
 import { awaitsUpdateLoop } from './handover.ts';
-import { assignRoles } from './roles.ts';
+import { assignRoles } from './pair.ts';
 
 /**
  * Returns the task whose spec the slot goes on with once its update has paused. `kept`: the slot's

@@ -9,24 +9,24 @@
 
 import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { ownLabels } from '../../../model/service-labels.ts';
+import { isPaused, isUpdating, updateConfigOf } from '../../../model/releases/update.ts';
+import { ownLabels } from '../../../model/services/labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
-import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
+import { listOwedPorts, workedSince } from '../../../tasks/releases/awaited-ports.ts';
 import { findRenewal } from '../../../tasks/renewal.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isServing, listOpenPorts, listRefusedPorts } from '../../../tasks/serving.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
-import { measureWorkMs } from '../../../tasks/worked.ts';
+import { measureWorkMs } from '../../../tasks/work-duration.ts';
 import { findFailedMove } from '../../../volumes/moves.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
-import { keepOldRelease } from './old-release.ts';
-import { mayServeUnseen, mayTakeOver, type Pair, type Roles, wasCreatedByUpdate } from './roles.ts';
+import { mayServeUnseen, mayTakeOver, type Pair, type Roles, wasCreatedByUpdate } from './pair.ts';
+import { keepOldRelease } from './stand-in.ts';
 
 /** How long a task that has to leave its node stays although its successor is stuck. In ms. */
 export const drainPatienceMs = 30_000;

@@ -2,7 +2,7 @@
 
 import { nonEmpty } from '../../../lib/defined.ts';
 import type { Task } from '../../../model/objects.ts';
-import { isOneOff } from '../../../model/one-off.ts';
+import { isOneOff } from '../../../model/services/one-off.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { leaveRuleOf } from '../../../tasks/leave.ts';
 import { mayMove } from '../../../tasks/restarts.ts';

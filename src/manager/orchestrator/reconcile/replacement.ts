@@ -1,16 +1,16 @@
 /** The rules that a service and its volumes set for replacing a task on another node. Pure. */
 
-import { autoscaleOf } from '../../../model/autoscale.ts';
-import { safeUpdateConfig } from '../../../model/data-folders.ts';
 import { isExclusive } from '../../../model/lease.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
-import { ownLabels } from '../../../model/service-labels.ts';
-import { isPaused } from '../../../model/update.ts';
+import { isPaused } from '../../../model/releases/update.ts';
+import { autoscaleOf } from '../../../model/schedules/autoscale.ts';
+import { ownLabels } from '../../../model/services/labels.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { safeUpdateConfig } from '../../../model/volumes/data-folders.ts';
 import { findOldCodeTemplate } from '../../../tasks/releases/old-code.ts';
 import { isServingOn } from '../../../tasks/serving.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
-import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';
+import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes/volumes.ts';
 
 /**
  * Returns when a lost task may be replaced. Undefined: not before its node changes. A host that

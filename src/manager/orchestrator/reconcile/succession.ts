@@ -2,18 +2,18 @@
 
 import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { isUpdated, updateConfigOf } from '../../../model/releases/update.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { isUpdated, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
-import { workedSince } from '../../../tasks/proof.ts';
+import { workedSince } from '../../../tasks/releases/awaited-ports.ts';
 import { findRenewal } from '../../../tasks/renewal.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isServing } from '../../../tasks/serving.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isLost, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
-import { ownsVolume } from '../../../tasks/volumes.ts';
+import { ownsVolume } from '../../../tasks/volumes/volumes.ts';
 import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import { type Creation, desire, type SlotContext, type SlotDecision } from './action.ts';
 import { leaveInTurn } from './leave.ts';

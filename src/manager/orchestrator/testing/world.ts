@@ -9,11 +9,11 @@ import { defined } from '../../../lib/defined.ts';
 import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
 import { defaultClusterSpec } from '../../../model/defaults.ts';
-import { jobStatusAfter } from '../../../model/job.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { manualRollbackMessage, respecced, rolledBack } from '../../../model/releases/update.ts';
+import { jobStatusAfter } from '../../../model/services/job.ts';
 import type { ClusterSpec, EndpointSpec, NodeSpec, Resources, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { manualRollbackMessage, respecced, rolledBack } from '../../../model/update.ts';
 import { noteAbsentDependency } from '../../../tasks/absent-dependency.ts';
 import { reported } from '../../../tasks/report.ts';
 import { createAllocator } from '../../allocator/index.ts';
@@ -22,7 +22,7 @@ import { createPlacement } from '../../placement/index.ts';
 import type { LeaderLoop } from '../../store/port.ts';
 import type { MemoryStore } from '../../store/store.ts';
 import { createStore } from '../../store/store.ts';
-import { bindClaims } from '../../volumes/claims.ts';
+import { bindClaims } from '../../writes/claims.ts';
 import { createOrchestrators } from '../index.ts';
 
 interface Timer {

@@ -1,19 +1,19 @@
 /** Derives the update stage of one slot from its tasks. Pure. */
 import { defined } from '../../../lib/defined.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { isRollback } from '../../../model/releases/update.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { isRollback } from '../../../model/update.ts';
 import { describeClosedPort } from '../../../tasks/closed-port.ts';
 import { describeTaskError } from '../../../tasks/name.ts';
-import { listOwedPorts, workedSince } from '../../../tasks/proof.ts';
+import { listOwedPorts, workedSince } from '../../../tasks/releases/awaited-ports.ts';
 import { findRenewal, hasCrashed } from '../../../tasks/renewal.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { isEnding, isServing } from '../../../tasks/serving.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { getStopLimitMs, skipStopWait } from '../../../tasks/stopping.ts';
 import { awaitsMove, isKept, isLiveOn, isLost, isPending, isWanted, waitOf } from '../../../tasks/task.ts';
-import { measureRunMs, measureWorkMs } from '../../../tasks/worked.ts';
-import { assignRoles } from '../reconcile/roles.ts';
+import { measureRunMs, measureWorkMs } from '../../../tasks/work-duration.ts';
+import { assignRoles } from '../reconcile/pair.ts';
 
 /** This many crashes in one slot during an update are a crash loop, however long each task ran. */
 export const crashesMax = 3;

@@ -7,13 +7,13 @@ import { nonEmpty } from '../../../lib/defined.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { listPortsToAwait } from '../../../tasks/proof.ts';
+import { listPortsToAwait } from '../../../tasks/releases/awaited-ports.ts';
 import { isServing } from '../../../tasks/serving.ts';
 import { hasContainer, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';
 import type { Action, Creation } from '../reconcile/action.ts';
 import { stop } from '../reconcile/action.ts';
-import { assignRoles, pickNearest } from '../reconcile/roles.ts';
+import { assignRoles, pickNearest } from '../reconcile/pair.ts';
 
 export interface BeginContext {
   readonly now: number;

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Pace } from '../../../lib/pace.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { keepsCrashing } from '../../../tasks/restarts.ts';
-import { settleStamps } from '../../store/stamps.ts';
+import { settleStamps } from '../../store/future-timestamps.ts';
 import { obedient, type World, worldOf } from '../testing/world.ts';
 
 const [ms, minute] = [1e6, 60_000];

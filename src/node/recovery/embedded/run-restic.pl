@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# Runs restic for restic-process.ts, and never lets it take a cut input for a whole one.
+# Runs restic for restic/process.ts, and never lets it take a cut input for a whole one.
 #
 # Arguments: SOCKET NICENESS RESTIC_ARGUMENT...
 #

@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { isKind } from '../../../lib/errors.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../../model/messages/assignment.ts';
-import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../../../model/networks/network.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
 import type { NetworkStateDriver } from '../../network/network-driver.ts';
 import type { Controller, Dependencies, ExecOptions, Executor } from '../port.ts';

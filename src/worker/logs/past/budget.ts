@@ -1,6 +1,6 @@
 /** Decides which past logs a node deletes. Pure. */
 import { groupBy } from '../../../lib/group-by.ts';
-import { type DiskRoom, freePercent, fullBelowPercent } from '../../../model/blob-store.ts';
+import { type DiskRoom, freePercent, fullBelowPercent } from '../../../model/images/blob-store.ts';
 import { pastFilesMax } from '../../../model/log-read.ts';
 
 /** Failed and slow requests have their own files, so that others do not push them out. */

@@ -3,7 +3,7 @@
  * This is far less than the node knows: no peers, no ports, no endpoints without networks. Pure.
  */
 
-import type { NetworkRecord, ServiceRecord, TaskRecord } from '../../../model/network.ts';
+import type { NetworkRecord, ServiceRecord, TaskRecord } from '../../../model/networks/network.ts';
 import { parseAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import type { Desired, SandboxRecord } from '../parts.ts';
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { quarantineMs } from '../../../model/network.ts';
+import { quarantineMs } from '../../../model/networks/network.ts';
 import { changesBetween, Deriver, type NameRecords, noRecords, parts } from './records.ts';
 import { desired, endpoint, network, type Parts, sandbox, service } from './testing/state.ts';
 import { ttl, Zone } from './zone.ts';

@@ -6,7 +6,7 @@
  * wins, as in Docker. Services and their aliases come before tasks of the same name.
  */
 
-import { listBackends } from '../../../model/network.ts';
+import { listBackends } from '../../../model/networks/network.ts';
 import { type Block, contains, formatAddress, parseAddress, parseBlock } from '../../../model/values/ip.ts';
 import type { AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
 

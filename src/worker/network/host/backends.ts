@@ -1,6 +1,6 @@
 /** Tracks the backends of published ports, and deletes the conntrack entries that miss them. */
 
-import type { PeerRecord, SelfRecord } from '../../../model/network.ts';
+import type { PeerRecord, SelfRecord } from '../../../model/networks/network.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
 import type { Connections } from '../kernel/connections.ts';
 import type { TableView } from '../kernel/table.ts';

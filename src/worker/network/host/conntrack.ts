@@ -2,7 +2,7 @@
  * Keeps the host's conntrack table small. It has only 8,192 entries on a host of 1 GB, and the
  * proxy opens a connection for each POST. Pure.
  */
-import { encryptedPort, type SelfRecord } from '../../../model/network.ts';
+import { encryptedPort, type SelfRecord } from '../../../model/networks/network.ts';
 import type { TablePlan } from '../kernel/table.ts';
 import { tunnelLinks } from '../kernel/tunnel-link.ts';
 import { ingressLink, linkPrefix } from './names.ts';

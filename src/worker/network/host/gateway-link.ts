@@ -3,7 +3,7 @@
  * so that a container cannot forge its address, and all its traffic passes the host's rules.
  */
 import { existsSync } from 'node:fs';
-import type { NetworkState } from '../../../model/network.ts';
+import type { NetworkState } from '../../../model/networks/network.ts';
 import { macOf } from '../../../model/values/ip.ts';
 import { fed, type Kernel, type Settings, settingLines } from '../kernel/kernel.ts';
 import { hash8 } from '../kernel/names.ts';

@@ -3,7 +3,7 @@ import { assert } from '../../../lib/assert.ts';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
-import type { SelfRecord } from '../../../model/network.ts';
+import type { SelfRecord } from '../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { notInstalled } from '../../system/programs.ts';
 import { Connections } from '../kernel/connections.ts';

@@ -3,7 +3,7 @@
  * neighbours, settings. Pure.
  */
 import { defined } from '../../../lib/defined.ts';
-import { ingressVni, type PeerRecord, publishedAddress, type SelfRecord } from '../../../model/network.ts';
+import { ingressVni, type PeerRecord, publishedAddress, type SelfRecord } from '../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { formatBlock, macOf, overlaps, parseBlock } from '../../../model/values/ip.ts';
 import { loopbackLabel } from '../kernel/names.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { NetworkState, PeerRecord, SelfRecord, TaskRecord } from '../../../model/network.ts';
+import type { NetworkState, PeerRecord, SelfRecord, TaskRecord } from '../../../model/networks/network.ts';
 import type { HostPort, IngressPort } from '../../../model/values/ports.ts';
 import { type TableView, viewOf } from '../kernel/table.ts';
 import type { SandboxRecord } from '../parts.ts';

@@ -1,6 +1,6 @@
 /** The host's nftables rules: published ports, egress, and isolation. Pure. */
 
-import { knockPort } from '../../../model/data-path.ts';
+import { knockPort } from '../../../model/networks/data-path.ts';
 import {
   encryptedPort,
   listBackends,
@@ -9,7 +9,7 @@ import {
   publishedAddress,
   type SelfRecord,
   type TaskRecord,
-} from '../../../model/network.ts';
+} from '../../../model/networks/network.ts';
 import { canonicalAddress, contains, parseBlock } from '../../../model/values/ip.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { IngressPort } from '../../../model/values/ports.ts';

@@ -2,7 +2,7 @@ import { createServer } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { freePort } from '../../../lib/testing/free-port.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import type { ServiceRecord } from '../../../model/network.ts';
+import type { ServiceRecord } from '../../../model/networks/network.ts';
 import type { HostPort, IngressPort } from '../../../model/values/ports.ts';
 import { desired, sandbox } from '../dns/testing/state.ts';
 import { NotedKernel } from '../kernel/testing/noted-kernel.ts';

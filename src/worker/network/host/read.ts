@@ -2,7 +2,7 @@
  * Reads the observed state of the host: our objects in its namespace, and foreign ones that
  * conflict with them.
  */
-import { ingressVni, type SelfRecord } from '../../../model/network.ts';
+import { ingressVni, type SelfRecord } from '../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { type RouteJson, readNamespace, readRoutes, readUnderlay, type Underlay } from '../kernel/read.ts';

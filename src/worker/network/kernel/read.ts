@@ -3,8 +3,8 @@
  * names for protocols, tables and scopes come from files that differ between hosts.
  */
 import { defined } from '../../../lib/defined.ts';
-import { tunnelBytes } from '../../../model/data-path.ts';
-import type { SelfRecord } from '../../../model/network.ts';
+import { tunnelBytes } from '../../../model/networks/data-path.ts';
+import type { SelfRecord } from '../../../model/networks/network.ts';
 import { canonicalAddress } from '../../../model/values/ip.ts';
 import { type Kernel, type Netns, type Settings, within } from './kernel.ts';
 import { loopbackLabel, routeProtocols, ruleProtocols } from './names.ts';

@@ -1,6 +1,6 @@
 /** Links of containers to an overlay network. Pure. */
 
-import type { NetworkRecord } from '../../../model/network.ts';
+import type { NetworkRecord } from '../../../model/networks/network.ts';
 import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/values/ip.ts';
 import { hash8, nameDevice } from '../kernel/names.ts';
 import type { SandboxRecord } from '../parts.ts';

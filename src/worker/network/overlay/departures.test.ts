@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../../lib/log.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import { emptyNetworkState, type NetworkState, type PeerRecord } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkState, type PeerRecord } from '../../../model/networks/network.ts';
 import { Connections } from '../kernel/connections.ts';
 import { NotedKernel } from '../kernel/testing/noted-kernel.ts';
 import { Departures } from './departures.ts';

@@ -1,6 +1,6 @@
 /** Deletes the conntrack entries of endpoints that leave an overlay network. */
 
-import type { NetworkState } from '../../../model/network.ts';
+import type { NetworkState } from '../../../model/networks/network.ts';
 import { withoutPrefix } from '../../../model/values/ip.ts';
 import type { Connections } from '../kernel/connections.ts';
 

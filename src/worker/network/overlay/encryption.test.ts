@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../../model/networks/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
 import { NotedKernel } from '../kernel/testing/noted-kernel.ts';
 import { parseEncryption } from '../kernel/xfrm.ts';

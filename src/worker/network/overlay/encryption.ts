@@ -5,8 +5,8 @@
  */
 import { createHmac } from 'node:crypto';
 import { ClusterError } from '../../../lib/errors.ts';
-import { isTrial, probePort, usesTunnel } from '../../../model/data-path.ts';
-import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
+import { isTrial, probePort, usesTunnel } from '../../../model/networks/data-path.ts';
+import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/networks/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
 import { canonicalAddress, parseAddress } from '../../../model/values/ip.ts';
 import type { Kernel } from '../kernel/kernel.ts';

@@ -6,7 +6,7 @@
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { quote } from '../../../lib/text.ts';
-import type { NetworkRecord } from '../../../model/network.ts';
+import type { NetworkRecord } from '../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/values/ip.ts';
 import {

@@ -1,5 +1,5 @@
 /** The order in which a container gets its links, and therefore their indexes. */
-import type { NetworkRecord } from '../../../model/network.ts';
+import type { NetworkRecord } from '../../../model/networks/network.ts';
 import type { SandboxRecord } from '../parts.ts';
 
 /**

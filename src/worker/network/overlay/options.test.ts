@@ -1,7 +1,7 @@
 /** Walks the options of networks: a node carries out each one that the managers accept. */
 import { expect, test } from 'vitest';
 import { optionsOf } from '../../../manager/controlapi/network-spec.ts';
-import { emptyNetworkState, type NetworkRecord } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkRecord } from '../../../model/networks/network.ts';
 import type { Labels } from '../../../model/spec.ts';
 import {
   ipvlanModeOption,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { emptyNetworkState, type NetworkState, type TaskRecord } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkState, type TaskRecord } from '../../../model/networks/network.ts';
 import { changesOf, emptyNamespace, isNothing } from '../kernel/state.ts';
 import { changeOf, viewOf, wholeTable } from '../kernel/table.ts';
 import type { Desired, SandboxRecord } from '../parts.ts';

@@ -3,7 +3,12 @@
  * link for each container. Pure.
  */
 
-import { encryptedPort, type NetworkRecord, type NetworkState, type SelfRecord } from '../../../model/network.ts';
+import {
+  encryptedPort,
+  type NetworkRecord,
+  type NetworkState,
+  type SelfRecord,
+} from '../../../model/networks/network.ts';
 import { macOf, parseAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { chosenMtu, isEncrypted } from '../../../model/values/network-options.ts';
 import type { Settings } from '../kernel/kernel.ts';

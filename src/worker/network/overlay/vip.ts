@@ -4,8 +4,8 @@
  * backend in turn; without one they are refused at once. Pure.
  */
 
-import type { NetworkRecord, NetworkState, SelfRecord } from '../../../model/network.ts';
-import { listBackends } from '../../../model/network.ts';
+import type { NetworkRecord, NetworkState, SelfRecord } from '../../../model/networks/network.ts';
+import { listBackends } from '../../../model/networks/network.ts';
 import { canonicalAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { hash8 } from '../kernel/names.ts';
 import { branchName, type TablePlan } from '../kernel/table.ts';

@@ -1,6 +1,6 @@
 /** Gives HAProxy the sites' certificates. One that it refuses affects no other. */
-import type { NetworkState } from '../../../model/network.ts';
-import type { SiteRecord } from '../../../model/proxy.ts';
+import type { NetworkState } from '../../../model/networks/network.ts';
+import type { SiteRecord } from '../../../model/routes/proxy.ts';
 import { pathsIn } from './config.ts';
 import { digest, wildcardOf } from './rules.ts';
 import type { ProxySocket } from './socket.ts';

@@ -1,7 +1,8 @@
 /** HAProxy's configuration. It has no text of a user: routes are rows of its maps. Pure. */
-import { trialToken } from '../../../model/proxy.ts';
-import { type HeaderName, headerNames } from '../../../model/route-headers.ts';
-import { routesMax, strippedSegmentsMax } from '../../../model/routes.ts';
+
+import { type HeaderName, headerNames } from '../../../model/routes/headers.ts';
+import { trialToken } from '../../../model/routes/proxy.ts';
+import { routesMax, strippedSegmentsMax } from '../../../model/routes/route.ts';
 
 export interface ProxySetup {
   /** A folder in memory that only root can enter. */

@@ -1,6 +1,6 @@
 /** When a route keeps each visitor on one task, and the ids by which all proxies agree. Pure. */
-import type { TaskRecord } from '../../../model/network.ts';
-import type { SiteRoute } from '../../../model/proxy.ts';
+import type { TaskRecord } from '../../../model/networks/network.ts';
+import type { SiteRoute } from '../../../model/routes/proxy.ts';
 import { digest } from './rules.ts';
 
 /** Chooses what tells the visitors of a route apart. Undefined: its tasks take turns. */

@@ -3,7 +3,7 @@
  * the old row. A new daemon finds the leftovers in HAProxy, and their time begins again.
  */
 import type { Clock } from '../../../lib/clock.ts';
-import type { NetworkState } from '../../../model/network.ts';
+import type { NetworkState } from '../../../model/networks/network.ts';
 import { leftoversOf, type Observed, type Plan } from './plan.ts';
 
 const keptMs = 10_000;

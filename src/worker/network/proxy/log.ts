@@ -7,7 +7,7 @@ import {
   matchesQuery,
   type RouteLog,
   type RouteLogQuery,
-} from '../../../model/route-log.ts';
+} from '../../../model/routes/log.ts';
 
 /**
  * Why a request failed, by HAProxy's termination state. That says who ended the request, and in

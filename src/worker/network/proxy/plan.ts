@@ -4,7 +4,7 @@
  */
 import { defined } from '../../../lib/defined.ts';
 import { groupBy } from '../../../lib/group-by.ts';
-import type { NetworkState, TaskRecord } from '../../../model/network.ts';
+import type { NetworkState, TaskRecord } from '../../../model/networks/network.ts';
 import {
   type AnswerCounts,
   answerCounts,
@@ -12,7 +12,7 @@ import {
   type SiteRecord,
   type SiteRoute,
   statusClasses,
-} from '../../../model/proxy.ts';
+} from '../../../model/routes/proxy.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
 import {
   backendNames,

@@ -8,7 +8,7 @@ import {
   loggedRequestsMax,
   matchesQuery,
   type RouteLogQuery,
-} from '../../../model/route-log.ts';
+} from '../../../model/routes/log.ts';
 import { checkLoggedRequest } from '../../../rpc/codec.ts';
 import { readBackwards } from '../../logs/cursor.ts';
 import { requestGroups } from '../../logs/past/budget.ts';

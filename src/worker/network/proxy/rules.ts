@@ -1,7 +1,7 @@
 /** What a route asks of its requests, as fields and rows of HAProxy's maps. Pure. */
 import { createHash } from 'node:crypto';
-import { credentialsOf, type SiteRecord, type SiteRoute } from '../../../model/proxy.ts';
-import { headerNames, type RouteHeaders } from '../../../model/route-headers.ts';
+import { headerNames, type RouteHeaders } from '../../../model/routes/headers.ts';
+import { credentialsOf, type SiteRecord, type SiteRoute } from '../../../model/routes/proxy.ts';
 import { parseBlock } from '../../../model/values/ip.ts';
 import { removed, unset } from './config.ts';
 

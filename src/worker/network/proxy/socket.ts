@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { type Clock, deadline, sleep } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
-import { answerCounts } from '../../../model/proxy.ts';
+import { answerCounts } from '../../../model/routes/proxy.ts';
 import {
   backendNames,
   type MapName,

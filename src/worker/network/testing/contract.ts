@@ -5,7 +5,7 @@
  */
 import { assert } from '../../../lib/assert.ts';
 import { isKind, messageOf } from '../../../lib/errors.ts';
-import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../../../model/networks/network.ts';
 import type { NetworkDriver, SandboxRequest } from '../network-driver.ts';
 
 export interface ContractHost {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { emptyNetworkState } from '../../../model/network.ts';
+import { emptyNetworkState } from '../../../model/networks/network.ts';
 import { networkContract } from './contract.ts';
 import { FakeNetworkDriver } from './fake.ts';
 

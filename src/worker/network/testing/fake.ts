@@ -6,7 +6,7 @@
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { Listeners } from '../../../lib/listeners.ts';
-import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
+import { emptyNetworkState, type NetworkState } from '../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import type { HostPort } from '../../../model/values/ports.ts';

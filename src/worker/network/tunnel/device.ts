@@ -1,7 +1,7 @@
 /** The WireGuard device: its link, its address and route, its key and its peers. */
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
-import { tunnelPort } from '../../../model/data-path.ts';
-import type { NetworkState, SelfRecord } from '../../../model/network.ts';
+import { tunnelPort } from '../../../model/networks/data-path.ts';
+import type { NetworkState, SelfRecord } from '../../../model/networks/network.ts';
 import { canonicalAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { findProgram, notInstalled } from '../../system/programs.ts';
 import { batch, type Kernel, writeSettings } from '../kernel/kernel.ts';

@@ -7,7 +7,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeAtomically } from '../../../lib/atomic-file.ts';
 import type { Random } from '../../../lib/random.ts';
-import { tunnelKeyPattern } from '../../../model/data-path.ts';
+import { tunnelKeyPattern } from '../../../model/networks/data-path.ts';
 import { readOrUndefined } from '../../system/files.ts';
 
 /** Both in base64. */

@@ -1,6 +1,6 @@
 /** What a node has at each step of the data path: rules, guards and peers. Pure. */
-import { type DataPathOrder, isTrial, probePort, tunnelPort, usesTunnel } from '../../../model/data-path.ts';
-import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
+import { type DataPathOrder, isTrial, probePort, tunnelPort, usesTunnel } from '../../../model/networks/data-path.ts';
+import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/networks/network.ts';
 import { canonicalAddress } from '../../../model/values/ip.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import { firstPreference } from '../kernel/names.ts';

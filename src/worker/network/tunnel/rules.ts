@@ -2,7 +2,7 @@
  * The routing rules that lead into the tunnel. A preference has one meaning, so it identifies its
  * rule.
  */
-import type { SelfRecord } from '../../../model/network.ts';
+import type { SelfRecord } from '../../../model/networks/network.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { firstPreference, preferenceAfterOurs, ruleProtocol } from '../kernel/names.ts';
 import { readList } from '../kernel/read.ts';

@@ -6,7 +6,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
-import { probePort } from '../../../model/data-path.ts';
+import { probePort } from '../../../model/networks/data-path.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { tableName } from '../kernel/names.ts';
 import { parseTable } from '../kernel/table.ts';

@@ -3,8 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { seededRandom } from '../../../lib/random.ts';
-import { checkTunnelPort, type DataPathOrder, tunnelKeyPattern, tunnelPort } from '../../../model/data-path.ts';
-import { emptyNetworkState, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
+import {
+  checkTunnelPort,
+  type DataPathOrder,
+  tunnelKeyPattern,
+  tunnelPort,
+} from '../../../model/networks/data-path.ts';
+import {
+  emptyNetworkState,
+  type NetworkState,
+  type PeerRecord,
+  type SelfRecord,
+} from '../../../model/networks/network.ts';
 import { tunnelLink } from '../kernel/tunnel-link.ts';
 import { detourProblem } from './detour.ts';
 import { greetingMs, type Handshakes, staleMs, staleOf, withLatest } from './handshakes.ts';

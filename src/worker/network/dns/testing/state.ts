@@ -9,7 +9,7 @@ import {
   type NetworkState,
   type ServiceRecord,
   type TaskRecord,
-} from '../../../../model/network.ts';
+} from '../../../../model/networks/network.ts';
 import type { Desired, SandboxRecord } from '../../parts.ts';
 
 export function sandbox(taskId: string, gateway: string, networks: readonly string[]): SandboxRecord {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { emptyNetworkState } from '../../../../model/network.ts';
+import { emptyNetworkState } from '../../../../model/networks/network.ts';
 import { iptablesChanges } from './admit.ts';
 import { parseIptables } from './iptables.ts';
 import { blocksOf, messageFor, needsOf, passesUntracked } from './needs.ts';

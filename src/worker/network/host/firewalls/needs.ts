@@ -1,10 +1,10 @@
 /** What a node needs of the host's firewall, and the commands that grant it. Pure. */
 
 import { defined } from '../../../../lib/defined.ts';
-import { tunnelPort } from '../../../../model/data-path.ts';
-import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/network.ts';
+import { tunnelPort } from '../../../../model/networks/data-path.ts';
+import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../../model/node.ts';
-import { proxyPorts } from '../../../../model/proxy.ts';
+import { proxyPorts } from '../../../../model/routes/proxy.ts';
 import { canonicalAddress } from '../../../../model/values/ip.ts';
 import type { Underlay } from '../../kernel/read.ts';
 import { tunnelLink, tunnelPrefix } from '../../kernel/tunnel-link.ts';

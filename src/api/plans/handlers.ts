@@ -1,0 +1,70 @@
+import type { FastifyInstance } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
+import { invalid } from '../../lib/errors.ts';
+import { assertWritable, kindsReadBy } from '../../model/kinds.ts';
+import { kindsOfLabels } from '../../model/label-kinds.ts';
+import type { AccessCheck } from '../../model/messages/control.ts';
+import { replyLimitMs } from '../../model/messages/node-request.ts';
+import type { NodePaths, PathsRequest } from '../../model/messages/paths.ts';
+import { pathsMax } from '../../model/messages/paths.ts';
+import type { Node } from '../../model/objects.ts';
+import { list, object, string } from '../../model/rules/types.ts';
+import { packedKind } from '../../model/services/packed-files.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { checkStack, filterBindable } from '../access/limited.ts';
+import { askNodes } from '../ask-nodes.ts';
+import { decodeBody } from '../body.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
+import { planBody } from '../schemas.ts';
+
+/** All files of a stack. A message between managers has at most 16 MiB. */
+const planBytesMax = 12 * 1024 * 1024;
+
+const accessBody = object<AccessCheck>({ Plan: planBody, Built: list(string) }, { zero: { Plan: {}, Built: [] } });
+const pathsBody = object<PathsRequest>({ Paths: list(string) }, { zero: { Paths: [] } });
+
+/** Our CLI checks a stack before it deploys. Docker's clients send one request after the other. */
+export function planRoutes(app: FastifyInstance, context: ApiContext): void {
+  app.post('/tscluster/plan/check', { bodyLimit: planBytesMax }, async (request, reply) => {
+    const plan = decodeBody(request.body, planBody);
+    // The leader may be the manager that does not know them.
+    for (const kind of new Set(plan.services?.flatMap(({ spec }) => kindsOfLabels(spec))))
+      assertWritable(manager(context).view, kind);
+    const result = await manager(context).call('plan.check', plan);
+    return context.respond.json(reply, result);
+  });
+
+  app.post('/tscluster/plan/access', { bodyLimit: planBytesMax }, (request, reply) => {
+    const { Plan, Built } = decodeBody(request.body, accessBody);
+    return context.respond.json(reply, checkStack(context, Plan, Built));
+  });
+
+  app.post('/tscluster/plan/paths', async (request, reply) => {
+    const { Paths } = decodeBody(request.body, pathsBody);
+    if (Paths.length > pathsMax || !Paths.every((path) => /^\/[^\0]*$/.test(path)))
+      throw invalid(`give at most ${pathsMax} paths, each of them absolute`);
+    const asked = new Set(filterBindable(context, Paths));
+    const unasked = nonEmpty({ Unasked: Paths.filter((path) => !asked.has(path)) });
+    const nodes = await findPaths(context, [...asked]);
+    return context.respond.json(
+      reply,
+      nodes.map((node) => ({ ...node, ...unasked })),
+    );
+  });
+}
+
+async function findPaths(context: ApiContext, paths: readonly string[]): Promise<readonly NodePaths[]> {
+  const nodes = [...freshView(context).list('node')];
+  const isOutdated = (node: Node) => node.description !== undefined && !kindsReadBy(node).includes(packedKind);
+  const asked = nodes.filter((node) => !isOutdated(node));
+  const { replies } = await askNodes(context, asked, () => ({ kind: 'queryPaths', paths }), 'paths', replyLimitMs);
+  return nodes.map((node) => {
+    const found = replies.get(node)?.found;
+    const mayRunTasks = isOutdated(node) && node.status.state !== 'down';
+    return {
+      Hostname: hostnameOf(node),
+      State: found !== undefined ? 'answered' : mayRunTasks ? 'outdated' : 'silent',
+      Paths: paths.filter((_, at) => found?.[at]),
+    };
+  });
+}

@@ -1,0 +1,134 @@
+/** The routes of services, with their certificates. */
+
+import type { FastifyInstance } from 'fastify';
+import { proxyReportText, reportsOf } from '../../legacy/reports.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
+import type { Node } from '../../model/objects.ts';
+import type { Problem } from '../../model/problem.ts';
+import { acmeAccountId, internalRootId } from '../../model/routes/certificate.ts';
+import { listProtections, routeAddress, routeUrl } from '../../model/routes/route.ts';
+import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../model/routes/routing.ts';
+import { letsEncrypt, routeSettings } from '../../model/routes/settings.ts';
+import { awaitsCertificate, devRoutePort, routeProblem } from '../../model/routes/status.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { explainClosedPort } from '../../problems/clean-exits.ts';
+import { proxyProblems } from '../../problems/routes.ts';
+import { serviceProblems } from '../../problems/services.ts';
+import { countTasks } from '../../tasks/count.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { isHealthyOn } from '../../tasks/serving.ts';
+import { time } from '../common.ts';
+import { type ApiContext, freshView } from '../context.ts';
+import { flag } from '../query.ts';
+import { type ClusterAnswers, readRouteAnswers } from './answers.ts';
+import { readRouteLog } from './logs.ts';
+
+export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
+  app.get('/tscluster/routes', async (request, reply) => {
+    const view = freshView(context);
+    const isUsed = clusterRoutes(view).length > 0;
+    const proxies = proxyNodes(view);
+    const counted = isUsed && flag(request, 'answers') ? await readRouteAnswers(context, proxies) : undefined;
+    const warnings = [
+      ...proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id])),
+      ...[...proxyProblems(view), ...failingRoutes(view, context.clock.now())].map(({ text }) => text),
+    ];
+    const routes = listRoutes(view, context.clock.now(), counted);
+    return context.respond.json(reply, {
+      Routes: routes,
+      Proxies: proxies.map((node) => ({ Name: hostnameOf(node), Addr: node.status.addr })),
+      Warnings: isUsed ? [...warnings, ...routes.flatMap(portWarning)] : [],
+      Acme: acmeOf(view),
+    } satisfies ApiRoutes);
+  });
+
+  app.get('/tscluster/routes/logs', async (request, reply) =>
+    context.respond.json(reply, await readRouteLog(context, request)),
+  );
+
+  app.get('/tscluster/routes/ca', (_request, reply) => {
+    const root = freshView(context).get('certificate', internalRootId)?.issued;
+    if (root === undefined)
+      throw new ClusterError(
+        'not_found',
+        'there is no internal root yet: the first route with "tls: internal" creates it',
+      );
+    return context.respond.json(reply, { Certificate: root.chainPem });
+  });
+}
+
+function failingRoutes(view: ClusterView, now: number): readonly Problem[] {
+  const services = new Set(clusterRoutes(view).map(({ service }) => service));
+  return [...services].flatMap(serviceProblems(view, now)).filter(({ code }) => code === 'route-failing');
+}
+
+function proxyWarnings(node: Node, unreported: string | undefined): readonly string[] {
+  const name = `proxy node ${hostnameOf(node)}`;
+  if (node.status.state === 'down') return [`${name} is down`];
+  const problems = reportsOf(node)
+    .filter(({ kind, traffic }) => kind === 'proxy' || traffic === 'routes')
+    .map((report) => `${name}: ${proxyReportText(report)}`);
+  return problems.length > 0 || unreported === undefined
+    ? problems
+    : [`the answers of ${name} are not counted: ${unreported}`];
+}
+
+/** A wrong port, or a program that listens on localhost, shows nowhere else: its tasks run. */
+function portWarning({
+  URL,
+  Service,
+  Port,
+  RunningTasks,
+  AcceptingTasks,
+  Answers,
+  ClosedCause,
+}: ApiRoute): readonly string[] {
+  if (RunningTasks === 0) return [];
+  const listens = ClosedCause ?? `check that ${Service} listens on 0.0.0.0:${Port}`;
+  if (Answers?.['5xx'] && Answers['1xx'] + Answers['2xx'] === 0) {
+    const advice = AcceptingTasks ? 'see "tscluster route logs --status 5xx"' : listens;
+    return [`${URL} has answered with 5xx and never with 2xx: ${advice}`];
+  }
+  return AcceptingTasks === 0 ? [`a proxy reaches no task of ${URL}: ${listens}, and run "tscluster doctor"`] : [];
+}
+
+function listRoutes(view: ClusterView, now: number, counted?: ClusterAnswers): readonly ApiRoute[] {
+  const counts = new Map(Object.entries(counted?.answers ?? {}));
+  const devPort = devRoutePort(view);
+  const routed = [...view.list('service')].filter(({ spec }) => routesOf(spec).length > 0);
+  return routed.flatMap((service) => {
+    const { running, desired } = countTasks(view, service);
+    const tasks = [...view.tasksOfService(service.id)].filter((task) =>
+      isHealthyOn(task, view.get('node', task.nodeId)),
+    );
+    return routesOf(service.spec).map((route) => {
+      const issued = servedCertificate(view, route);
+      return defined({
+        URL: devPort === undefined ? routeUrl(route) : `http://${route.host}:${devPort}${route.path}`,
+        ServiceID: service.id,
+        Service: service.spec.Name,
+        Port: route.port,
+        Redirect: route.redirect,
+        TLS: devPort === undefined ? route.tls : 'off',
+        Protections: listProtections(route),
+        RunningTasks: running,
+        AcceptingTasks: route.port === undefined ? undefined : counted?.accepting.get(routeAddress(route)),
+        ClosedCause: route.port === undefined ? undefined : explainClosedPort(view, route.port, tasks, now),
+        DesiredTasks: desired,
+        Certificate: issued && { Issuer: issued.issuer, ExpiresAt: time(issued.notAfter) },
+        Pending: awaitsCertificate(view, route),
+        Problem: routeProblem(view, { service, route })?.text,
+        Answers: counts.get(routeAddress(route)),
+      });
+    });
+  });
+}
+
+function acmeOf(view: ClusterView): ApiRoutes['Acme'] {
+  const directory = routeSettings.acmeDirectory.read(view.cluster()?.spec.Labels);
+  const registration = view.get('certificate', acmeAccountId)?.account?.registration;
+  const known = directory === letsEncrypt ? 'https://letsencrypt.org/repository/' : undefined;
+  return defined({ Directory: directory, Terms: registration?.directory === directory ? registration.terms : known });
+}

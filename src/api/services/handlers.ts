@@ -1,0 +1,193 @@
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { clusterNetworkOf } from '../../model/cluster/labels.ts';
+import { assertWritable } from '../../model/kinds.ts';
+import { kindsOfLabels } from '../../model/label-kinds.ts';
+import { isExclusive } from '../../model/lease.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { Service } from '../../model/objects.ts';
+import { wholeCluster, worstFirst } from '../../model/problem.ts';
+import { keepingPin, keptPinText } from '../../model/releases/image-pin.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { rehearsalProblems } from '../../problems/backups.ts';
+import { explainService } from '../../problems/explain.ts';
+import { about } from '../../problems/facts.ts';
+import { serviceProblems } from '../../problems/services.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { controlOf, isReadOnly } from '../access/rights.ts';
+import { decodeBody } from '../body.ts';
+import { jsonArray, memoJson, withMember } from '../cache.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
+import { type Filters, parseFilters } from '../filters.ts';
+import { maskService } from '../passwords.ts';
+import { flag, param, pathId, versionParam } from '../query.ts';
+import { serviceSpec } from '../schemas.ts';
+import { explainFailedChecks } from '../tasks/failed-check.ts';
+import { convertService, convertServiceWithDefaults, modeName, serviceStatus } from './convert.ts';
+import { deployStep } from './deploy-step.ts';
+import { serviceNotes } from './notes.ts';
+
+const filterKeys = new Set(['id', 'name', 'label', 'mode', 'runtime']);
+const statusCachedMs = 2_000;
+const serviceJson = memoJson(convertService);
+const maskedJson = memoJson((service: Service, pool: string) => convertService(maskService(service), pool));
+
+export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
+  const { respond, cache, failedLookups } = context;
+
+  app.get('/services', (request, reply) => {
+    const view = freshView(context);
+    const isMasked = isReadOnly(context, request);
+    const now = context.clock.now();
+    // Some problems begin or end with time alone.
+    const period = flag(request, 'status') && Math.floor(now / statusCachedMs);
+    const key = `services ${String(isMasked)} ${String(period)} ${param(request, 'filters')}`;
+    return respond.buffer(
+      reply,
+      cache.get(view, key, () => listServices(view, request, isMasked, now)),
+    );
+  });
+
+  app.get('/services/:id', (request, reply) => {
+    const view = freshView(context);
+    const stored = lookup(view, 'service', pathId(request));
+    const service = isReadOnly(context, request) ? maskService(stored) : stored;
+    const { ingressPool } = clusterNetworkOf(view.cluster());
+    if (flag(request, 'insertDefaults')) return respond.json(reply, convertServiceWithDefaults(service, ingressPool));
+    const withStatus = statusWriter(view, request, context.clock.now());
+    return respond.buffer(reply, Buffer.from(withStatus(serviceJson(service, ingressPool), stored)));
+  });
+
+  app.post('/services/create', async (request, reply) => {
+    const control = controlOf(context, request);
+    const spec = decodeBody(request.body, serviceSpec);
+    checkManagers(context, spec);
+    failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
+    const { id, warnings } = await control.call('service.create', {
+      spec,
+      ...credentials(request),
+      ...deployStep(request),
+    });
+    return respond.json(reply, { ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
+  });
+
+  app.post('/services/:id/update', async (request, reply) => {
+    const control = controlOf(context, request);
+    const version = versionParam(request, 'service');
+    const target = param(request, 'rollback');
+    if (!['', 'none', 'previous'].includes(target)) throw invalid(`unrecognized rollback option ${target}`);
+    const rollback = target === 'previous';
+    const spec = decodeBody(request.body, serviceSpec);
+    if (!rollback) checkManagers(context, spec);
+    const isUnresolved = !rollback && failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
+    const kept = isUnresolved
+      ? keepingPin(spec, lookup(freshView(context), 'service', pathId(request)).spec)
+      : undefined;
+    const auth = { ...credentials(request), registryAuthFrom: authSource(request) };
+    const answer = await control.call('service.update', {
+      id: pathId(request),
+      version,
+      spec: kept ?? spec,
+      rollback,
+      ...auth,
+      ...deployStep(request),
+    });
+    const warnings = [
+      ...answer.warnings,
+      ...(kept === undefined ? [] : [`the lookup failed, so ${keptPinText(kept)}`]),
+    ];
+    return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null });
+  });
+
+  app.delete('/services/:id', async (request, reply) => {
+    await controlOf(context, request).call('service.remove', { id: pathId(request) });
+    return respond.empty(reply);
+  });
+
+  explainingRoutes(app, context);
+}
+
+function explainingRoutes(app: FastifyInstance, context: ApiContext): void {
+  const { respond } = context;
+
+  // This is a separate path, so that an older daemon does not create the service.
+  app.post('/tscluster/services/dry-run', async (request, reply) => {
+    const control = controlOf(context, request);
+    const id = param(request, 'service');
+    const spec = decodeBody(request.body, serviceSpec);
+    const { warnings, forecast } = await control.call('service.dryRun', { spec, ...(id === '' ? {} : { id }) });
+    return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null, Forecast: forecast });
+  });
+
+  app.get('/tscluster/services/:id/explain', async (request, reply) => {
+    const view = freshView(context);
+    const service = lookup(view, 'service', pathId(request));
+    const explanation = explainService(view, service, context.clock.now());
+    const Tasks = await explainFailedChecks(context, explanation.Tasks);
+    return respond.json(reply, { ...explanation, Tasks, ...nonEmpty({ Notes: await serviceNotes(context, service) }) });
+  });
+}
+
+function listServices(view: ClusterView, request: FastifyRequest, isMasked: boolean, now: number): string {
+  const filters = parseFilters(param(request, 'filters'), filterKeys);
+  const withStatus = statusWriter(view, request, now);
+  const { ingressPool } = clusterNetworkOf(view.cluster());
+  const items: string[] = [];
+  for (const service of view.list('service')) {
+    if (!matches(service, filters)) continue;
+    const json = (isMasked ? maskedJson : serviceJson)(service, ingressPool);
+    items.push(withStatus(json, service));
+  }
+  return jsonArray(items);
+}
+
+/** Adds `ServiceStatus` to the JSON of a service, if the request asks for it. */
+function statusWriter(
+  view: ClusterView,
+  request: FastifyRequest,
+  now: number,
+): (json: string, service: Service) => string {
+  if (!flag(request, 'status')) return (json) => json;
+  const find = serviceProblems(view, now);
+  // Whoever lists services must not take them for the real ones.
+  const rehearsal = about(wholeCluster, rehearsalProblems(view));
+  return (json, service) =>
+    withMember(json, 'ServiceStatus', serviceStatus(view, service, worstFirst([...rehearsal, ...find(service)]), now));
+}
+
+function matches(service: Service, filters: Filters): boolean {
+  return (
+    filters.prefix('id', service.id) &&
+    filters.prefix('name', service.spec.Name) &&
+    filters.labels('label', service.spec.Labels) &&
+    filters.exact('mode', modeName(service.spec.Mode)) &&
+    filters.exact('runtime', 'container')
+  );
+}
+
+/** Registry credentials, passed unparsed to the control API. */
+function credentials(request: FastifyRequest): { readonly registryAuth?: string } {
+  const header = request.headers['x-registry-auth'];
+  return typeof header === 'string' && header !== '' ? { registryAuth: header } : {};
+}
+
+/** Which stored credentials to use when the request has none. */
+function authSource(request: FastifyRequest): 'spec' | 'previous-spec' {
+  const source = param(request, 'registryAuthFrom');
+  if (source === '' || source === 'spec' || source === 'previous-spec') return source || 'spec';
+  throw invalid('unsupported registryAuthFrom value');
+}
+
+/** Checked here, because an older leader would accept the label and ignore it. */
+function checkManagers(context: ApiContext, spec: ServiceSpec): void {
+  for (const kind of kindsOfLabels(spec)) assertWritable(manager(context).view, kind);
+  if (!isExclusive(spec.Labels)) return;
+  const old = [...manager(context).view.list('node')].filter(
+    ({ role, description }) => role === 'manager' && description !== undefined && description.leases !== true,
+  );
+  if (old.length === 0) return;
+  const text = `exclusive services need a newer version on every manager: upgrade ${old.map(hostnameOf).join(', ')}`;
+  throw new ClusterError('failed_precondition', text);
+}

@@ -1,0 +1,172 @@
+import type { FastifyInstance } from 'fastify';
+import { exitReasonOf } from '../../legacy/reports.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
+import { type Rebalancing } from '../../model/cluster/rebalancing.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { Node, Service, Task } from '../../model/objects.ts';
+import { stateName, stateOf } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { explainTask } from '../../problems/explain.ts';
+import { explainError, type MoveContext, prepareAdvice } from '../../scheduler/index.ts';
+import { taskName } from '../../tasks/name.ts';
+import { outputField } from '../../tasks/output.ts';
+import { slotOf, tasksInSlot } from '../../tasks/slot.ts';
+import { isLost, isRemnant, isWanted } from '../../tasks/task.ts';
+import { isUpToDate } from '../../tasks/up-to-date.ts';
+import { controlOf } from '../access/rights.ts';
+import { jsonArray, memoJson } from '../cache.ts';
+import { type ApiContext, freshView } from '../context.ts';
+import { type Filters, parseFilters } from '../filters.ts';
+import { flag, param, pathId } from '../query.ts';
+import { convertTask, isUnknown, withAttachments } from './convert.ts';
+import { addFailedCheck, explainFailedChecks } from './failed-check.ts';
+
+const filterKeys = new Set(['id', 'name', 'label', 'service', 'node', 'desired-state', 'runtime', '_up-to-date']);
+const knownJson = memoJson((task: Task) => convertTask(task));
+/** Caches the JSON of tasks on down nodes, which clients read often. */
+const unknownJson = new WeakMap<Task, { readonly node: Node; readonly json: string }>();
+
+function taskJson(reading: MoveContext, stored: Task, withOutput: boolean): string {
+  const { view } = reading;
+  const err = explainError(reading, stored);
+  const task = err === stored.status.err ? stored : { ...stored, status: { ...stored.status, err } };
+  if (!withOutput || task.output === undefined) return withAttachments(view, task, ownJson(view, task));
+  const plain = convertTask(task);
+  const isNeverHealthy = task.runningSince === undefined && exitReasonOf(task.status) === 'unhealthy container';
+  return withAttachments(
+    view,
+    task,
+    JSON.stringify({
+      ...plain,
+      Status: { ...plain.Status, ...outputField(task.output), ...(isNeverHealthy && { NeverHealthy: true }) },
+    }),
+  );
+}
+
+function ownJson(view: ClusterView, task: Task): string {
+  const node = view.get('node', task.nodeId);
+  if (!isUnknown(task, node)) return knownJson(task);
+  const kept = unknownJson.get(task);
+  if (kept?.node === node) return kept.json;
+  const json = JSON.stringify(convertTask(task, node));
+  unknownJson.set(task, { node, json });
+  return json;
+}
+
+export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
+  const { respond, cache } = context;
+
+  app.get('/tasks', (request, reply) => {
+    const view = freshView(context);
+    const text = param(request, 'filters');
+    const withOutput = flag(request, 'output');
+    const now = context.clock.now();
+    // Advice names the age of a backup.
+    const key = `tasks ${Math.floor(now / 60_000)} ${withOutput} ${text}`;
+    return respond.buffer(
+      reply,
+      cache.get(view, key, () => listTasks(prepareAdvice(view, now), text, withOutput)),
+    );
+  });
+
+  app.get('/tscluster/tasks/:id/explain', async (request, reply) => {
+    const view = freshView(context);
+    const explanation = explainTask(view, findTaskToExplain(view, pathId(request)), context.clock.now());
+    const [completed] = await explainFailedChecks(context, [explanation]);
+    return respond.json(reply, completed);
+  });
+
+  app.post('/tscluster/tasks/:id/move', async (request, reply) => {
+    const to = { withoutData: flag(request, 'withoutData'), ...defined({ node: param(request, 'node') || undefined }) };
+    const { hostname, warnings = [] } = await controlOf(context, request).call('task.move', {
+      task: pathId(request),
+      ...to,
+    });
+    return respond.json(reply, { Hostname: hostname, ...nonEmpty({ Warnings: warnings }) });
+  });
+
+  app.get('/tscluster/rebalance', (_, reply) => {
+    const none: Rebalancing = { Number: 0, Moves: [], Done: 0 };
+    return respond.json(reply, freshView(context).cluster()?.rebalancing ?? none);
+  });
+
+  for (const dryRun of [false, true]) {
+    app.post(`/tscluster/rebalance${dryRun ? '/dry-run' : ''}`, async (request, reply) => {
+      const services =
+        param(request, 'services')
+          ?.split(',')
+          .filter((name) => name !== '') ?? [];
+      return respond.json(reply, await controlOf(context, request).call('task.rebalance', { services, dryRun }));
+    });
+  }
+
+  app.get('/tasks/:id', async (request, reply) => {
+    const view = freshView(context);
+    const task = await addFailedCheck(context, lookup(view, 'task', pathId(request)));
+    const reading = prepareAdvice(view, context.clock.now());
+    return respond.buffer(reply, Buffer.from(taskJson(reading, task, true)));
+  });
+}
+
+function listTasks(reading: MoveContext, text: string, withOutput: boolean): string {
+  const { view } = reading;
+  const filters = parseFilters(text, filterKeys);
+  const services = resolve(view, filters, 'service');
+  const nodes = resolve(view, filters, 'node');
+  const isDesired = filters.words('desired-state', (state) => stateOf(state) !== undefined);
+  const items: string[] = [];
+  for (const task of candidates(view, services, nodes)) {
+    if (services !== undefined && !services.has(task.serviceId)) continue;
+    if (nodes !== undefined && !nodes.has(task.nodeId)) continue;
+    if (!isDesired(stateName(task.desired))) continue;
+    if (!isRemnant(task) && matches(view, task, filters)) items.push(taskJson(reading, task, withOutput));
+  }
+  return jsonArray(items);
+}
+
+/** Filters accept ids, names and id prefixes. */
+function resolve(view: ClusterView, filters: Filters, key: 'service' | 'node'): ReadonlySet<string> | undefined {
+  if (!filters.has(key)) return undefined;
+  return new Set(filters.get(key).map((reference) => lookup(view, key, reference).id));
+}
+
+function candidates(
+  view: ClusterView,
+  services: ReadonlySet<string> | undefined,
+  nodes: ReadonlySet<string> | undefined,
+): Iterable<Task> {
+  if (services !== undefined) return [...services].flatMap((id) => [...view.tasksOfService(id)]);
+  if (nodes !== undefined) return [...nodes].flatMap((id) => [...view.tasksOfNode(id)]);
+  return view.list('task');
+}
+
+function matches(view: ClusterView, task: Task, filters: Filters): boolean {
+  const service = view.get('service', task.serviceId);
+  return (
+    filters.prefix('id', task.id) &&
+    filters.any('name', (name) => taskName(task).startsWith(name)) &&
+    filters.exact('runtime', 'container') &&
+    hasLabels(service, filters) &&
+    filters.any(
+      '_up-to-date',
+      (wanted) => (wanted === 'true') === (service !== undefined && isUpToDate(task, service, view)),
+    )
+  );
+}
+
+/**
+ * Tasks of a removed service leave the listing by label at once: `docker stack rm --detach=false`
+ * waits for exactly that.
+ */
+function hasLabels(service: Service | undefined, filters: Filters): boolean {
+  if (!filters.has('label')) return true;
+  return service !== undefined && filters.labels('label', service.spec.Labels);
+}
+
+/** Finds the task. A slot's name means the successor of a lost one, whose wait has the remedies. */
+function findTaskToExplain(view: ClusterView, reference: string): Task {
+  const task = lookup(view, 'task', reference);
+  const isNamedById = task.id.startsWith(reference) || reference.endsWith(task.id);
+  if (isNamedById || !isLost(task, view.get('node', task.nodeId))) return task;
+  return tasksInSlot(view, task.serviceId, slotOf(task)).findLast(isWanted) ?? task;
+}

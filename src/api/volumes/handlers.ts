@@ -1,0 +1,192 @@
+/** The volumes of all nodes. Docker's clients see each name once. */
+
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import { labels, object, string } from '../../model/rules/types.ts';
+import type { VolumeSpec } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { VolumeOnNode } from '../../model/volumes/volume.ts';
+import { anonymousLabel, type VolumeList } from '../../model/volumes/volume.ts';
+import { parseSlot } from '../../tasks/name.ts';
+import { describeMove, listActiveMoves, toMoveDocument } from '../../volumes/moves.ts';
+import { compareCopies } from '../../volumes/order.ts';
+import { controlOf } from '../access/rights.ts';
+import { decodeBody } from '../body.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
+import { type Filters, parseFilters } from '../filters.ts';
+import { patternMatcher } from '../patterns.ts';
+import { flag, param, pathId } from '../query.ts';
+import { toWarningsHeader } from '../warnings.ts';
+import { volumeArchiveRoutes } from './archive.ts';
+import { toVolumeDocument, toVolumeDocuments, type VolumeDocument } from './convert.ts';
+import { describeSparedCopies } from './spared.ts';
+
+const volumeSpec = object<VolumeSpec>(
+  { Name: string, Labels: labels, Driver: string, DriverOpts: labels },
+  { zero: { Name: '', Labels: {} }, refused: { ClusterVolumeSpec: 'cluster volumes (CSI) are' } },
+);
+const filterKeys = new Set(['dangling', 'driver', 'label', 'name']);
+const pruneKeys = new Set(['all', 'label', 'label!']);
+
+export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
+  const { respond } = context;
+  volumeArchiveRoutes(app, context);
+
+  app.get('/volumes', async (request, reply) => {
+    const filters = parseFilters(param(request, 'filters'), filterKeys);
+    const { volumes, silent } = await readVolumes(context, flag(request, 'size'));
+    const Volumes = volumes.filter(buildMatcher(context, filters));
+    const view = freshView(context);
+    const Moves = listActiveMoves(view).map((move) => describeMove(view, move));
+    const warnings = [...silent.map(describeSilence), ...Moves, ...describeLosses(view)];
+    return respond.json(reply, { Volumes, Warnings: warnings.length === 0 ? null : warnings, ...nonEmpty({ Moves }) });
+  });
+
+  app.get('/tscluster/volumes/moves', (_, reply) => {
+    const view = freshView(context);
+    const moves = [...view.list('move')].map((move) => toMoveDocument(view, move));
+    return respond.json(reply, moves);
+  });
+
+  app.post('/tscluster/volumes/:id/move', async (request, reply) => {
+    const move = { name: pathId(request), node: param(request, 'node'), dryRun: flag(request, 'dryRun') };
+    if (move.node === '') throw new ClusterError('invalid', 'name the node that the volume moves to');
+    return respond.json(reply, await controlOf(context, request).call('volume.move', move));
+  });
+
+  app.get('/volumes/:id', async (request, reply) => respond.json(reply, await findVolume(context, pathId(request))));
+
+  app.post('/volumes/create', async (request, reply) => {
+    const spec = decodeBody(request.body, volumeSpec);
+    volumeSpec.check(spec);
+    const own = spec.Name === '' ? { ...spec, Labels: { ...spec.Labels, [anonymousLabel]: '' } } : spec;
+    const { name } = await controlOf(context, request).call('volume.create', { spec: own });
+    return respond.json(reply, await findVolume(context, name), 201);
+  });
+
+  app.delete('/volumes/:id', async (request, reply) => {
+    const node = param(request, 'node');
+    const only = node === '' ? {} : { node };
+    const { warnings } = await controlOf(context, request).call('volume.remove', {
+      name: pathId(request),
+      force: flag(request, 'force'),
+      ...only,
+    });
+    return respond.empty(reply.headers(toWarningsHeader(warnings)), 204);
+  });
+
+  app.post('/volumes/prune', async (request, reply) => {
+    const filters = parseFilters(param(request, 'filters'), pruneKeys);
+    return respond.json(reply, await prune(context, request, filters));
+  });
+}
+
+export async function readVolumes(context: ApiContext, withSizes: boolean) {
+  const list = await manager(context).call('volume.list', { withSizes });
+  return { volumes: toVolumeDocuments(freshView(context), list), silent: list.silent };
+}
+
+/** Describes the lost volumes that a service will miss. */
+function describeLosses(view: ClusterView): readonly string[] {
+  return (view.cluster()?.lostClaims ?? [])
+    .filter(({ slots }) => slots.some((slot) => view.serviceByName(parseSlot(slot).service)))
+    .map(
+      ({ volume, slots, hostname }) =>
+        `volume "${volume}" of ${listed(slots)} was lost with the removed node ${hostname}`,
+    );
+}
+
+function describeSilence(hostname: string): string {
+  return `node ${hostname} does not answer: its volumes are listed as it reported them last`;
+}
+
+async function findVolume(context: ApiContext, name: string): Promise<VolumeDocument> {
+  const { volumes } = await manager(context).call('volume.list', { withSizes: false, name });
+  const view = freshView(context);
+  const found = volumes.filter((one) => one.name === name);
+  if (found.length === 0 && view.get('volume', name) === undefined)
+    throw new ClusterError('not_found', `get ${name}: no such volume`);
+  return toVolumeDocument(view, name, found);
+}
+
+function buildMatcher(context: ApiContext, filters: Filters): (volume: VolumeDocument) => boolean {
+  const isNamed = patternMatcher(filters.get('name'), context.clock);
+  const dangling = filters.flag('dangling');
+  return (volume) =>
+    isNamed(volume.Name) &&
+    filters.exact('driver', volume.Driver) &&
+    filters.labels('label', volume.Labels) &&
+    (dangling === undefined || dangling === isUnused(context, volume));
+}
+
+/** Whether no task or spec uses the volume. A service scaled to zero still counts. */
+function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: count } }: VolumeDocument): boolean {
+  const view = freshView(context);
+  for (const _ of (view.whole ?? view).servicesUsingVolume(name)) return false;
+  return count === 0;
+}
+
+/**
+ * Docker's rules: volumes without a name, with `all` (and always for old clients) named ones too,
+ * and never one with driver options or of a plugin. Old copies go in any case, but the spared ones
+ * only if the client asks for `all`.
+ */
+async function prune(context: ApiContext, request: FastifyRequest, filters: Filters) {
+  const minor = /^\/v1\.(\d+)\//.exec(request.originalUrl)?.[1];
+  const isAll = filters.flag('all') === true || (minor !== undefined && Number(minor) < 42);
+  const list = await manager(context).call('volume.list', { withSizes: true });
+  const volumes = toVolumeDocuments(freshView(context), list);
+  const unused = volumes.filter((volume) => {
+    const { Labels: own, Options: options } = volume;
+    const isMeant = isAll || Object.hasOwn(own, anonymousLabel);
+    const isLocal = volume.Driver === 'local' && Object.keys(options).length === 0;
+    return isMeant && isLocal && filters.selectsLabels(own) && isUnused(context, volume);
+  });
+  const marked = volumes.filter(({ Status }) => Status.Nodes.some(({ Mark }) => Mark !== undefined));
+  const others = marked.filter((volume) => !unused.includes(volume) && filters.selectsLabels(volume.Labels));
+  const removals = [
+    ...unused.map(({ Name: name, UsageData }) => ({ shown: name, bytes: UsageData.Size, which: { name } })),
+    ...others.flatMap(({ Name }) => listPrunableCopies(list, Name)),
+  ];
+  const spared = describeSparedCopies(filters.flag('all') === true ? [] : list.volumes, context.clock.now());
+  const Warnings = removals.flatMap(({ which }) => spared.get(which.name) ?? []);
+  const removed: typeof removals = [];
+  for (const removal of removals.filter(({ which }) => !spared.has(which.name))) {
+    try {
+      await controlOf(context, request).call('volume.remove', { ...removal.which, force: false });
+      removed.push(removal);
+    } catch (error) {
+      // Skip volumes that are in use again, already gone, or on an unreachable node.
+      if (!isKind(error, 'conflict') && !isKind(error, 'deadline') && !isKind(error, 'not_found')) throw error;
+    }
+  }
+  const SpaceReclaimed = removed.reduce((sum, { bytes }) => sum + Math.max(0, bytes), 0);
+  return { VolumesDeleted: removed.map(({ shown }) => shown), SpaceReclaimed, ...nonEmpty({ Warnings }) };
+}
+
+/**
+ * Lists the marked copies that may go. One stays unless the current copy is at hand: it may be all
+ * that is left of the data.
+ */
+export function listPrunableCopies({ volumes, silent }: VolumeList, name: string) {
+  const atHand = volumes.filter((one) => !silent.includes(one.hostname) && one.claim?.state !== 'missing');
+  return atHand
+    .filter((one) => one.name === name)
+    .flatMap((reported) => {
+      const { mark, stamp, createdAt, hostname, nodeId, sizeBytes: bytes = 0 } = reported;
+      // After a recovery, the unmarked copy may be the earlier one.
+      const isLater = (real: VolumeOnNode) =>
+        real.stamp?.lineage !== stamp?.lineage ||
+        compareCopies({ claim: real.claim, reported: real }, { reported }) === 'later';
+      const isCurrent = (real: VolumeOnNode) =>
+        real.mark === undefined &&
+        (mark?.of === undefined
+          ? real.name === name && real.createdAt === createdAt && isLater(real)
+          : real.name === mark.of);
+      if (mark === undefined || !atHand.some(isCurrent)) return [];
+      const which = { name, node: nodeId, moveId: mark.moveId };
+      return [{ shown: `${name} (${mark.state} copy on ${hostname})`, bytes, which }];
+    });
+}

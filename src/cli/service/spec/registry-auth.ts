@@ -1,0 +1,97 @@
+/** The logins that `docker login` keeps: in Docker's `config.json`, or with a credential helper. */
+import { join } from 'node:path';
+import { decodeText, garbledAdvice, isGarbled } from '../../../lib/decode.ts';
+import { invalid, messageOf } from '../../../lib/errors.ts';
+import { isRecord } from '../../../lib/record.ts';
+import { codeOf, readUserFile } from '../../../lib/user-file.ts';
+import {
+  credentialsIn,
+  type RegistryCredentials,
+  registryOf,
+  registryOfAddress,
+} from '../../../model/services/registry-auth.ts';
+import type { World } from '../../context.ts';
+import { dockerFolder } from '../../endpoint/docker-context.ts';
+import { askHelper } from './credential-helper.ts';
+
+type Command = Pick<World, 'env' | 'clock' | 'stderr'>;
+type Fields = Readonly<Record<string, unknown>>;
+
+/** By command and registry: the services of a stack share one question to a helper. */
+const found = new WeakMap<Command, Map<string, Promise<string | undefined>>>();
+
+/**
+ * The X-Registry-Auth header for an image. If the login cannot be read, it warns and returns
+ * undefined: public images need none, and a service keeps the credentials that it has.
+ */
+export function registryAuth(ctx: Command, image: string): Promise<string | undefined> {
+  const registry = registryOf(image);
+  const headers = found.get(ctx) ?? new Map<string, Promise<string | undefined>>();
+  const header = headers.get(registry) ?? headerFor(ctx, registry);
+  found.set(ctx, headers.set(registry, header));
+  return header;
+}
+
+async function headerFor(ctx: Command, registry: string): Promise<string | undefined> {
+  if (registry === '') return undefined; // the daemon says what is wrong with the image's name
+  const file = join(dockerFolder(ctx.env), 'config.json');
+  const server = registry === 'docker.io' ? 'https://index.docker.io/v1/' : registry;
+  let isFailed = false;
+  const warn = (error: unknown) => {
+    isFailed = true;
+    ctx.stderr.write(`WARNING: cannot get the login for ${registry} that ${file} names: ${messageOf(error)}\n`);
+    return undefined;
+  };
+  const bytes = await readUserFile(file, 'a file of settings').catch((error: unknown) =>
+    codeOf(error) === 'ENOENT' ? undefined : warn(error),
+  );
+  const config = parseConfig(file, bytes);
+  const helper = entryFor(section(config, 'credhelpers'), server) ?? section(config, 'credsstore') ?? '';
+  const entry = entryFor(section(config, 'auths'), server);
+  const login =
+    (helper === '' ? undefined : await askHelper(ctx, String(helper), server).catch(warn)) ??
+    (isRecord(entry) ? credentialsIn(entry) : undefined);
+  if (isGarbled(login)) throw invalid(`the login for ${registry} in ${file} ${garbledAdvice}`);
+  if (login !== undefined) return encode({ ...wireForm(login), serveraddress: server });
+  if (!isFailed) return encode({});
+  ctx.stderr.write('No login is sent. Public images need none, and a service keeps the one that it has.\n');
+  return undefined;
+}
+
+/** Errors never quote the file, as those of `JSON.parse` do: it contains passwords. */
+function parseConfig(file: string, bytes: Buffer = Buffer.alloc(0)): Fields {
+  const text = decodeText(bytes, file);
+  let config: unknown;
+  let where = '';
+  try {
+    config = JSON.parse(text.trim() === '' ? '{}' : text);
+  } catch (error) {
+    const position = / at position (\d+)/.exec(messageOf(error))?.[1];
+    if (position !== undefined) where = ` (line ${text.slice(0, Number(position)).split('\n').length})`;
+  }
+  if (isRecord(config)) return config;
+  throw invalid(`cannot read ${file}: it is not a JSON object${where}: fix it, or remove it and run docker login`);
+}
+
+/** Docker ignores the case of these keys. */
+function section(config: Fields, key: string): unknown {
+  return Object.entries(config).find(([name]) => name.toLowerCase() === key)?.[1];
+}
+
+/** The exact key, or else one for the same host and port, such as `https://HOST/v1/`. */
+function entryFor(entries: unknown, server: string): unknown {
+  if (!isRecord(entries)) return undefined;
+  if (Object.hasOwn(entries, server)) return entries[server];
+  const hostOf = (key: string) => registryOfAddress(key.toLowerCase());
+  // A key without a host would count as Docker Hub.
+  const hasHost = (key: string) => /^[^/]/.test(key.replace(/^https?:\/\//i, ''));
+  return Object.entries(entries).find(([key]) => hasHost(key) && hostOf(key) === hostOf(server))?.[1];
+}
+
+function wireForm(login: RegistryCredentials): object {
+  return Object.fromEntries(Object.entries(login).map(([key, value]) => [key.toLowerCase(), value]));
+}
+
+function encode(value: object): string {
+  return Buffer.from(JSON.stringify(value)).toString('base64url');
+}

@@ -1,0 +1,153 @@
+/**
+ * How many slots of a service have reached their desired state, in the form of Docker's progress
+ * display. Pure.
+ */
+
+import type { ApiNode, ApiService, ApiTask } from '../../../client/index.ts';
+import { hasGivenUp } from '../../../legacy/answers.ts';
+import { ellipsis } from '../../../lib/text.ts';
+import { isJobSpec } from '../../../model/services/job.ts';
+import { TaskState } from '../../../model/task-state.ts';
+import { isOneShot, serviceProgress } from '../../../tasks/progress.ts';
+import { currentTask, isGlobal, type Slot, slotOf, slotsOf } from '../../../tasks/slot.ts';
+import { isLost, isWanted, type TaskFacts } from '../../../tasks/task.ts';
+import { naturally, shortId } from '../../output/text.ts';
+import { readNode, readTask } from '../../read-task.ts';
+
+export interface SlotProgress {
+  /** `1/3`, or the node's id for global services. */
+  readonly label: string;
+  readonly text: string;
+  /** The state of a task whose `text` is the error that has ended it. */
+  readonly failure?: 'failed' | 'rejected';
+}
+
+export interface Progress {
+  /** `overall progress` or `job progress` header. */
+  readonly header: string;
+  readonly slots: readonly SlotProgress[];
+  readonly converged: boolean;
+  readonly job: boolean;
+  /** The slots that are as they should be. */
+  readonly done: number;
+  readonly taskIds: readonly string[];
+  /** One of the tasks has a node. */
+  readonly hasBegun: boolean;
+  /** A task that is to complete runs. */
+  readonly isWorking: boolean;
+  /** A slot has failed, and gets no further task. */
+  readonly isGivenUp: boolean;
+}
+
+/** The current task of a slot. */
+interface Current extends TaskFacts {
+  /** The tasks of a worker that renews itself count as one. */
+  readonly id: string;
+  /** It is about to follow a worker that has done its work, perhaps after a long restart delay. */
+  readonly isRenewing: boolean;
+  readonly isClosed: boolean;
+  readonly isUnhealthy: boolean;
+  readonly text: string;
+}
+
+const slotsShownMax = 20;
+const errorWidth = 75;
+
+/**
+ * `mustComplete`: a service that runs once counts as a job. `slotCount`: `tasks` are those of only
+ * so many slots.
+ */
+export function progressOf(
+  service: ApiService,
+  tasks: readonly ApiTask[],
+  nodes: readonly ApiNode[],
+  mustComplete = false,
+  slotCount?: number,
+): Progress {
+  const { Spec, UpdateStatus } = service;
+  const job = isJobSpec(Spec);
+  const last = currentTasks(
+    tasks.filter((task) => isOfThisRun(task, service)),
+    nodes,
+  );
+  const current = last.filter(
+    (task) => job || isWanted(task) || (isOneShot(Spec) && task.status.state === TaskState.complete),
+  );
+  const completed = job || isOneShot(Spec) ? count(current, TaskState.complete) : 0;
+  // A rollback may have returned to tasks that never listened.
+  const needsPorts = UpdateStatus?.State !== 'rollback_completed';
+  const sound = current.filter(({ isClosed, isUnhealthy }) => !isUnhealthy && !(isClosed && needsPorts));
+  const running = count(sound, TaskState.running);
+  const renewing = current.filter(({ isRenewing }) => isRenewing).length;
+  const { done, total: size } = serviceProgress(Spec, {
+    running: running + renewing,
+    completed,
+    desired: current.length - completed,
+  });
+  const total = slotCount ?? size;
+  const isEmpty = isGlobal({ spec: Spec }) && total === 0;
+  const action = UpdateStatus?.State === 'rollback_started' ? 'rolling back update: ' : '';
+  const header = job
+    ? `job progress: ${done} out of ${total} complete`
+    : `overall progress: ${isEmpty ? 'waiting for new tasks' : `${action}${done} out of ${total} tasks`}`;
+  const ends = job || (mustComplete && isOneShot(Spec));
+  const isWorking = ends && running > 0;
+  const isGivenUp = hasGivenUp(service, last);
+  return {
+    header,
+    slots: show(current, size, job ? 0 : 1),
+    converged: done === total && !isEmpty && !isWorking && !isGivenUp,
+    job: ends,
+    done,
+    taskIds: current.map(({ id }) => id).sort(),
+    hasBegun: current.some(({ status }) => status.state >= TaskState.assigned),
+    isWorking,
+    isGivenUp,
+  };
+}
+
+export function isOfThisRun({ JobIteration }: ApiTask, { JobStatus }: ApiService): boolean {
+  return (JobIteration?.Index ?? 0) === (JobStatus?.JobIteration?.Index ?? 0);
+}
+
+/** Tasks on lost nodes do not count, unless they have done their work. */
+function currentTasks(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): readonly Current[] {
+  const known = new Map(nodes.map((node) => [node.ID, readNode(node)]));
+  const nodeOf = (id: string) => known.get(id);
+  const present = tasks
+    .map((task) => ({
+      ...readTask(task),
+      id: task.Status.Renews ?? task.ID,
+      isRenewing: task.Status.Renews !== undefined && task.Status.State !== 'running' && !task.Status.Err,
+      text: slotText(task),
+      isUnhealthy: task.Status.Unhealthy === true,
+      isClosed: task.Status.ClosedPorts !== undefined,
+    }))
+    .filter((task) => task.status.state === TaskState.complete || !isLost(task, nodeOf(task.nodeId)));
+  return slotsOf(present, nodeOf).flatMap((slot) => currentTask(slot.tasks) ?? []);
+}
+
+function count(tasks: readonly Current[], state: TaskState): number {
+  return tasks.filter((task) => task.status.state === state).length;
+}
+
+/** `first`: the number of the first slot. The display counts from 1. */
+function show(tasks: readonly Current[], total: number, first: 0 | 1): readonly SlotProgress[] {
+  if (total > slotsShownMax) return [];
+  const label = (slot: Slot) => (typeof slot === 'string' ? shortId(slot) : `${slot + 1 - first}/${total}`);
+  return tasks
+    .map(
+      (task): SlotProgress => ({
+        label: label(slotOf(task)),
+        text: task.text,
+        ...(task.status.state === TaskState.failed && { failure: 'failed' }),
+        ...(task.status.state === TaskState.rejected && { failure: 'rejected' }),
+      }),
+    )
+    .sort((one, other) => naturally(one.label, other.label));
+}
+
+function slotText(task: ApiTask): string {
+  const error = (task.Status.Err ?? '').replaceAll('\n', ' ');
+  return error === '' ? task.Status.State : ellipsis(error, errorWidth);
+}

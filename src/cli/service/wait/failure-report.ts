@@ -1,0 +1,151 @@
+/** The last lines about a change that failed: what the failed task wrote, and what runs now. */
+import type { ApiRevision, ApiService, ApiTask, Client } from '../../../client/index.ts';
+import { problemsIn } from '../../../legacy/answers.ts';
+import { groupBy } from '../../../lib/group-by.ts';
+import { plural, printable } from '../../../lib/text.ts';
+import { effectiveRestartPolicy } from '../../../model/defaults.ts';
+import { sameTaskSpec } from '../../../model/equal.ts';
+import { isServer } from '../../../model/routes/routing.ts';
+import { isJobSpec } from '../../../model/services/job.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { appendCommit } from '../../../presentation/update-text.ts';
+import { outputLines } from '../../output/explain.ts';
+import { imageWithoutDigest, shortId } from '../../output/text.ts';
+import { isStopping } from './slow-stops.ts';
+
+export interface FailureReport {
+  /** The verdict, and then its cause. */
+  readonly lines: readonly string[];
+  readonly running: string;
+  /** The command that tells more. */
+  readonly see: string;
+}
+
+/** Reads why a change has failed, and what runs now. It leaves out what the wait has shown. */
+export async function readFailure(
+  client: Client,
+  { service, before }: { readonly service: ApiService; readonly before: ApiService | undefined },
+  verdict: string,
+  reports: TaskReports,
+): Promise<FailureReport> {
+  const { Name } = service.Spec;
+  const [tasks, history] = await Promise.all([
+    client.tasks.list({ service: [service.ID] }),
+    client.services.history(service.ID),
+  ]);
+  // After a rollback, the change that failed is the revision before.
+  const tried = history[service.UpdateStatus?.State === 'rollback_completed' ? 1 : 0]?.Spec.TaskTemplate;
+  const running = printable(`${Name} ${runningText(tasks, history, tried, before?.Spec.TaskTemplate)}`);
+  const cause = findCause(
+    service,
+    tasks.filter(({ Spec }) => tried === undefined || sameTaskSpec(Spec, tried)),
+  );
+  const notes = service.TsCluster?.EndpointError ? [printable(service.TsCluster.EndpointError)] : [];
+  const explain = `tscluster service explain ${Name}`;
+  if (cause === undefined) return { lines: [verdict, ...notes], running, see: explain };
+  const task = await client.tasks.inspect(cause.ID);
+  const where = await describePlace(client, task);
+  // The message of an update quotes the task's error, which belongs beside its output.
+  const head = verdict.replace(`: ${task.Status.Err}`, '').replace(where, '');
+  const lines = [head, ...notes, ...reports.tell(task, service, where)];
+  return { lines, running, see: task.Status.Output?.Log ? `tscluster service logs ${Name}` : explain };
+}
+
+function findCause(service: ApiService, tasks: readonly ApiTask[]): ApiTask | undefined {
+  if (problemsIn(service).some(({ code }) => code === 'migration-failed')) return undefined;
+  const own = tasks.toSorted((one, other) => Date.parse(one.CreatedAt) - Date.parse(other.CreatedAt));
+  const cause =
+    own.findLast(({ Status }) => ['failed', 'rejected'].includes(Status.State)) ??
+    own.findLast(({ Status }) => Status.Unhealthy) ??
+    own.findLast(({ Status }) => Status.State === 'complete' && !isJobSpec(service.Spec)) ??
+    own.findLast(({ Status }) => Status.State !== 'running' || Status.ClosedPorts !== undefined);
+  // A task that is held only repeats the verdict.
+  return service.ServiceStatus?.Held?.HasFailed && cause?.Status.State === 'pending' ? undefined : cause;
+}
+
+/** Names the node that could not prepare the task, which may be the cause. */
+async function describePlace(client: Client, { NodeID, Status }: ApiTask): Promise<string> {
+  if (!['assigned', 'accepted', 'preparing', 'rejected'].includes(Status.State)) return '';
+  const node = (await client.nodes.list()).find(({ ID }) => ID === NodeID);
+  return node === undefined ? '' : ` (on node ${node.Description?.Hostname || node.ID})`;
+}
+
+const slowAdvice =
+  "  It was never healthy, and was stopped for that. If the check is right and it only starts slowly, give it more time: start_period: 5m (--health-start-period). If the check calls the service's own name, write hostname: NAME";
+
+/** Tells the tasks of one wait, so that a service's cause and its output each appear once. */
+export class TaskReports {
+  /** A wait tells at most four tasks of a service, which bounds this. */
+  readonly #told = new Set<string>();
+
+  /** `task` must have been read with its output. One that has ended with 0 needs its `service`. */
+  tell(task: ApiTask, service?: ApiService, where = ''): readonly string[] {
+    const { State, Output, NeverHealthy } = task.Status;
+    const head = `Task ${shortId(task.ID)}: ${State}`;
+    const cause = causeText(task, service);
+    const output = [...outputLines(Output), ...(NeverHealthy === true ? [slowAdvice] : [])];
+    const isNewCause = this.#note(task, `${State}${cause}`);
+    // The same output has other times and process ids at each start.
+    const isNewOutput = output.length > 0 && this.#note(task, output.join('\n').replace(/\d+/g, '0'));
+    if (!isNewCause && !isNewOutput) return [printable(`${head}${where}, as shown above`)];
+    const rest = isNewOutput || output.length === 0 ? output : ['  Its output is shown above.'];
+    return [printable(`${head}${cause}${where}`), ...rest];
+  }
+
+  /** Returns whether the text is new for the task's service. */
+  #note({ ServiceID }: ApiTask, text: string): boolean {
+    const key = `${ServiceID} ${text}`;
+    const isNew = !this.#told.has(key);
+    this.#told.add(key);
+    return isNew;
+  }
+}
+
+function causeText({ Spec, JobIteration, Status: { State, Err = '', Output } }: ApiTask, service?: ApiService): string {
+  if (State === 'complete' && JobIteration === undefined) {
+    if (service !== undefined && isServer(service.Spec)) {
+      // An older node sends no output.
+      const see = Output === undefined ? `; see "tscluster service logs ${service.Spec.Name}"` : '';
+      return `: its command ended with 0, but a server has to keep running${see}`;
+    }
+    const { condition } = effectiveRestartPolicy(Spec.RestartPolicy);
+    const once = 'for a command that runs once, use the mode replicated-job';
+    return condition === 'any'
+      ? `: its command ended with 0, and the restart policy "any" starts it again; ${once}, or restart: on-failure`
+      : `: its command ended with 0, which fails an update within the monitor period; ${once}`;
+  }
+  return Err === '' ? '' : `: ${Err.replace(/^task: /, '')}`;
+}
+
+/** `tried` is the spec that has failed, and `before` the one that the change has replaced. */
+function runningText(
+  tasks: readonly ApiTask[],
+  history: readonly ApiRevision[],
+  tried: TaskSpec | undefined,
+  before: TaskSpec | undefined,
+): string {
+  const specs = tasks
+    .filter(({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running' && !Status.Unhealthy)
+    .map(({ Spec }) => Spec);
+  const stopping = tasks.filter(isStopping).length;
+  const but = stopping === 0 ? '' : ` except ${stopping} that ${stopping === 1 ? 'is' : 'are'} still stopping`;
+  if (specs.length === 0)
+    return `is at ${appendCommit(`revision ${history[0]?.Revision}`, history[0]?.Commit)}, and no task runs${but}`;
+  const groups = groupBy(specs, (spec) => {
+    const { Revision: number, Commit } = history.find((one) => sameTaskSpec(one.Spec.TaskTemplate, spec)) ?? {};
+    const image = appendCommit(nameImage(spec, tried), Commit);
+    return `${number === undefined ? 'an old revision' : `revision ${number}`} (${image})`;
+  });
+  const parts = [...groups].map(([text, all]) => `${text} in ${plural(all.length, 'task')}`);
+  const isAsBefore =
+    before !== undefined &&
+    tried !== undefined &&
+    specs.every((spec) => sameTaskSpec(spec, before) && !sameTaskSpec(spec, tried));
+  return `now runs ${parts.join(' and ')}${isAsBefore ? ': the version from before this change' : ''}`;
+}
+
+/** Adds the start of the digest where the image that has failed has the same name. */
+function nameImage({ ContainerSpec: { Image } }: TaskSpec, tried: TaskSpec | undefined): string {
+  const [name, failed = Image] = [imageWithoutDigest(Image), tried?.ContainerSpec.Image];
+  return failed !== Image && imageWithoutDigest(failed) === name ? Image.replace(/(@sha256:\w{12})\w+/, '$1') : name;
+}

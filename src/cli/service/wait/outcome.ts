@@ -1,0 +1,367 @@
+/** Decides, from one look at a service after another, what became of a change. No I/O. */
+
+import type { ApiNode, ApiService, ApiTask } from '../../../client/index.ts';
+import { waitsForDependency } from '../../../legacy/answers.ts';
+import { plural, printable } from '../../../lib/text.ts';
+import { replicasOf } from '../../../model/defaults.ts';
+import { sameTaskSpec } from '../../../model/equal.ts';
+import { ownLabels } from '../../../model/services/labels.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { formatDuration } from '../../../model/values/duration.ts';
+import { safeUpdateConfig } from '../../../model/volumes/data-folders.ts';
+import { scheduleText } from '../../../presentation/schedule.ts';
+import { isAwaited } from '../../../stack/deploy/last-deploy.ts';
+import { isOneShot } from '../../../tasks/progress.ts';
+import { sameCode } from '../../../tasks/releases/migration.ts';
+import { ClosedPorts } from './closed-ports.ts';
+import { isOfThisRun, type Progress, progressOf } from './converge.ts';
+
+export interface Target {
+  readonly ref: string;
+  /** The service before the change. A rollback that had begun by then is not this change's. */
+  readonly before?: ApiService;
+  /** What was asked for. Absent: the spec at the first look. */
+  readonly spec?: ServiceSpec;
+  /** The time that its tasks have run already counts towards the monitor period. */
+  readonly isUnchanged?: boolean;
+  /** Its update was paused or held before and stays so. Tasks of any version count. */
+  readonly staysPaused?: boolean;
+  /** It was stopped. While its new code is held, the old code will do. */
+  readonly isStart?: boolean;
+  /** Only these replicas have to run. */
+  readonly slots?: readonly number[];
+}
+
+/** Whether its update is paused, or held by a dependency or by a migration that has failed. */
+export function isStalled({ UpdateStatus, ServiceStatus }: ApiService): boolean {
+  const { HasFailed = false, Dependency } = ServiceStatus?.Held ?? {};
+  return UpdateStatus?.State?.endsWith('paused') === true || HasFailed || Dependency !== undefined;
+}
+
+/** Whether tasks of earlier versions count for the target. */
+export function acceptsOldCode({ staysPaused = false, isStart = false }: Target, service: ApiService): boolean {
+  return staysPaused || (isStart && service.ServiceStatus?.Held !== undefined && !isOneShot(service.Spec));
+}
+
+export interface Look {
+  readonly service: ApiService;
+  readonly tasks: readonly ApiTask[];
+  readonly nodes: readonly ApiNode[];
+  /** The change waits for a task that is within its time for stopping. */
+  readonly awaitsStop?: boolean;
+  /** Monotonic, and since the epoch. */
+  readonly now: number;
+  readonly date: number;
+}
+
+/** Within this time a task that stops makes room, or the leader says that it will. */
+const roomMs = 2_500;
+/** Matches Docker's sentence at the start of a rollback's message. The leader adds the cause. */
+export const rollbackSentence = 'update rolled back due to failure or early termination of task \\w+';
+const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
+
+export class Outcome {
+  readonly target: Target;
+  /** Undefined while it is open. */
+  verdict: 'done' | { readonly failure: string } | undefined;
+  /**
+   * The cluster has given the change up, or its tasks have failed until the progress deadline.
+   * Neither a time-out nor another's change counts.
+   */
+  hasFailedForGood = false;
+  service: ApiService | undefined;
+  progress: Progress | undefined;
+  asked: ServiceSpec | undefined;
+  /** When the wait fails without further progress, by the monotonic clock. */
+  deadlineAt = Number.POSITIVE_INFINITY;
+  /** The services that are waited for together, this one included. */
+  readonly #all: readonly Outcome[];
+  readonly #hasDeadline: boolean;
+  #rollback: string | undefined;
+  #stable: { readonly tasks: string; readonly since: number } | undefined;
+  #mostDone = -1;
+  #progressAt = 0;
+  #workedAt = 0;
+  #hasCrashed = false;
+  /** Since when the update waits for a node. Infinity: that has been said. */
+  #unplacedSince: number | undefined;
+  readonly #closedPorts = new ClosedPorts();
+
+  constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
+    this.target = target;
+    this.asked = target.spec;
+    this.#all = all;
+    this.#hasDeadline = hasDeadline;
+  }
+
+  get name(): string {
+    return this.asked?.Name ?? this.target.ref;
+  }
+
+  /** The failed service that has kept its new tasks from starting. */
+  get blocker(): Outcome | undefined {
+    if (this.progress?.hasBegun) return undefined;
+    const optional = ownLabels.optionalDependencies.read(this.asked?.Labels);
+    return this.#dependencies().find(
+      ({ verdict, name, isExcused }) => typeof verdict === 'object' && !isExcused && !optional.includes(name),
+    );
+  }
+
+  /**
+   * Whether its failure is only a warning. A start is about the services that keep running, and
+   * these fail themselves if they need a migration or a held job that starts with them.
+   */
+  get isExcused(): boolean {
+    if (this.target.isStart !== true || this.#all.length === 1) return false;
+    return (
+      this.#mustComplete() || (this.progress?.job === true && this.service?.ServiceStatus?.Held?.HasFailed === true)
+    );
+  }
+
+  fail(failure: string): void {
+    this.verdict = { failure: [this.#rollback, failure].filter(Boolean).join('; ') };
+  }
+
+  /** Returns what is new, for the progress display. */
+  see(whole: Look): readonly string[] {
+    const { slots } = this.target;
+    const look = slots === undefined ? whole : narrowToSlots(whole, slots);
+    const { service, tasks, nodes } = look;
+    const isFirst = this.service === undefined;
+    this.service = service;
+    this.asked ??= service.Spec;
+    const progress = progressOf(service, tasks, nodes, this.#mustComplete(), slots?.length);
+    this.progress = progress;
+    const isOther = slots === undefined && !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
+    const news = this.#noteRollback(service, isOther);
+    const failure = this.#failure(look, progress, isOther);
+    if ((failure ?? this.#rollback) !== undefined) this.hasFailedForGood = this.#isGivenUp(service, progress, isOther);
+    if (failure !== undefined) this.fail(failure);
+    else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
+    if (this.verdict === undefined) news.push(...this.#noteUnplaced(look, progress), ...this.#noteClosed(look));
+    if (this.verdict === undefined) this.#checkDeadline(look, progress);
+    return news;
+  }
+
+  /** Once, while the wait goes on: a task that has failed, in a slot where none runs since. */
+  firstCrash(tasks: readonly ApiTask[]): ApiTask | undefined {
+    const { service } = this;
+    if (service === undefined || this.#hasCrashed || this.verdict !== undefined || this.progress?.converged)
+      return undefined;
+    // Those tasks may be from before the stop.
+    if (this.target.isStart && acceptsOldCode(this.target, service)) return undefined;
+    if (this.#rollback !== undefined || endsAtFirstFailure(service)) return undefined;
+    const slotOf = ({ Slot, NodeID }: ApiTask) => Slot ?? NodeID;
+    const sound = new Set(tasks.filter(({ Status }) => ['running', 'complete'].includes(Status.State)).map(slotOf));
+    // An update that has yet to begin may repeat one whose tasks have failed.
+    const isChanged = (this.target.before ?? service).Version.Index !== service.Version.Index;
+    const before = Date.parse(service.UpdateStatus?.StartedAt ?? (isChanged ? service.UpdatedAt : ''));
+    const crashed = tasks.findLast(
+      (task) =>
+        task.Status.State === 'failed' &&
+        this.target.slots?.includes(task.Slot ?? 0) !== false &&
+        !sound.has(slotOf(task)) &&
+        !(Date.parse(task.CreatedAt) < before) &&
+        isOfThisRun(task, service),
+    );
+    this.#hasCrashed = crashed !== undefined;
+    return crashed;
+  }
+
+  /** An update waits for a replica that fits no node. A rollback goes on without it. */
+  #noteUnplaced({ service, tasks, now }: Look, progress: Progress): string[] {
+    const waiting = tasks.filter(({ Status }) => Status.WaitsFor === 'node' && Status.WaitsForStop === undefined);
+    const [first] = waiting;
+    const { Spec, UpdateStatus: status } = service;
+    const { before } = this.target;
+    const isOwn = before !== undefined && before.UpdateStatus?.StartedAt !== status?.StartedAt;
+    const isRest = first !== undefined && progress.done > 0 && progress.done + waiting.length >= replicasOf(Spec);
+    if (status?.State === 'rollback_completed' && isOwn && isRest && Spec.Mode.Replicated !== undefined) {
+      this.verdict = 'done';
+      return [printable(`rollback: complete, but ${plural(waiting.length, 'task')} cannot start: ${first.Status.Err}`)];
+    }
+    if (first === undefined || status?.State !== 'updating') {
+      if (this.#unplacedSince !== Number.POSITIVE_INFINITY) this.#unplacedSince = undefined;
+      return [];
+    }
+    this.#unplacedSince ??= now;
+    if (now - this.#unplacedSince < roomMs) return [];
+    this.#unplacedSince = Number.POSITIVE_INFINITY;
+    return [printable(`the update waits for a task that fits no node: ${first.Status.Err}. ${wayOn(service)}`)];
+  }
+
+  #noteClosed({ service, tasks, now }: Look): readonly string[] {
+    const subject = service.UpdateStatus?.State === 'rollback_started' ? 'the rollback' : 'the update';
+    return this.#closedPorts.note(subject, tasks, now);
+  }
+
+  #noteRollback({ UpdateStatus: status, PreviousSpec, TsCluster }: ApiService, isOther: boolean): string[] {
+    if (this.#rollback !== undefined || !status?.State?.startsWith('rollback')) return [];
+    const earlier = this.target.before?.UpdateStatus;
+    if (earlier?.State?.startsWith('rollback') && earlier.StartedAt === status.StartedAt) return [];
+    // Only a rollback that a user asked for keeps the spec that it left.
+    if (PreviousSpec !== undefined && !isOther) return [];
+    const cause = status.State === 'rollback_started' ? status.Message : TsCluster?.RollbackCause;
+    this.#rollback = `service rolled back${cause === undefined ? '' : `: ${cause}`}`;
+    this.#mostDone = -1;
+    // The cause belongs to the verdict.
+    return [
+      `rollback: ${(cause ?? status.Message ?? '').replace(new RegExp(`(?<=^${rollbackSentence}): .*`, 's'), '')}`,
+    ];
+  }
+
+  #failure({ service, tasks }: Look, progress: Progress, isOther: boolean): string | undefined {
+    if (service.Stopped || service.Schedule || service.ServiceStatus?.IsSetAside) return undefined;
+    const { State = '', Message = '' } = service.UpdateStatus ?? {};
+    if (State.endsWith('paused') && this.target.staysPaused !== true) {
+      return `service ${State === 'paused' ? 'update' : 'rollback'} paused: ${Message}`;
+    }
+    if (this.#rollback !== undefined) return State === 'rollback_started' ? undefined : '';
+    if (isOther) return 'another change has replaced this one';
+    const held = service.ServiceStatus?.Held;
+    if (held?.HasFailed && !progress.converged && this.#needsNewCode(service, tasks)) return held.Message;
+    if (progress.converged || isUpdating(service)) return undefined;
+    if (progress.isGivenUp) return 'a task has failed, and its restart policy allows no further attempt';
+    const blocker = this.blocker;
+    if (blocker === undefined) return undefined;
+    // Old code is restarted beside a dependency that has failed, so the leader has to confirm it.
+    const isHeldByIt = held?.HasFailed === false && (held.Dependency ?? blocker.name) === blocker.name;
+    return isHeldByIt || tasks.some(waitsForDependency) ? `it waits for ${blocker.name}, which has failed` : undefined;
+  }
+
+  #isGivenUp({ UpdateStatus, ServiceStatus, PreviousSpec }: ApiService, progress: Progress, isOther: boolean): boolean {
+    if (this.#rollback !== undefined) return PreviousSpec === undefined;
+    if (isOther) return false;
+    return UpdateStatus?.State === 'paused' || ServiceStatus?.Held?.HasFailed === true || progress.isGivenUp;
+  }
+
+  /** Scaling and a start make do with the old code, unless a task of the new is held. */
+  #needsNewCode(service: ApiService, tasks: readonly ApiTask[]): boolean {
+    const isHeld = (task: ApiTask) =>
+      task.DesiredState !== 'shutdown' && waitsForDependency(task) && sameCode(task.Spec, service.Spec.TaskTemplate);
+    return !acceptsOldCode(this.target, service) || tasks.some(isHeld);
+  }
+
+  /** The same tasks must run for the monitor period. */
+  #verify({ service, tasks, nodes, now, date }: Look, progress: Progress, isFirst: boolean): string[] {
+    if (service.Stopped) return this.#verifyStop(tasks, nodes);
+    if (service.ServiceStatus?.IsSetAside) {
+      this.verdict = 'done';
+      return ['not run: its release was taken back'];
+    }
+    if (service.Schedule) {
+      this.verdict = 'done';
+      return [`job scheduled: ${scheduleText(service.Schedule, date)}`];
+    }
+    if (progress.converged && progress.job) {
+      this.verdict = 'done';
+      return ['job complete'];
+    }
+    const news: string[] = [];
+    const ids = progress.taskIds.join();
+    if (this.#stable !== undefined && (!progress.converged || this.#stable.tasks !== ids)) {
+      if (!isUpdating(service)) news.push('verify: Detected task failure');
+      this.#stable = undefined;
+    }
+    if (!progress.converged) return news;
+    const { monitorMs } = configOf(service);
+    if (this.#stable === undefined) {
+      const changedAt = tasks.reduce((last, { Status }) => Math.max(last, Date.parse(Status.Timestamp)), 0);
+      const isProven = isFirst && this.target.isUnchanged === true && date - changedAt >= monitorMs;
+      this.#stable = { tasks: ids, since: isProven ? Number.NEGATIVE_INFINITY : now };
+      if (!isProven) news.push(`verify: Waiting ${words(monitorMs)} to verify that tasks are stable...`);
+    }
+    if (now - this.#stable.since < monitorMs || isUpdating(service) || service.TsCluster?.EndpointError) return news;
+    this.verdict = 'done';
+    return [...news, `verify: Service ${this.target.ref} converged`];
+  }
+
+  /** A task that its node has may start before the node hears of the stop. */
+  #verifyStop(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): string[] {
+    const hosts = new Set(tasks.filter(({ Status }) => onItsNode.includes(Status.State)).map(({ NodeID }) => NodeID));
+    const busy = nodes.filter(({ ID }) => hosts.has(ID));
+    if (busy.some(({ Status }) => Status.State !== 'down')) return [];
+    this.verdict = 'done';
+    const but = busy.length === 0 ? '' : '; a node that is down stops its tasks when it returns';
+    return [`Service ${this.target.ref} is stopped${but}`];
+  }
+
+  /** The deadline counts from the last progress. A job may run for any time, and be waited for. */
+  #checkDeadline({ service, tasks, now, awaitsStop }: Look, progress: Progress): void {
+    if (progress.done > this.#mostDone) [this.#mostDone, this.#progressAt] = [progress.done, now];
+    if (awaitsStop) this.#progressAt = now;
+    for (const other of this.#dependencies()) {
+      this.#progressAt = Math.max(this.#progressAt, other.#progressAt, other.#workedAt);
+    }
+    // The leader ends this wait, and the dependency may not be among the services of this command.
+    const held = service.ServiceStatus?.Held;
+    if (held?.Dependency !== undefined && !held.HasFailed) this.#progressAt = now;
+    if (progress.isWorking) this.#workedAt = now;
+    if (progress.isWorking || !this.#hasDeadline) return;
+    const deadlineMs = ownLabels.progressDeadline.read(service.Spec.Labels);
+    const { monitorMs, delayMs, failureAction } = configOf(service);
+    // The leader enforces the deadline, and knows when it does not count, as during a volume's
+    // move.
+    if (isUpdating(service) && failureAction !== 'continue' && service.ServiceStatus?.Held === undefined) return;
+    this.deadlineAt = this.#progressAt + deadlineMs + monitorMs + (isUpdating(service) ? delayMs : 0);
+    if (now <= this.deadlineAt) return;
+    this.hasFailedForGood ||= this.#rollback === undefined && tasks.some((task) => hasFailedSinceDeploy(task, service));
+    this.fail(
+      `no progress within the progress deadline of ${formatDuration(deadlineMs * 1e6)}; the cluster keeps trying`,
+    );
+  }
+
+  #mustComplete(): boolean {
+    return isAwaited(
+      this.name,
+      this.#all.map(({ asked }) => asked?.Labels),
+    );
+  }
+
+  #dependencies(): readonly Outcome[] {
+    const wanted = ownLabels.dependsOn.read(this.asked?.Labels);
+    return wanted.flatMap(({ name }) => this.#all.find((other) => other.name === name) ?? []);
+  }
+}
+
+/** Leaves out the other slots, and the update and status of the service, which depend on them. */
+function narrowToSlots(look: Look, slots: readonly number[]): Look {
+  const { UpdateStatus: _update, ServiceStatus: _status, ...service } = look.service;
+  return { ...look, service, tasks: look.tasks.filter(({ Slot = 0 }) => slots.includes(Slot)) };
+}
+
+function hasFailedSinceDeploy(task: ApiTask, service: ApiService): boolean {
+  const isNew = Date.parse(task.CreatedAt) >= (service.TsCluster?.Deployed?.At ?? 0);
+  return isNew && isOfThisRun(task, service) && ['failed', 'rejected'].includes(task.Status.State);
+}
+
+function wayOn({ Spec: { Name, Mode }, ServiceStatus }: ApiService): string {
+  const { RunningTasks = 0, StoppingTasks = 0, DesiredTasks: desired = 0 } = ServiceStatus ?? {};
+  const running = RunningTasks - StoppingTasks;
+  const why = `"tscluster service explain ${Name}" says what each node lacks`;
+  return Mode.Replicated !== undefined && running > 0 && running < desired
+    ? `To go on without it, run "tscluster service scale ${Name}=${running}"; ${why}`
+    : `To take the change back, run "tscluster service rollback ${Name}"; ${why}`;
+}
+
+export function isUpdating({ UpdateStatus }: ApiService): boolean {
+  return UpdateStatus?.State === 'updating' || UpdateStatus?.State === 'rollback_started';
+}
+
+/** Whether a crash is about to end the update, whose verdict then shows the task. */
+function endsAtFirstFailure(service: ApiService): boolean {
+  const { failureAction, maxFailureRatio } = configOf(service);
+  return isUpdating(service) && failureAction !== 'continue' && maxFailureRatio === 0;
+}
+
+function configOf({ Spec, UpdateStatus }: ApiService) {
+  return safeUpdateConfig(
+    Spec.TaskTemplate,
+    UpdateStatus?.State?.startsWith('rollback') ? Spec.RollbackConfig : Spec.UpdateConfig,
+  );
+}
+
+function words(durationMs: number): string {
+  const seconds = durationMs / 1000;
+  return Number.isInteger(seconds) ? plural(seconds, 'second') : formatDuration(durationMs * 1e6);
+}

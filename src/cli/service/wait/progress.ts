@@ -1,0 +1,213 @@
+/**
+ * Waits for the outcome of changes to services. It reads their tasks every 200 ms, like Docker's
+ * client, and at once after an event of a service.
+ */
+
+import type { Command } from 'commander';
+import type { ApiService, Client } from '../../../client/index.ts';
+import { isKind } from '../../../lib/errors.ts';
+import { printable } from '../../../lib/text.ts';
+import { hasRestartLimit } from '../../../tasks/outcome.ts';
+import { migrationsOf } from '../../../tasks/releases/migration.ts';
+import type { Context } from '../../context.ts';
+import { exitCodes } from '../../failure.ts';
+import { Display } from '../../output/display.ts';
+import { hasEndedBy, type TimeLimit, timeLimit, timeoutOption, timeoutText, waitUntil } from '../../waiting.ts';
+import { CrashLoops } from './crash-loops.ts';
+import { type FailureReport, readFailure, TaskReports } from './failure-report.ts';
+import { listWaysOut } from './held-release.ts';
+import { acceptsOldCode, isUpdating, Outcome, rollbackSentence, type Target } from './outcome.ts';
+import { SlowStarts } from './slow-start.ts';
+import { SlowStops } from './slow-stops.ts';
+
+export interface WaitOptions {
+  readonly quiet?: boolean | undefined;
+  /** Nanoseconds for the whole wait; 0: no limit. Absent: each service's progress deadline. */
+  readonly timeout?: number | undefined;
+  /** The end of `timeout`, if an earlier wait of the command has used some of it. */
+  readonly limit?: TimeLimit;
+  /** Each line names its service. Absent: if there are several. */
+  readonly named?: boolean;
+  /** The command takes a failed change back, unless Ctrl-C ends it first. */
+  readonly rollbackOnFailure?: boolean;
+  /**
+   * Called before the failures are printed, with the names of the services that have failed for
+   * good. After Ctrl-C it gets none. It may return the command that takes the whole change back.
+   */
+  readonly onFailure?: (failed: readonly string[]) => Promise<string | undefined>;
+  /** The leader's advice on the change. It ends the output, unless the wait knows more. */
+  readonly advice?: string | undefined;
+}
+
+export function addTimeoutOption(command: Command): void {
+  command.addOption(timeoutOption('when progress stalls for the progress deadline'));
+}
+
+/** Waits for all together. False: not all of them run; the exit code is set, the reason printed. */
+export async function waitForServices(
+  ctx: Context,
+  targets: readonly (string | Target)[],
+  options: WaitOptions,
+): Promise<boolean> {
+  const client = await ctx.client();
+  const all: Outcome[] = [];
+  for (const target of targets) {
+    all.push(new Outcome(typeof target === 'string' ? { ref: target } : target, all, options.timeout === undefined));
+  }
+  const named = options.named ?? all.length > 1;
+  const reports = new TaskReports();
+  // A quiet wait shows no task, so its end has to show all.
+  await watch(ctx, all, { ...options, named }, options.quiet === true ? new TaskReports() : reports);
+  // Only Ctrl-C leaves a verdict open.
+  const isInterrupted = all.some(({ verdict }) => verdict === undefined);
+  const failed = isInterrupted ? [] : all.filter(({ hasFailedForGood }) => hasFailedForGood).map(({ name }) => name);
+  const hasFailure = all.some(({ verdict }) => typeof verdict === 'object');
+  const wayBack = hasFailure ? await options.onFailure?.(failed) : undefined;
+  const see = await printFailures(ctx, all, { ...options, named }, reports);
+  const unreached = all.flatMap(({ verdict, target, service }) =>
+    typeof verdict === 'object' || target.isStart ? (service ?? []) : [],
+  );
+  const known = { failed, wayBack, isDeploy: options.onFailure !== undefined };
+  const ways = await listWaysOut(client, isInterrupted ? [] : unreached, known);
+  const otherwise = options.advice ?? (see && `To learn more, run "${see}"`);
+  for (const line of ways.length > 0 ? ways : [otherwise ?? []].flat()) ctx.stderr.write(`${printable(line)}\n`);
+  return !isInterrupted && all.every(({ verdict, isExcused }) => verdict === 'done' || isExcused);
+}
+
+/**
+ * Prints each failure with its cause, and then what those services run now. Returns the command
+ * that tells more about the root cause.
+ */
+async function printFailures(
+  ctx: Context,
+  all: readonly Outcome[],
+  { named, quiet }: WaitOptions,
+  reports: TaskReports,
+): Promise<string | undefined> {
+  const client = await ctx.client();
+  const read: FailureReport[] = [];
+  // The root cause comes last. A service that waited for it has no cause of its own.
+  const blocked = all.filter(({ blocker }) => blocker !== undefined);
+  const inOrder = new Set([...blocked.toReversed(), ...all.toReversed()]);
+  for (const { verdict, name, service, target, blocker, isExcused } of inOrder) {
+    if (typeof verdict !== 'object') continue;
+    if (!isExcused) ctx.fail(exitCodes.failure);
+    // The progress has shown Docker's sentence on a rollback.
+    const failure = quiet === true ? verdict.failure : verdict.failure.replace(new RegExp(`: ${rollbackSentence}`), '');
+    const first = `${named ? `${name}: ` : ''}${isExcused ? 'WARNING' : 'Error'}: ${failure}`;
+    // The verdict stands, also if the service or the managers are gone by now.
+    const report =
+      service && (await readFailure(client, { service, before: target.before }, first, reports).catch(() => undefined));
+    const lines = report?.lines ?? [first];
+    for (const line of blocker === undefined ? lines : lines.slice(0, 1)) ctx.stderr.write(`${line}\n`);
+    if (report !== undefined) read.push(report);
+  }
+  for (const { running } of read) ctx.stderr.write(`${running}\n`);
+  return read.at(-1)?.see;
+}
+
+async function watch(
+  ctx: Context,
+  all: readonly Outcome[],
+  { timeout, limit = timeLimit(ctx, timeout), quiet, named = false, rollbackOnFailure = false }: WaitOptions,
+  reports: TaskReports,
+): Promise<void> {
+  const display = new Display(ctx, quiet === true);
+  const slow = { starts: new SlowStarts(), stops: new SlowStops(ctx) };
+  const loops = new CrashLoops(limit.endsAt, rollbackOnFailure);
+  const open = () => all.filter(({ verdict }) => verdict === undefined);
+  const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
+  if (all.length === 0) return;
+  await waitUntil(ctx, { see, limit, display, wakesOn: 'service' }, async () => {
+    const news = await lookAt(ctx, open(), named, { ...slow, loops, reports });
+    display.show(
+      all.flatMap((one) => (loops.isMuted(one) ? [] : linesOf(one, named))),
+      !named,
+    );
+    for (const line of news) display.say(line);
+    return open().length === 0;
+  }).catch((error: unknown) => {
+    // The failures so far are still reported.
+    if (hasEndedBy(error, 'interrupt')) return ctx.fail(exitCodes.interrupted);
+    if (!hasEndedBy(error, 'timeout')) throw error;
+    for (const one of open()) one.fail(`${timeoutText(limit)}; the cluster keeps trying`);
+  });
+}
+
+/** What a wait remembers, so that it says each thing once. */
+interface Tellers {
+  readonly loops: CrashLoops;
+  readonly reports: TaskReports;
+  readonly starts: SlowStarts;
+  readonly stops: SlowStops;
+}
+
+/** Returns what is new. */
+async function lookAt(
+  ctx: Context,
+  open: readonly Outcome[],
+  named: boolean,
+  { loops, reports, ...slow }: Tellers,
+): Promise<readonly string[]> {
+  const client = await ctx.client();
+  const nodes = await client.nodes.list();
+  const news: string[] = [];
+  for (const one of open) {
+    try {
+      const service = await withStatus(client, one.target.ref);
+      const versions = acceptsOldCode(one.target, service) || service.Stopped ? {} : { '_up-to-date': ['true'] };
+      const tasks = await client.tasks.list({ service: [service.ID], ...versions });
+      // A task that has failed since the status was read would be in neither count.
+      const latest =
+        service.ServiceStatus && hasRestartLimit(service.Spec) ? await withStatus(client, service.ID) : service;
+      if (latest.Version.Index !== service.Version.Index) continue;
+      const stops = await (service.Stopped ? slow.stops.report(tasks) : slow.stops.reportAwaited(tasks));
+      const lines = one.see({
+        service: latest,
+        tasks,
+        nodes,
+        awaitsStop: stops.isGranted,
+        now: ctx.clock.monotonic(),
+        date: ctx.clock.now(),
+      });
+      if (loops.isMuted(one)) continue;
+      const looping = loops.note(one, tasks);
+      const crashed = looping ?? one.firstCrash(tasks);
+      // The task may be gone by now, which says nothing about its service.
+      const whole = crashed && (await client.tasks.inspect(crashed.ID).catch(() => undefined));
+      const report = whole === undefined ? [] : reports.tell(whole, latest);
+      const rest = looping === undefined ? [] : [loops.describeWait(one, ctx.clock.monotonic())];
+      const starting = one.verdict ? undefined : await slow.starts.findDue(client, tasks, ctx.clock.monotonic());
+      const checks = starting === undefined ? [] : reports.tell(starting);
+      news.push(
+        ...[...lines, ...stops.lines, ...report, ...checks, ...rest].map((line) =>
+          named && !line.startsWith(' ') ? `${one.name}: ${line}` : line,
+        ),
+      );
+    } catch (error) {
+      if (!isKind(error, 'not_found')) throw error;
+      one.fail(`service ${one.name} was removed`);
+    }
+  }
+  return news;
+}
+
+export async function withStatus(client: Client, ref: string): Promise<ApiService> {
+  const service = await client.services.inspect(ref, { status: true });
+  if (service.ServiceStatus !== undefined || migrationsOf(service.Spec.Labels).length === 0) return service;
+  // An older manager says only in a list whether a service waits for a migration.
+  return (await client.services.list({ id: [service.ID] }, { status: true }))[0] ?? service;
+}
+
+/** Among several services each has one line, so that they fit on a screen. */
+function linesOf({ name, progress, verdict, service }: Outcome, named: boolean): (readonly [string, string])[] {
+  if (progress === undefined || typeof verdict === 'object' || (named && verdict === 'done') || service?.Schedule)
+    return [];
+  const { header, slots } = progress;
+  if (!named) return [['header', header], ...slots.map(({ label, text }) => [label, `${label}: ${text}`] as const)];
+  const slot = slots.find(({ text }) => text !== 'running' && text !== 'complete');
+  // The report of the task has its error, beside its output.
+  const isReported = slot?.failure === 'failed' || (service !== undefined && isUpdating(service));
+  const behind = service?.ServiceStatus?.Held?.Message ?? ((isReported && slot?.failure) || slot?.text);
+  return [[name, `${name}: ${header}${behind === undefined ? '' : ` (${behind})`}`]];
+}

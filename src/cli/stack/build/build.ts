@@ -1,0 +1,187 @@
+/** `stack deploy --build`: builds all images, and only then sends the first. */
+import type { FileHandle } from 'node:fs/promises';
+import { isAbsolute } from 'node:path';
+import { joinPlatforms, type LocalImage, readImages } from '../../../client/images/archive.ts';
+import { scratchFile } from '../../../client/images/archive-files.ts';
+import { placementPlatform } from '../../../client/images/image.ts';
+import type { ApiNode } from '../../../client/index.ts';
+import { defined } from '../../../lib/defined.ts';
+import { ClusterError } from '../../../lib/errors.ts';
+import type { RegistryTag } from '../../../model/images/image.ts';
+import { hasRegistryHost, withImage } from '../../../model/releases/image-pin.ts';
+import { constraintsMatch, type NodeFacts } from '../../../model/values/constraint.ts';
+import { canonicalArchitecture } from '../../../model/values/platform.ts';
+import { type Build, planBuilds } from '../../../stack/index.ts';
+import type { Context, Output } from '../../context.ts';
+import { manifestName, sendImage } from '../../image/send.ts';
+import { registryAuth } from '../../service/spec/registry-auth.ts';
+import { type Deploy, inBatches, type PlanOptions, planDeploy, type StackSource } from '../deploy/plan.ts';
+import { printNotices } from '../deploy/print-notices.ts';
+import { type Builder, buildImage, findBuilder, flagOf } from './builder.ts';
+import { findExposedSecrets } from './context.ts';
+import { readCommit } from './git.ts';
+import { orderBuilds } from './order.ts';
+import { readHistories, refuseIfOvertaken } from './overtaking.ts';
+import { askRegistry } from './registry-builds.ts';
+
+export interface BuildOptions extends PlanOptions {
+  readonly builder?: Builder['name'];
+  readonly dryRun?: boolean;
+  readonly quiet?: boolean | undefined;
+}
+
+type Pin = Pick<LocalImage, 'digest' | 'platforms'>;
+
+const unbuilt: Pin = { digest: `sha256:${'0'.repeat(64)}`, platforms: [] };
+
+interface Built {
+  /** With its images pinned. */
+  readonly source: StackSource;
+  readonly planned: Deploy;
+}
+
+/** Builds, pushes and plans. A dry run sends nothing. */
+export async function buildStack(ctx: Context, source: StackSource, options: BuildOptions): Promise<Built> {
+  const builds = planBuilds(source.stack, source.loaded);
+  if (builds.length === 0) return { source, planned: await planDeploy(ctx, source, options) };
+  const client = await ctx.client();
+  // A build may take minutes: what would stop the deploy is found first.
+  const draft = pinned(source, new Map(builds.map((build) => [build, unbuilt])));
+  await planDeploy(ctx, draft, { ...options, resolveImage: 'never', withRegistryAuth: false });
+  await client.images.checkPush();
+  const histories = await readHistories(ctx, source.stack);
+  const [builder, nodes] = await Promise.all([findBuilder(ctx.env, options.builder), client.nodes.list()]);
+  const exposed = builds.map((build) => findExposedSecrets(source.loaded.file, build, builder, ctx.getAccessFile?.()));
+  // Before the build, while Ctrl-C still keeps the key out of the cluster.
+  printNotices(ctx, (await Promise.all(exposed)).flat());
+  const commits = await readCommits(ctx, source, builds);
+  const tags = await askRegistries(ctx, builds, options);
+  const progress = options.quiet === true ? undefined : ctx.stderr;
+  const archives: FileHandle[] = [];
+  try {
+    const platforms = new Map(builds.map((build) => [build, platformsOf(build, source, nodes)]));
+    const made = new Map<string, LocalImage>();
+    for (const { build, platform, makes } of await orderBuilds(platforms)) {
+      progress?.write(`Building ${makes.map(({ image }) => image).join(', ')} for ${platform} with ${builder.name}\n`);
+      for (const option of build.options.filter((one) => flagOf(builder, one) === undefined))
+        ctx.stderr.write(`WARNING: building without --${option[0]}: as written, it needs Docker with buildx\n`);
+      const part = await buildFor(builder, build, { platform, archives, progress });
+      for (const { image } of makes) made.set(`${image} ${platform}`, part);
+    }
+    const images = new Map<Build, LocalImage>();
+    for (const [build, wanted] of platforms)
+      images.set(build, joinPlatforms(wanted.flatMap((platform) => made.get(`${build.image} ${platform}`) ?? [])));
+    const built = { ...pinned(source, images), commits };
+    const plan = () => planDeploy(ctx, built, options);
+    if (options.dryRun === true) return { source: built, planned: await plan() };
+    // A push moves the image's name, which the next deploy without a build follows.
+    await refuseIfOvertaken(ctx, built, histories, plan);
+    for (const [build, image] of images) {
+      const unnamed = hasRegistryHost(build.image) && defined({ reference: image.digest, standsFor: tags.get(build) });
+      await sendImage(ctx, image, { ...manifestName(build.image), ...unnamed }, progress === undefined);
+    }
+    const planned = await plan();
+    // A push may take minutes too.
+    await refuseIfOvertaken(ctx, built, histories, async () => planned);
+    return { source: built, planned };
+  } finally {
+    await Promise.all(archives.map((archive) => archive.close()));
+  }
+}
+
+/** Asks what registries have under the names of the builds: see `registry-builds.ts`. */
+async function askRegistries(
+  ctx: Context,
+  builds: readonly Build[],
+  { dryRun, resolveImage, withRegistryAuth }: BuildOptions,
+): Promise<ReadonlyMap<Build, RegistryTag | undefined>> {
+  if (dryRun === true || resolveImage === 'never') return new Map();
+  const hosted = builds.filter(({ image }) => hasRegistryHost(image));
+  const answers = await inBatches(hosted, async (build) => {
+    const auth = withRegistryAuth === true ? await registryAuth(ctx, build.image) : undefined;
+    return [build, await askRegistry(await ctx.client(), build.image, auth)] as const;
+  });
+  return new Map(answers);
+}
+
+async function readCommits(
+  ctx: Context,
+  { plan }: StackSource,
+  builds: readonly Build[],
+): Promise<ReadonlyMap<string, string>> {
+  const commits = new Map<string, string>();
+  for (const { context, services } of builds) {
+    const commit = isAbsolute(context) ? await readCommit(context, ctx.env) : undefined;
+    if (commit === undefined) continue;
+    for (const { key, spec } of plan.services) if (services.includes(key)) commits.set(spec.Name, commit);
+  }
+  return commits;
+}
+
+function pinned(source: StackSource, images: ReadonlyMap<Build, Pin>): StackSource {
+  const services = source.plan.services.map((service) => {
+    const found = [...images].find(([build]) => build.services.includes(service.key));
+    if (found === undefined) return service;
+    const [{ image }, { digest, platforms }] = found;
+    return { ...service, spec: withImage(service.spec, `${image}@${digest}`, platforms.map(placementPlatform)) };
+  });
+  return { ...source, plan: { ...source.plan, services } };
+}
+
+/**
+ * Adds the files that the caller has to close to `archives`. A builder may succeed with the wrong
+ * platform: for `FROM scratch`, buildah 1.28 takes another one's image from its cache.
+ */
+async function buildFor(
+  builder: Builder,
+  build: Build,
+  { platform, archives, progress }: { platform: string; archives: FileHandle[]; progress: Output | undefined },
+): Promise<LocalImage> {
+  let made: readonly string[] = [];
+  for (const flags of [builder.flags, [...builder.flags, '--no-cache']]) {
+    const archive = await scratchFile();
+    archives.push(archive);
+    const failure = await buildImage({ ...builder, flags }, build, { platform, archive, progress });
+    if (failure !== undefined) throw failed(build, platform, failure);
+    const image = joinPlatforms((await readImages(archive)).map((one) => one.image));
+    made = image.platforms.map(({ architecture }) => canonicalArchitecture(architecture));
+    if (made.includes(architectureOf(platform))) return image;
+  }
+  throw failed(build, platform, `the builder made an image for ${made.join(', ')}`);
+}
+
+function failed({ image }: Build, platform: string, why: string): Error {
+  const isForeign = architectureOf(platform) !== process.arch.replace('x64', 'amd64');
+  const source = process.platform === 'linux' ? ' (the package qemu-user-static)' : '';
+  // Only the user sees what a builder prints on a terminal.
+  const advice = `\nIf the cause is "exec format error" or a wrong or missing platform, the builder needs emulation${source} and base images for ${platform}.`;
+  const message = `cannot build ${image} for ${platform}, so nothing was deployed: ${why}${isForeign ? advice : ''}`;
+  return new ClusterError('failed_precondition', message);
+}
+
+const architectureOf = (platform: string) => canonicalArchitecture(platform.split('/')[1] ?? '');
+
+/** Nodes that are down or drained count: they may come back, and the digest must stay the same. */
+function platformsOf(build: Build, { plan, loaded }: StackSource, nodes: readonly ApiNode[]): readonly string[] {
+  const known = nodes.map(factsOf).filter(({ description }) => description.platform.architecture !== '');
+  const wanted = plan.services
+    .filter(({ key }) => build.services.includes(key))
+    .flatMap(({ key, spec }) => {
+      const { platform = '' } = loaded.file.services[key] ?? {};
+      if (platform.includes('/')) return [platform];
+      const eligible = known.filter((node) => constraintsMatch(spec.TaskTemplate.Placement?.Constraints, node));
+      return (eligible.length > 0 ? eligible : known).map(
+        ({ description }) => `linux/${canonicalArchitecture(description.platform.architecture)}`,
+      );
+    });
+  const platforms = [...new Set(build.platforms.length > 0 ? build.platforms : wanted)].sort();
+  if (platforms.length === 0) throw new ClusterError('unavailable', 'no node has reported its platform yet: try again');
+  return platforms;
+}
+
+function factsOf({ ID, Spec, Status, Description }: ApiNode) {
+  const { Hostname = '', Platform, Engine } = Description;
+  const platform = { os: Platform?.OS ?? '', architecture: Platform?.Architecture ?? '' };
+  const description = { hostname: Hostname, platform, engine: { labels: Engine?.Labels ?? {} } };
+  return { id: ID, role: Spec.Role, spec: Spec, status: { addr: Status.Addr ?? '' }, description } satisfies NodeFacts;
+}

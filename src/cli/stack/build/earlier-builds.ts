@@ -1,0 +1,90 @@
+/** Without `--build`, the name of a built image leads to its last push, which may not be meant. */
+
+import type { ApiService, Client } from '../../../client/index.ts';
+import { shellWord } from '../../../client/ssh/login.ts';
+import { isKind } from '../../../lib/errors.ts';
+import { listed } from '../../../lib/listed.ts';
+import { printable } from '../../../lib/text.ts';
+import type { ClusterImageRow } from '../../../model/messages/cluster-images.ts';
+import { digestIn, imageIn, keepingPin, tagOf, withImage } from '../../../model/releases/image-pin.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import { shortenCommit } from '../../../presentation/update-text.ts';
+import type { ServicePlan } from '../../../stack/convert.ts';
+import type { Notice } from '../../../stack/deploy/notices.ts';
+import type { StackFile } from '../../../stack/file/document.ts';
+
+export interface Choice extends ServicePlan {
+  readonly notice?: Notice;
+}
+
+/**
+ * Keeps each service off a build that it was rolled back from, and names the stack whose build it
+ * takes. `resolved` have the digests of their names, and `present` are the stack's services now.
+ */
+export async function chooseBuilds(
+  client: Client,
+  file: StackFile,
+  resolved: readonly ServicePlan[],
+  present: readonly ApiService[],
+  listPushed: ListPushed,
+): Promise<readonly Choice[]> {
+  // A worker often names the image that another service builds.
+  const built = resolved
+    .filter(({ key }) => file.services[key]?.['build'] !== undefined)
+    .map(({ spec }) => tagOf(imageIn(spec)));
+  const changesBuild = ({ key, spec }: ServicePlan): boolean =>
+    built.includes(tagOf(imageIn(spec))) &&
+    digestIn(imageIn(spec)) !== undefined &&
+    digestIn(file.services[key]?.image ?? '') === undefined &&
+    !present.some(({ Spec }) => Spec.Name === spec.Name && imageIn(Spec) === imageIn(spec));
+  if (!resolved.some(changesBuild)) return resolved;
+  const [images, all] = await Promise.all([listPushed(), client.services.list()]);
+  return resolved.map((service) => {
+    const image = imageIn(service.spec);
+    const pushed = images.find(
+      ({ digest, names }) => digest === digestIn(image) && names.some((name) => tagOf(name) === tagOf(image)),
+    );
+    return pushed !== undefined && changesBuild(service) ? chooseBuild(service, pushed, all) : service;
+  });
+}
+
+function chooseBuild(service: ServicePlan, pushed: ClusterImageRow, all: readonly ApiService[]): Choice {
+  const { key, spec } = service;
+  const [name = ''] = imageIn(spec).split('@');
+  const own = spec.Labels[stackLabel];
+  const users = all.filter(({ Spec }) => pushed.neededBy.includes(Spec.Name));
+  const stacks = [...new Set(users.flatMap(({ Spec }) => Spec.Labels[stackLabel] ?? []))];
+  const others = stacks.filter((stack) => stack !== own);
+  const isShared = others.length > 0 || pushed.hasHiddenUsers === true;
+  const existing = all.find(({ Spec }) => Spec.Name === spec.Name);
+  const undone = existing?.TsCluster?.RolledBackFrom?.find(({ Digest }) => Digest === pushed.digest);
+  const kept = keepingPin(withImage(spec, name), existing?.Spec);
+  // To push it again is to ask for it, unless that push may have been for another stack.
+  if (kept !== undefined && undone !== undefined && (pushed.storedAt <= undone.At || isShared)) {
+    const text = `${spec.Name} keeps its image, because it was rolled back from the last build of ${describeBuild(name, pushed)}. To take that build, run: tscluster service update --image ${shellWord(imageIn(spec))} ${spec.Name}`;
+    return { ...service, spec: kept, notice: { kind: 'rolled-back', text: printable(text), services: [key] } };
+  }
+  if (!isShared || others.length < stacks.length) return service;
+  const where = others.length > 0 ? `the stack ${listed(others)}` : 'another stack';
+  const text = `${spec.Name} takes the build of ${describeBuild(name, pushed)} that was deployed to ${where}. To keep stacks apart, remove "image" or give each its own, and deploy with --build`;
+  return { ...service, notice: { kind: 'foreign-build', text: printable(text), services: [key] } };
+}
+
+export function describeBuild(name: string, { commit }: ClusterImageRow): string {
+  return commit === undefined ? name : `${name} (commit ${shortenCommit(commit)})`;
+}
+
+export type ListPushed = () => Promise<readonly ClusterImageRow[]>;
+
+/** Returns a function that reads the pushed images once, when a plan first needs them. */
+export function cachePushedImages(client: Client): ListPushed {
+  let rows: Promise<readonly ClusterImageRow[]> | undefined;
+  return async () => {
+    rows ??= client.images.listKept('pushed').catch((error: unknown) => {
+      // The first releases store no images.
+      if (isKind(error, 'not_found') || isKind(error, 'unimplemented')) return [];
+      throw error;
+    });
+    return (await rows).filter(({ origin }) => origin === 'pushed');
+  };
+}

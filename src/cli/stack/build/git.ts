@@ -1,0 +1,113 @@
+/** What git knows of a project's folders. */
+import { execFile } from 'node:child_process';
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { invalid, messageOf } from '../../../lib/errors.ts';
+import { codeOf } from '../../../lib/user-file.ts';
+import type { World } from '../../context.ts';
+
+/** The top of the checkout that holds `folder`. In a submodule or a worktree, `.git` is a file. */
+export function checkoutOf(folder: string): string | undefined {
+  const git = join(folder, '.git');
+  if (statSync(git, { throwIfNoEntry: false })?.isFile() || existsSync(join(git, 'objects'))) return folder;
+  return dirname(folder) === folder ? undefined : checkoutOf(dirname(folder));
+}
+
+const selections = {
+  tracked: ['--cached'],
+  submodules: ['--stage'],
+  ignored: ['--others', '--ignored', '--exclude-standard', '--directory'],
+};
+
+/** Absolute paths. Errors: `invalid`, because without git, ignored keys would travel. */
+export async function gitFiles(
+  folder: string,
+  which: keyof typeof selections,
+  env: World['env'],
+): Promise<readonly string[]> {
+  if (checkoutOf(folder) === undefined) return [];
+  const stdout = await runGit(folder, ['ls-files', '-z', ...selections[which]], env).catch((error: unknown) => {
+    const why = codeOf(error) === 'ENOENT' ? 'install git' : messageOf(error).trim();
+    throw invalid(`is in a checkout, and git must say which of its files are ignored: ${why}`);
+  });
+  // A line of `--stage` begins with the mode, which is 160000 for a submodule.
+  const nameIn = (line: string) => (which === 'submodules' ? /^160000 [^\t]*\t(.*)/s.exec(line)?.[1] : line);
+  return stdout
+    .split('\0')
+    .map(nameIn)
+    .flatMap((name) => (name ? resolve(folder, name) : []));
+}
+
+/**
+ * Reads the commit that is checked out, with `-dirty` if `folder` has changed or new files.
+ * Undefined if git cannot tell: a build needs no git.
+ */
+export async function readCommit(folder: string, env: World['env']): Promise<string | undefined> {
+  try {
+    if (checkoutOf(folder) === undefined) return undefined;
+    const hash = await runGit(folder, ['rev-parse', '--verify', 'HEAD'], env);
+    const changes = await runGit(folder, ['--no-optional-locks', 'status', '--porcelain', '-unormal', '.'], env);
+    return `${hash.trim()}${changes === '' ? '' : '-dirty'}`;
+  } catch {
+    return undefined;
+  }
+}
+
+export function hashOf(commit: string): string {
+  return commit.replace(/-dirty$/, '');
+}
+
+/** Whether the checkout of one of these folders knows that `older` came before `newer`. */
+export async function isAncestor(
+  folders: readonly string[],
+  older: string,
+  newer: string,
+  env: World['env'],
+): Promise<boolean> {
+  if (hashOf(older) === hashOf(newer)) return false;
+  for (const checkout of listCheckouts(folders))
+    if (await askOfCommits(checkout, ['merge-base', '--is-ancestor'], [older, newer], env)) return true;
+  return false;
+}
+
+/** Whether the checkout that has `own` lacks `other`. A shallow one, as in CI, says nothing. */
+export async function lacksCommit(
+  folders: readonly string[],
+  other: string,
+  own: string,
+  env: World['env'],
+): Promise<boolean> {
+  for (const checkout of listCheckouts(folders)) {
+    if (!(await askOfCommits(checkout, ['cat-file', '-e'], [own], env))) continue;
+    const shallow = await runGit(checkout, ['rev-parse', '--is-shallow-repository'], env).catch(() => '');
+    return shallow.trim() === 'false' && !(await askOfCommits(checkout, ['cat-file', '-e'], [other], env));
+  }
+  return false;
+}
+
+function listCheckouts(folders: readonly string[]): ReadonlySet<string> {
+  return new Set(folders.filter((folder) => existsSync(`${folder}/.`)).flatMap((folder) => checkoutOf(folder) ?? []));
+}
+
+/** Whether git says yes. The commits come from the cluster, so none may pass for an option. */
+async function askOfCommits(
+  folder: string,
+  args: readonly string[],
+  commits: readonly string[],
+  env: World['env'],
+): Promise<boolean> {
+  const hashes = commits.map(hashOf);
+  if (!hashes.every((hash) => /^[0-9a-f]+$/.test(hash))) return false;
+  return runGit(folder, [...args, ...hashes], env).then(
+    () => true,
+    () => false,
+  );
+}
+
+async function runGit(folder: string, args: readonly string[], env: World['env']): Promise<string> {
+  // In a hook these are set, and relative to another folder.
+  const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...rest } = env;
+  const options = { cwd: folder, env: rest, timeout: 60_000, maxBuffer: 2 ** 26 };
+  return (await promisify(execFile)('git', args, options)).stdout;
+}

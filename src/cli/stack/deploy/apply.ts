@@ -1,0 +1,196 @@
+/** Carries out the operations of a deploy, one request each. */
+
+import type { ApiService, Client } from '../../../client/index.ts';
+import { defined } from '../../../lib/defined.ts';
+import { ClusterError, isKind } from '../../../lib/errors.ts';
+import { capitalize } from '../../../lib/text.ts';
+import { sameService } from '../../../model/equal.ts';
+import { isScaled } from '../../../model/releases/update.ts';
+import { hasSchedule, isJobSpec } from '../../../model/services/job.ts';
+import { type DeployStep, removedNamesMax, type SecretChange } from '../../../model/services/service.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { lastDeployOf } from '../../../stack/deploy/last-deploy.ts';
+import { keeping, type Operation, type ServiceOperation, withIds } from '../../../stack/deploy/operations.ts';
+import type { Context } from '../../context.ts';
+import { causeText } from '../../describe-error.ts';
+import { CliError } from '../../failure.ts';
+import { getWidth } from '../../output/screen.ts';
+import { printServiceWarning } from '../../output/warnings.ts';
+import type { Target } from '../../service/wait/outcome.ts';
+import { hasEndedBy, retryWhile, timeLimit } from '../../waiting.ts';
+import { changedRouteSecrets } from '../rollback/route-secrets.ts';
+import { type Deploy, readReferenced } from './plan.ts';
+import { detailText, type Entry, entryText } from './summary.ts';
+
+export interface Applied {
+  /** The services of the file, to wait for. */
+  readonly targets: readonly Target[];
+  /** The deploy's number. Undefined: it has changed nothing that needs a record. */
+  readonly number: number | undefined;
+}
+
+/** Writes the plan. `entries`: what to say of each object, below Docker's line for it. */
+export async function applyOperations(ctx: Context, deploy: Deploy, entries: readonly Entry[]): Promise<Applied> {
+  const { operations, logins, checked, commits } = deploy;
+  const entryOf = (one: Operation) => entries.find(({ Kind, Name }) => Kind === one.kind && Name === one.name);
+  const foreseen = new Set(checked.services?.flatMap(({ warnings }) => warnings));
+  const client = await ctx.client();
+  const services = operations
+    .filter((one) => one.kind === 'service')
+    .filter((one) => one.action !== 'removed' && !one.isStray);
+  for (const one of operations) {
+    const entry = entryOf(one);
+    if (one.kind === 'service' ? one.action === 'removed' : one.action !== 'unchanged')
+      await during(ctx, one, () => prepare(client, one), entry);
+    else if (entry?.Note !== undefined && (one.kind !== 'service' || one.isStray))
+      ctx.stdout.write(entryText(entry, getWidth(ctx.stdout)));
+  }
+  const known = await readReferenced(client);
+  const steps = stepsOf(deploy, services, changedRouteSecrets(operations, known));
+  const targets = new Map<string, Target>();
+  for (const one of services) {
+    const { name, existing: before } = one;
+    const [auth, step, commit] = [logins?.get(name), steps.get(one), commits?.get(name)];
+    const spec = withIds(one.spec, known);
+    // The same spec stores a new login, and ends the report of a rollback. A job would run again.
+    const isRefreshed =
+      (!isJobSpec(spec) || hasSchedule(spec.Labels)) &&
+      (auth !== undefined || before?.UpdateStatus?.State === 'rollback_completed');
+    if (step !== undefined || isRefreshed || one.isRerun) {
+      const expected = targets.get(name)?.spec ?? before?.Spec;
+      const { Warnings } = await during(
+        ctx,
+        one,
+        () =>
+          expected === undefined
+            ? client.services.create(spec, auth, step, commit)
+            : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step, commit }),
+        entryOf(one),
+      );
+      for (const warning of Warnings ?? []) if (!foreseen.has(warning)) printServiceWarning(ctx, warning);
+    } else announce(ctx, one, entryOf(one));
+    targets.set(name, { ref: name, spec, isUnchanged: one.action === 'unchanged', ...defined({ before }) });
+  }
+  return { targets: [...targets.values()], number: [...steps.values()][0]?.Number };
+}
+
+/** Numbers the writes. A deploy that completes or repeats the last one counts as that one. */
+function stepsOf(
+  { operations, repeated, commits }: Deploy,
+  services: readonly ServiceOperation[],
+  secrets: readonly SecretChange[],
+): ReadonlyMap<Operation, DeployStep> {
+  const removed = operations.filter(({ action }) => action === 'removed').map(({ name }) => name);
+  const changed = services.filter(({ action }) => action !== 'unchanged');
+  const hasOtherWork = removed.length > 0 || secrets.length > 0;
+  // If that is all, an unchanged service keeps the deploy's record.
+  const writes =
+    changed.length === 0 && hasOtherWork ? services.filter(({ spec }) => !isJobSpec(spec)).slice(0, 1) : changed;
+  const last = lastDeployOf(
+    operations.flatMap((one): ApiService | [] => (one.kind === 'service' && one.existing) || []),
+  );
+  const isRetry = ({ name, existing, changes }: ServiceOperation) =>
+    (changes.length === 0 || repeated?.has(name)) && existing?.TsCluster?.Deployed?.Number === last?.Number;
+  const first = writes.find((one) => !isRetry(one));
+  const goesOn = last !== undefined && !hasOtherWork && (first === undefined || first.name === last.Next);
+  const start: Omit<DeployStep, 'Next'> = goesOn
+    ? last
+    : {
+        Number: (last?.Number ?? 0) + 1,
+        Step: 0,
+        Removed: removed.slice(0, removedNamesMax),
+        ...(secrets.length > 0 && { RouteSecrets: secrets }),
+      };
+  const [firstCommit] = commits?.values() ?? [];
+  return new Map(
+    writes.map((one, at) => [
+      one,
+      {
+        Number: start.Number,
+        Step: start.Step + at + 1,
+        Removed: start.Removed,
+        Next: writes[at + 1]?.name ?? '',
+        ...defined({ RouteSecrets: start.RouteSecrets, Commit: commits?.get(one.name) ?? firstCommit }),
+      },
+    ]),
+  );
+}
+
+/** What comes before the services are written. */
+async function prepare(client: Client, one: Operation): Promise<unknown> {
+  if (one.kind === 'network') return client.networks.create({ ...one.spec });
+  if (one.kind === 'service') return client.services.remove(one.existing?.ID ?? one.name);
+  const api = client[`${one.kind}s`];
+  return one.existing ? api.update(one.existing.ID, one.existing.Version.Index, one.spec) : api.create(one.spec);
+}
+
+interface Update {
+  readonly spec: ServiceSpec;
+  /** The spec that the plan was made for. */
+  readonly expected: ServiceSpec;
+  /** The service as the plan read it, unless this deploy has written it since. */
+  readonly listed: ApiService | undefined;
+  readonly auth: string | undefined;
+  readonly step: DeployStep | undefined;
+  readonly commit: string | undefined;
+}
+
+const attemptsMax = 5;
+
+/** It overwrites no change that the plan did not show, except for scaling. */
+async function update(
+  client: Client,
+  { spec, expected, listed, auth, step, commit }: Update,
+): Promise<{ Warnings?: string[] | null }> {
+  for (let attempt = 1; ; attempt++) {
+    const { ID, Spec, Version } = attempt === 1 && listed ? listed : await client.services.inspect(spec.Name);
+    const wanted = keeping(spec, Spec);
+    if (!isScaled(Spec, expected)) {
+      if (sameService(Spec, wanted)) return {};
+      throw new ClusterError('conflict', 'it has changed since the plan was made, perhaps by another deploy');
+    }
+    try {
+      return await client.services.update(ID, wanted, {
+        version: Version.Index,
+        ...defined({ registryAuth: auth, step, commit }),
+      });
+    } catch (error) {
+      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
+    }
+  }
+}
+
+const verbs = {
+  new: ['Creating', 'create'],
+  changed: ['Updating', 'update'],
+  removed: ['Removing', 'remove'],
+  unchanged: ['Updating', 'update'],
+} as const;
+
+/** Prints Docker's line. Scripts list services by it, so in a pipe an unchanged one has it too. */
+function announce(ctx: Context, one: Operation, entry: Entry | undefined): void {
+  const width = getWidth(ctx.stdout);
+  if (one.action === 'unchanged' && width !== undefined) {
+    const text = entry === undefined ? `${one.kind} ${one.name}: unchanged\n` : entryText(entry, width);
+    ctx.stdout.write(capitalize(text.trimStart()));
+    return;
+  }
+  const [doing] = verbs[one.action];
+  const id = one.kind === 'service' && doing === 'Updating' ? ` (id: ${one.existing?.ID})` : '';
+  ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n${entry === undefined ? '' : detailText(entry, width)}`);
+}
+
+/** Announces an operation, and names it in an error. */
+export async function during<T>(ctx: Context, one: Operation, act: () => Promise<T>, entry?: Entry): Promise<T> {
+  const [, verb] = verbs[one.action];
+  if (one.kind !== 'service' || !one.isInterim) announce(ctx, one, entry);
+  try {
+    // The leader frees a port a moment after its service has given it up.
+    return await retryWhile(ctx, 'port_in_use', { see: 'tscluster service ls', limit: timeLimit(ctx, 10e9) }, act);
+  } catch (error) {
+    if (hasEndedBy(error, 'interrupt')) throw error;
+    throw new CliError(
+      `failed to ${verb} ${one.kind} ${one.name}: ${causeText(error)}\nThe steps before this one are done. The same command again does the rest.`,
+    );
+  }
+}

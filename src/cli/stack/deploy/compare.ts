@@ -1,0 +1,120 @@
+/** Keeps a deploy from hiding the files that a service has now. */
+
+import type { Client } from '../../../client/index.ts';
+import { shellWord } from '../../../client/ssh/login.ts';
+import { groupBy } from '../../../lib/group-by.ts';
+import { printable } from '../../../lib/text.ts';
+import { packedLabel } from '../../../model/services/packed-files.ts';
+import type { Notice } from '../../../stack/deploy/notices.ts';
+import { PathError } from '../../../stack/file/location.ts';
+import {
+  describeSource,
+  findUncovered,
+  formatMountToKeep,
+  isData,
+  listMountChanges,
+  type MountChange,
+  mayHaveFiles,
+  type UncoveredMount,
+} from '../../../stack/mounts/changes.ts';
+import { type ClusterFacts, mountLine } from '../../../stack/mounts/choose.ts';
+import type { Settled } from '../../../stack/mounts/replace.ts';
+import type { MountSource } from '../../../stack/mounts/sources.ts';
+import { cleanTarget } from '../../../stack/names.ts';
+import { refusals } from '../../../stack/refusals.ts';
+import type { StackSource } from './plan.ts';
+
+export interface Mounts {
+  readonly cluster: ClusterFacts;
+  readonly sources: readonly MountSource[];
+  /** What each source becomes. Those that are refused already are absent. */
+  readonly settled: ReadonlyMap<MountSource, Settled>;
+}
+
+export interface Comparison {
+  /** The sources that stop the deploy, each with the text of its refusal. */
+  readonly stops: ReadonlyMap<MountSource, string>;
+  readonly notices: readonly Notice[];
+}
+
+interface RefusedChange extends MountChange {
+  readonly source: MountSource;
+}
+
+/**
+ * Finds the mounts whose source changes. It warns if the user chose the new source, and refuses the
+ * deploy if a relative path would hide files, or if a covered mount would come to the top.
+ */
+export async function compareMounts(client: Client, stack: StackSource, mounts: Mounts): Promise<Comparison> {
+  const refused: RefusedChange[] = [];
+  const notices: Notice[] = [];
+  const formatLineToKeep = (change: MountChange) => formatMountToKeep(change, stack.stack, stack.loaded.file);
+  const uncovered = findUncovered(stack.plan.services, mounts.cluster);
+  for (const change of uncovered) stack.loaded.refuse(explainUncovering(change, formatLineToKeep(change)));
+  for (const change of listMountChanges(stack.plan.services, mounts.cluster)) {
+    const { key, current, next } = change;
+    if (uncovered.some((other) => other.key === key && other.next.Target === next.Target)) continue;
+    const source = findImplicitSource(change, mounts.sources);
+    if (source !== undefined && (await wouldHideFiles(client, change, mounts.settled.get(source), mounts.cluster)))
+      refused.push({ ...change, source });
+    else if (isData(current)) {
+      const text = `services.${key}: ${next.Target} gets ${describeSource(next)} in place of ${describeSource(current)}, whose files stay there unused. To go back, write:`;
+      notices.push({ kind: 'other-data', text: printable(text) + formatLineToKeep(change), services: [key] });
+    }
+  }
+  // Several services may mount one path. It gets one refusal, with a line for each of them.
+  const texts = [...groupBy(refused, ({ source }) => source.path).values()].flatMap((all) =>
+    all.slice(0, 1).map(({ current, source }) => {
+      const settled = mounts.settled.get(source);
+      const lineToGoOn = `\n    - ${mountLine(source.uses[0], settled?.kind === 'files' ? 'files' : 'volume')}  # it goes on without them`;
+      const linesToKeep = all.filter((one) => one.current.Type !== 'files').map(formatLineToKeep);
+      const remedy = settled?.submodules?.length ? 'Run "git submodule update --init"' : 'Restore them';
+      const text =
+        current.Type === 'files'
+          ? refusals.replacesUpload(remedy, lineToGoOn)
+          : refusals.replacesData(describeSource(current), linesToKeep.join('') + lineToGoOn);
+      return [source, text] as const;
+    }),
+  );
+  return { stops: new Map(texts), notices };
+}
+
+function explainUncovering({ key, service, current, next, others }: UncoveredMount, lineToKeep: string): PathError {
+  const flags = others.map(({ Type, Source = '', Target }) =>
+    Type === 'files' ? `--secret-rm ${shellWord(Source)}` : `--mount-rm ${shellWord(Target)}`,
+  );
+  const command = printable(`tscluster service update ${flags.join(' ')} ${service}`);
+  const line = current.Source && current.Type !== 'files' ? lineToKeep : '';
+  const text = refusals.uncovers(describeSource(current), describeSource(next), command, line);
+  return new PathError(['services', key, 'volumes'], `: ${next.Target} ${text}`);
+}
+
+/** Finds the relative path that is mounted at this target, unless `x-mount` says what it is. */
+function findImplicitSource({ key, next }: MountChange, sources: readonly MountSource[]): MountSource | undefined {
+  return sources.find(
+    ({ uses, isRelative }) =>
+      isRelative &&
+      uses.some((one) => one.key === key && cleanTarget(one.use.target) === next.Target) &&
+      !uses.some((one) => one.use['x-mount']),
+  );
+}
+
+/** Whether the new source would be empty, where the current one may have files. */
+async function wouldHideFiles(
+  client: Client,
+  { current, next }: MountChange,
+  settled: Settled | undefined,
+  cluster: ClusterFacts,
+): Promise<boolean> {
+  // It is refused anyway, but the lines of that refusal would all leave the data behind.
+  if (settled === undefined) return current.Type !== 'files';
+  if (settled.kind === 'volume') return !cluster.volumes.has(settled.source.name);
+  if (settled.kind === 'bind') return isData(current) && !mayHaveFiles(next, cluster);
+  if (settled.content !== 'empty folder' || settled.archive === undefined) return false;
+  if (current.Type !== 'files') return true;
+  // Only the leader knows whether the stored upload is just as empty.
+  const Data = settled.archive.toString('base64');
+  const secret = { Name: current.Source ?? '', Labels: { [packedLabel]: settled.source.relative }, Data };
+  const { outdated = [] } = await client.checkPlan({ secrets: [secret] });
+  return outdated.length > 0;
+}

@@ -1,0 +1,102 @@
+import { type Command, Option } from 'commander';
+import { routesOf } from '../../../model/routes/routing.ts';
+import { linesOf, precedesWrites } from '../../../stack/deploy/notices.ts';
+import type { Context } from '../../context.ts';
+import { CliError } from '../../failure.ts';
+import { getWidth } from '../../output/screen.ts';
+import { announceRoutes, listWorkingRoutes } from '../../route/announce.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from '../../service/wait/progress.ts';
+import type { BuildOptions } from '../build/build.ts';
+import { builderNames } from '../build/builder.ts';
+import { rollBackFailedDeploy } from '../rollback/on-failure.ts';
+import { findWayBack } from '../rollback/way-back.ts';
+import { applyOperations } from './apply.ts';
+import { addPlanOptions } from './plan.ts';
+import { createImageVolumeWarner, prepareDeploy } from './prepare.ts';
+import { printLines, printNotices } from './print-notices.ts';
+import { countsText, omitRepeats, summaryText } from './summary.ts';
+
+interface Options extends BuildOptions, WaitOptions {
+  readonly detach?: boolean;
+  readonly wait?: boolean;
+  readonly rollbackOnFailure?: boolean;
+}
+
+export function define(command: Command, ctx: Context): void {
+  addPlanOptions(command);
+  command
+    .option('--build', 'Build the images on this machine, push them to the managers, and wait')
+    .addOption(
+      new Option('--builder <name>', 'Build with this program instead of the first that works').choices(builderNames),
+    )
+    .option(
+      '-d, --detach',
+      'Exit immediately instead of waiting for the stack services to converge (default true, false with --build)',
+    )
+    .option('--dry-run', 'Show what would change, and change nothing')
+    .option('-q, --quiet', 'Suppress progress output')
+    .option('--rollback-on-failure', 'Wait, and take this deploy back if one of its updates or migrations fails')
+    .option('--wait', 'Wait for the services, like --detach=false')
+    .action((stack: string | undefined, options: Options) => deploy(ctx, stack, options));
+  addTimeoutOption(command);
+}
+
+async function deploy(ctx: Context, stack: string | undefined, given: Options): Promise<void> {
+  // As in `docker compose up -d --wait`, waiting wins.
+  const mustWait = given.wait === true || given.rollbackOnFailure === true;
+  const options = { ...given, detach: !mustWait && (given.detach ?? given.build !== true) };
+  if (options.builder !== undefined && options.build !== true) throw new CliError('Error: --builder needs --build');
+  if (options.timeout !== undefined && options.detach !== false) {
+    throw new CliError('Error: --timeout limits the wait, and a deploy waits only with --detach=false');
+  }
+  const prepared = await prepareDeploy(ctx, stack, options);
+  const { source, planned, entries, notices } = prepared;
+  if (options.dryRun === true) {
+    ctx.stdout.write(summaryText(entries, getWidth(ctx.stdout)));
+    printNotices(ctx, notices);
+    if (entries.some(({ Tasks }) => Tasks?.Created.some(({ NodeID }) => NodeID === ''))) ctx.fail(1);
+    return;
+  }
+  const isQuiet = options.quiet === true;
+  printNotices(ctx, notices.filter(precedesWrites));
+  const remaining = notices.filter((one) => !precedesWrites(one));
+  const { first, last } = linesOf(remaining, getWidth(ctx.stderr) !== undefined);
+  const specs = source.plan.services.map(({ spec }) => spec);
+  const judgesRoutes = options.detach === false && specs.some((spec) => routesOf(spec).length > 0);
+  const worked = judgesRoutes ? await listWorkingRoutes(ctx) : [];
+  const told = isQuiet ? [] : omitRepeats(entries);
+  const { targets, number } = await applyOperations(ctx, planned, told).catch((error: unknown) => {
+    printNotices(ctx, remaining);
+    throw error;
+  });
+  if (!isQuiet) ctx.stdout.write(countsText(entries));
+  const shown = { ...options, output: ctx.stdout };
+  if (options.detach === false) {
+    printLines(ctx, [...first, ...last]);
+    let failed: readonly string[] | undefined;
+    const warnOfImageVolumes = createImageVolumeWarner(ctx, prepared);
+    const onFailure = async (names: readonly string[]): Promise<string | undefined> => {
+      // Other services may run, and the failure belongs in the last lines.
+      await warnOfImageVolumes();
+      if (options.rollbackOnFailure !== true) return findWayBack(ctx, source.stack, targets);
+      failed = names;
+      return undefined;
+    };
+    const waiting = { ...shown, worked, named: true, onFailure };
+    await announceRoutes(ctx, specs, waiting, async () => {
+      const haveStarted = await waitForServices(ctx, targets, waiting);
+      if (haveStarted) await warnOfImageVolumes();
+      return haveStarted;
+    });
+    // Only now, because the report of the failure reads the tasks that a rollback replaces.
+    if (failed !== undefined) await rollBackFailedDeploy(ctx, { source, planned, targets, number, failed }, options);
+    return;
+  }
+  await announceRoutes(ctx, specs, shown);
+  printLines(ctx, first);
+  if (!isQuiet && targets.some((one) => !one.isUnchanged))
+    ctx.stdout.write(
+      `Not waiting, so the services may still fail: see "tscluster stack ps ${source.stack}", or deploy with --detach=false\n`,
+    );
+  printLines(ctx, last);
+}

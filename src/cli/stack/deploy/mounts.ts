@@ -1,0 +1,216 @@
+/** Asks the cluster and this machine about the paths that a stack binds, and settles each. */
+
+import { existsSync } from 'node:fs';
+import type { ApiService, Client } from '../../../client/index.ts';
+import { ClusterError, invalid, isKind, messageOf } from '../../../lib/errors.ts';
+import type { NodePaths } from '../../../model/messages/paths.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { Notice } from '../../../stack/deploy/notices.ts';
+import type { StackPlan } from '../../../stack/index.ts';
+import {
+  type Advice,
+  adviseOnDevice,
+  adviseOnUnreadable,
+  appearedAdvice,
+  bindAdvice,
+  developmentAdvice,
+  filesAdvice,
+  leftBehindAdvice,
+  nestingProblems,
+  submoduleAdvice,
+} from '../../../stack/mounts/advice.ts';
+import {
+  type ClusterFacts,
+  type Content,
+  chooseByCluster,
+  chooseByContent,
+  holdsDatabase,
+  linesToChoose,
+  mountsOfSpec,
+} from '../../../stack/mounts/choose.ts';
+import { type Settled, withMounts } from '../../../stack/mounts/replace.ts';
+import {
+  type BoundPath,
+  contains,
+  isWritten,
+  listBoundDevices,
+  type MountSource,
+  sourcesOf,
+} from '../../../stack/mounts/sources.ts';
+import { refusals } from '../../../stack/refusals.ts';
+import type { Context } from '../../context.ts';
+import { stackFilters } from '../filters.ts';
+import { compareMounts } from './compare.ts';
+import type { StackSource } from './plan.ts';
+import { ProjectFiles } from './project-files.ts';
+
+/** In base64 they must fit the one request in which the leader checks the stack. */
+const stackBytesMax = 8 * 2 ** 20;
+
+/** Advice goes to `notices`, and obstacles to `loaded.refuse`. */
+export async function settleMounts(ctx: Context, given: StackSource, notices: Notice[]): Promise<StackPlan> {
+  const { stack, loaded } = given;
+  if (!Object.values(loaded.file.services).some(({ volumes, tmpfs }) => volumes ?? tmpfs)) return given.plan;
+  const client = await ctx.client();
+  const sources = sourcesOf(stack, loaded);
+  const devices = listBoundDevices(stack, loaded);
+  const cluster = await readCluster(client, given, sources, devices);
+  const files = new ProjectFiles(loaded, ctx.env);
+  const settled = new Map<MountSource, Settled>();
+  const contents = new Map<MountSource, Content>();
+  const refused = new Map<MountSource, ClusterError>();
+  const advice: (readonly [MountSource, Advice])[] = [];
+  const each = async (some: readonly MountSource[], act: (source: MountSource) => Promise<readonly Advice[]>) => {
+    for (const source of some) {
+      const found = await act(source).catch((error: unknown) => {
+        refused.set(source, refusalOf(source, error, contents.get(source)));
+      });
+      for (const one of found ?? []) advice.push([source, one]);
+    }
+  };
+  await each(sources, async (source) => {
+    const known = chooseByCluster(source, cluster, files.root);
+    if (known !== undefined && known.kind !== 'files') {
+      settled.set(source, { ...known, source });
+      if (known.kind === 'bind') return bindAdvice(source, known, cluster, existsSync(source.path));
+      if (source.uses.some(({ use }) => use['x-mount'])) return [];
+      return appearedAdvice(source, await files.contentOf(source.path).catch(() => 'folder' as const));
+    }
+    const content = await files.contentOf(source.path);
+    contents.set(source, content);
+    if (known !== undefined && content === 'missing')
+      throw invalid(refusals.missing(linesToChoose(source, ['volume', 'bind'])));
+    const choice = known ?? chooseByContent(source, content, cluster);
+    const submodules = ['empty folder', 'tracked'].includes(content) ? await files.missingSubmodules(source.path) : [];
+    settled.set(source, { ...choice, source, content, submodules });
+    return submoduleAdvice(submodules);
+  });
+  const volumes = sources.filter((source) => settled.get(source)?.kind === 'volume');
+  // Such a folder is mounted only for what gets written below it.
+  const hollow = sources.filter((source) => volumes.includes(source) || contents.get(source) === 'empty folder');
+  await each(volumes, async (source) => nestingAdvice(source, hollow, sources));
+  let bytes = 0;
+  await each(sources, async (source) => {
+    const one = settled.get(source);
+    if (one?.kind !== 'files' || bytes > stackBytesMax) return [];
+    const without = volumes.map(({ path }) => path);
+    const { archive, unreadable, ...left } = await files.pack(source.path, without);
+    bytes += archive.length;
+    if (bytes > stackBytesMax) throw invalid(refusals.stackTooLarge(stackBytesMax));
+    settled.set(source, { ...one, archive });
+    return [
+      ...filesAdvice(source, one.content ?? 'folder'),
+      ...leftBehindAdvice(source, left, sources),
+      ...adviseOnUnreadable(source, unreadable),
+    ];
+  });
+  const plan = withMounts(stack, given.plan, [...settled.values()]);
+  const { stops, notices: changes } = await compareMounts(client, { ...given, plan }, { cluster, sources, settled });
+  notices.push(...changes, ...advice.flatMap(([source, one]) => (stops.has(source) ? [] : noticeOf(source, one))));
+  notices.push(...devices.flatMap((device) => adviseOnDevice(device, cluster).map((one) => noticeOf(device, one))));
+  for (const [source, text] of stops) refused.set(source, invalid(about(source, text)));
+  for (const error of refused.values()) loaded.refuse(error);
+  return plan;
+}
+
+/** Errors: `invalid` inside one of the `hollow` sources. */
+function nestingAdvice(source: MountSource, hollow: readonly MountSource[], all: readonly MountSource[]): Advice[] {
+  const [problem] = hollow.flatMap((outer) => nestingProblems(source, outer));
+  if (problem !== undefined) throw invalid(problem);
+  const outers = all.filter((outer) => outer.isRelative && !isWritten(outer));
+  return outers.flatMap((outer) => nestingProblems(source, outer)).map((text) => ({ kind: 'nested', text }));
+}
+
+function noticeOf(source: BoundPath, { kind, text, use = source.uses[0] }: Advice): Notice {
+  const { uses } = source;
+  return {
+    kind,
+    text: about({ ...source, uses: [use] }, text),
+    subject: use.origin.source,
+    services: uses.map(({ key }) => key),
+  };
+}
+
+function about({ uses: [{ key, origin }] }: BoundPath, text: string): string {
+  return `${origin.place}: services.${key}.volumes: ${origin.source} ${text}`;
+}
+
+function refusalOf(source: MountSource, error: unknown, content: Content | undefined): ClusterError {
+  const why = error instanceof ClusterError ? error.message : `cannot be read: ${messageOf(error)}`;
+  const advice = content === 'tracked' || content === 'folder' ? developmentAdvice(source) : undefined;
+  return invalid(about(source, advice === undefined ? why : `${why}\n    ${advice}`));
+}
+
+async function readCluster(
+  client: Client,
+  { stack, loaded, plan }: StackSource,
+  sources: readonly MountSource[],
+  devices: readonly BoundPath[],
+): Promise<ClusterFacts> {
+  const mayBeVolume = sources.some(({ isRelative, path }) => isRelative || contains(loaded.directory, path));
+  const services = await client.services.list(stackFilters(stack, undefined));
+  const specs = services.map(({ Spec }) => Spec);
+  const bound = specs.flatMap(mountsOfSpec).flatMap(({ Type, Source }) => (Type === 'bind' && Source) || []);
+  const paths = [
+    ...new Set([...[...sources, ...devices].map(({ path }) => path), ...bound.filter((path) => path.startsWith('/'))]),
+  ];
+  const bindsDatabase = (bound.length > 0 && sources.some(holdsDatabase)) || devices.some(holdsDatabase);
+  const [nodes, volumes, hosts] = await Promise.all([
+    paths.length === 0 ? [] : findPaths(client, paths),
+    mayBeVolume ? allVolumes(client) : [],
+    lastHosts(client, bindsDatabase ? services : []),
+  ]);
+  const mounted = specs.flatMap(mountsOfSpec).flatMap(({ Source }) => Source ?? []);
+  const wanted = new Set(plan.services.map(({ spec }) => spec.Name));
+  return {
+    services: new Map(specs.map((spec) => [spec.Name, spec])),
+    strays: specs.filter(({ Name }) => !wanted.has(Name)),
+    volumes: new Set([...mounted, ...volumes.map(({ Name }) => Name)]),
+    nodes,
+    hosts,
+  };
+}
+
+/** A task that was rejected has found no files on its node. */
+async function lastHosts(client: Client, services: readonly ApiService[]): Promise<ClusterFacts['hosts']> {
+  if (services.length === 0) return new Map();
+  const service = services.map(({ ID }) => ID);
+  const [tasks, nodes] = await Promise.all([client.tasks.list({ service }), client.nodes.list()]);
+  const ran = tasks
+    .filter(({ Status }) => Status.State === 'running' || Status.ContainerStatus?.ContainerID)
+    .toSorted((one, other) => Date.parse(one.CreatedAt) - Date.parse(other.CreatedAt));
+  return new Map(
+    services.flatMap(({ ID, Spec }) => {
+      const nodeId = ran.findLast(({ ServiceID }) => ServiceID === ID)?.NodeID;
+      const host = nodes.find((node) => node.ID === nodeId)?.Description.Hostname;
+      return host === undefined ? [] : [[Spec.Name, host] as const];
+    }),
+  );
+}
+
+async function findPaths(client: Client, paths: readonly string[]): Promise<readonly NodePaths[]> {
+  try {
+    return await client.findPaths(paths);
+  } catch (error) {
+    if (!isTooOld(error)) throw error;
+    const nodes = await client.nodes.list();
+    return nodes.map(({ ID, Description }) => ({ Hostname: Description.Hostname ?? ID, State: 'outdated', Paths: [] }));
+  }
+}
+
+export async function stackSpecs(client: Client, stack: string): Promise<readonly ServiceSpec[]> {
+  return (await client.services.list(stackFilters(stack, undefined))).map(({ Spec }) => Spec);
+}
+
+export async function allVolumes(client: Client) {
+  try {
+    return (await client.volumes.list()).Volumes ?? [];
+  } catch (error) {
+    if (isTooOld(error)) return [];
+    throw error;
+  }
+}
+
+function isTooOld(error: unknown): boolean {
+  return isKind(error, 'not_found') || isKind(error, 'unimplemented');
+}

@@ -1,0 +1,85 @@
+/** What the leader's check of a plan gives a deploy to say. Pure. */
+
+import { listed } from '../../../lib/listed.ts';
+import { printable } from '../../../lib/text.ts';
+import { socketWarnings } from '../../../model/api-socket.ts';
+import { effectiveUpdateConfig, replicasOf } from '../../../model/defaults.ts';
+import type { Forecast, NodeFit } from '../../../model/messages/explain.ts';
+import { mustRunAlone, stopsAll } from '../../../model/releases/interruption.ts';
+import { listRoutedPorts } from '../../../model/routes/routing.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { Changes, Notice } from '../../../stack/deploy/notices.ts';
+import type { StackPlan } from '../../../stack/index.ts';
+import type { Deploy } from './plan.ts';
+
+export function changesOf({ services }: StackPlan, { operations }: Deploy, adoptsVolume: boolean): Changes {
+  const written = operations
+    .filter((one) => one.kind === 'service')
+    .filter(({ action }) => action === 'new' || action === 'changed');
+  const names = new Set(written.map(({ name }) => name));
+  const existing = written.flatMap((one) => one.existing ?? []);
+  return {
+    services: new Set(services.filter(({ spec }) => names.has(spec.Name)).map(({ key }) => key)),
+    isUpdate: existing.length > 0,
+    isTakeover: existing.some(({ TsCluster }) => TsCluster?.Deployed === undefined),
+    adoptsVolume,
+  };
+}
+
+export function leaderNotices({ services }: StackPlan, { checked, operations }: Deploy): readonly Notice[] {
+  return services.flatMap(({ key, spec }) => {
+    const results = (checked.services ?? []).filter(({ name }) => name === spec.Name);
+    // The plan shows a service's own volume. Of Docker's socket, the file's warning has the line,
+    // whichever of its two texts the leader sends.
+    const told = [false, true].flatMap((isGlobal) => socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts, isGlobal));
+    const warnings = results.flatMap(({ warnings, kinds = [] }) =>
+      warnings.flatMap((text, at) => {
+        if (told.includes(text) || kinds[at] === 'tied') return [];
+        // Without a kind, only equal warnings share a line.
+        const kind = kinds[at] || text;
+        return { kind, text: printable(kind === text ? `${spec.Name}: ${text}` : text) };
+      }),
+    );
+    const unplaced = results.slice(-1).flatMap(({ forecast }) => unplacedNotices(spec, forecast));
+    const before = operations.filter((one) => one.kind === 'service').find(({ name }) => name === spec.Name)?.existing;
+    const isSite = before !== undefined && [before.Spec, spec].every((one) => listRoutedPorts(one).length > 0);
+    const gaps = isSite ? results.slice(-1).flatMap(({ forecast }) => warnOfInterruption(spec, forecast)) : [];
+    return [...warnings, ...gaps, ...unplaced].map((one) => ({ ...one, services: [key], subject: spec.Name }));
+  });
+}
+
+/** Speaks if all tasks of a site stop at once, although old and new ones could run side by side. */
+function warnOfInterruption(spec: ServiceSpec, forecast: Forecast): readonly Notice[] {
+  if (!stopsAll(effectiveUpdateConfig(spec.UpdateConfig), forecast) || mustRunAlone(spec)) return [];
+  const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. To keep it up, write deploy: { update_config: { order: start-first, failure_action: rollback } }`;
+  return [{ kind: 'interruption', text }];
+}
+
+/** Prefers a node that the task may use, and then one that its constraints allow. */
+function pickNodeToMend(nodes: readonly NodeFit[]): NodeFit | undefined {
+  const refusing = nodes.filter(({ Remedy }) => Remedy !== '');
+  const available = refusing.filter(({ Filter }) => Filter !== 'ready');
+  return (
+    refusing.find(({ IsRuledOut, Filter }) => IsRuledOut !== true && Filter !== 'constraint') ??
+    available.find(({ Filter }) => Filter !== 'constraint') ??
+    available[0]
+  );
+}
+
+function unplacedNotices(spec: ServiceSpec, { Created, More, FitsStopFirst }: Forecast): readonly Notice[] {
+  const unplaced = Created.filter(({ NodeID }) => NodeID === '');
+  const [first] = unplaced;
+  if (first === undefined) return [];
+  const fitting = spec.Mode.Replicated === undefined || More > 0 ? 0 : replicasOf(spec) - unplaced.length;
+  const node = pickNodeToMend(first.Nodes ?? []);
+  const setting = FitsStopFirst ? 'update_config: { order: stop-first }' : fitting > 0 && `replicas: ${fitting}`;
+  const purpose = FitsStopFirst ? 'To stop each old task first' : 'To go on without waiting';
+  const remedies = [
+    ...(setting === false ? [] : [[`${purpose}, write`, `deploy: { ${setting} }`]]),
+    ...(node === undefined ? [] : [[`For ${node.Hostname}:`, node.Remedy]]),
+  ];
+  const waits = `${listed(unplaced.map(({ Name }) => Name))} will wait for a node: ${first.Err}`;
+  const text = [waits, ...remedies.map((parts) => parts.join(' '))].join('. ');
+  const lines = [waits, ...remedies.flatMap(([head, step]) => [`  ${head}`, `      ${step}`])];
+  return [{ kind: 'no-node', text: printable(text), lines: lines.map(printable) }];
+}

@@ -1,0 +1,257 @@
+/** Reads what a deploy needs to know, and has the leader check its operations. Writes nothing. */
+
+import type { Command } from 'commander';
+import { pinImage, withDefaultTag } from '../../../client/images/image.ts';
+import type { ApiInfo, ApiService, Client, Filters } from '../../../client/index.ts';
+import { ClusterError, invalid, isKind } from '../../../lib/errors.ts';
+import type { PlanRequest, PlanResult } from '../../../model/messages/control.ts';
+import { imageIn, withImage } from '../../../model/releases/image-pin.ts';
+import { hasSchedule, isJobSpec } from '../../../model/services/job.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import type { FieldChange } from '../../../model/services/spec-diff.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { PlannedMount } from '../../../stack/convert.ts';
+import { isRepeat, madeByHand } from '../../../stack/deploy/last-deploy.ts';
+import type { Notice } from '../../../stack/deploy/notices.ts';
+import {
+  networkNames,
+  type Operation,
+  operationsOf,
+  type Present,
+  type Referenced,
+  requestOf,
+  withData,
+} from '../../../stack/deploy/operations.ts';
+import { PathError } from '../../../stack/file/location.ts';
+import { imageLabel, type LoadedStack, locatedRefusal, type StackPlan } from '../../../stack/index.ts';
+import { warnOfClusterServers } from '../../../stack/name-servers.ts';
+import { refusals } from '../../../stack/refusals.ts';
+import { hasRestartLimit } from '../../../tasks/outcome.ts';
+import type { Context } from '../../context.ts';
+import { CliError } from '../../failure.ts';
+import { registryAuth } from '../../service/spec/registry-auth.ts';
+import { progressOf } from '../../service/wait/converge.ts';
+import { type CommitChange, findCommitChange } from '../build/commits.ts';
+import { type Choice, cachePushedImages, chooseBuilds, type ListPushed } from '../build/earlier-builds.ts';
+import { askRegistry, chooseBuildOrRegistry } from '../build/registry-builds.ts';
+import { addFileOption, type FileOptions } from '../load.ts';
+import { checkGrants } from './grants.ts';
+import { settleHostnames } from './hostnames.ts';
+
+export interface PlanOptions extends FileOptions {
+  readonly build?: boolean;
+  readonly prune?: boolean;
+  readonly resolveImage?: string;
+  readonly withRegistryAuth?: boolean;
+}
+
+export function addPlanOptions(command: Command): void {
+  command.usage('[OPTIONS] [STACK]').argument('[stack]');
+  addFileOption(command);
+  command
+    .option('--prune', 'Prune services that are no longer referenced')
+    .option('--resolve-image <when>', 'Resolve image digests: "always", "changed" or "never" (default "always")')
+    .option('--with-registry-auth', 'Send registry authentication details to the nodes');
+}
+
+export interface StackSource {
+  readonly stack: string;
+  readonly loaded: LoadedStack;
+  readonly plan: StackPlan;
+  /** What this deploy has built from, by the name of a service. */
+  readonly commits?: ReadonlyMap<string, string>;
+}
+
+/** The maps are by the name of a service. */
+export interface Deploy {
+  readonly operations: readonly Operation[];
+  readonly checked: PlanResult;
+  readonly logins?: ReadonlyMap<string, string | undefined>;
+  /** The services that get the spec again from which they were rolled back. */
+  readonly repeated?: ReadonlySet<string>;
+  readonly mounts?: ReadonlyMap<string, readonly PlannedMount[] | undefined>;
+  readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
+  readonly commits?: ReadonlyMap<string, string> | undefined;
+  readonly commitChanges?: ReadonlyMap<string, CommitChange>;
+  /** About the cluster, and the images that it has chosen. */
+  readonly notices?: readonly Notice[];
+}
+
+export async function planDeploy(
+  ctx: Context,
+  { stack, loaded, plan, commits }: StackSource,
+  options: PlanOptions,
+): Promise<Deploy> {
+  const client = await ctx.client();
+  const check = (request: PlanRequest) =>
+    client.checkPlan(request).catch((error: unknown) => {
+      throw locatedRefusal(stack, loaded, error);
+    });
+  const info = await client.info();
+  const cautions = checkManager(info);
+  if (info.LimitedAccess === true) await checkGrants(client, { stack, loaded, plan }, options.build === true);
+  for (const { spec } of plan.services) await client.services.checkLabels(spec);
+  const ofStack = { label: [`${stackLabel}=${stack}`] };
+  const [external, services, known] = await Promise.all([
+    externalNetworks(client, plan),
+    client.services.list(ofStack, { status: true }),
+    readReferenced(client),
+  ]);
+  // Only the leader can compare the content of a secret.
+  const files = { secrets: plan.secrets.map(withData), configs: plan.configs.map(withData) };
+  const { outdated = [] } = files.secrets.length + files.configs.length === 0 ? {} : await check(files);
+  const logins = new Map<string, string | undefined>();
+  for (const { spec } of options.withRegistryAuth === true ? plan.services : []) {
+    logins.set(spec.Name, await registryAuth(ctx, spec.TaskTemplate.ContainerSpec.Image));
+  }
+  const listPushed = cachePushedImages(client);
+  const pinned = await inBatches(plan.services, async (service) => {
+    const running = services.find(({ Spec }) => Spec.Name === service.spec.Name)?.Spec;
+    if (options.build !== true && !loaded.file.services[service.key]?.image) {
+      if (running !== undefined) return { ...service, spec: withImageOf(running, service.spec) };
+      throw loaded.located(new PathError(['services', service.key], ` ${refusals.noImage()}`));
+    }
+    const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
+    // With `changed`, an unchanged image keeps its digest.
+    if (running?.Labels[imageLabel] === imageIn(service.spec) && how.when !== 'always')
+      return { ...service, spec: withImageOf(running, service.spec) };
+    const ask = how.when === 'never' ? undefined : (image: string) => askRegistry(client, image, how.auth);
+    const resolve = () => resolved(ctx, service.spec, how);
+    return chooseBuildOrRegistry(service, { present: services, listPushed, ask, resolve });
+  });
+  const chosen: readonly Choice[] =
+    options.build === true ? pinned : await chooseBuilds(client, loaded.file, pinned, services, listPushed);
+  const named = await settleHostnames(client, loaded.file, chosen, services);
+  const present = {
+    ...known,
+    networks: [...external, ...known.networks],
+    services,
+    outdated,
+    ...(await ended(client, services, ofStack)),
+  };
+  const operations = operationsOf({ ...plan, services: named.services }, present, options.prune === true);
+  const checked = await check(requestOf(operations));
+  const past = await compareWithHistories(client, operations, { known, commits, listPushed });
+  const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
+  const servers = warnOfClusterServers(loaded.file, [...known.networks, ...plan.networks]);
+  const notices = [...cautions, ...named.notices, ...servers, ...chosen.flatMap(({ notice }) => notice ?? [])];
+  return { operations, checked, mounts, logins, ...past, commits, notices };
+}
+
+/** Finds out what the earlier revisions of each written service say about its change. */
+async function compareWithHistories(
+  client: Client,
+  operations: readonly Operation[],
+  { known, commits, listPushed }: { known: Referenced; commits: Deploy['commits']; listPushed: ListPushed },
+): Promise<Pick<Deploy, 'byHand' | 'repeated' | 'commitChanges'>> {
+  const byHand = new Map<string, readonly FieldChange[]>();
+  const repeated = new Set<string>();
+  const written = operations
+    .filter((one) => one.kind === 'service')
+    .filter(({ action }) => action === 'changed' || action === 'new');
+  const changes = await inBatches(written, async (one) => {
+    const { name, existing } = one;
+    const isKnown = existing?.TsCluster?.Deployed !== undefined;
+    const history = isKnown ? await client.services.history(existing.ID) : [];
+    if (isKnown && isRepeat(existing, history, one.spec)) repeated.add(name);
+    if (isKnown) byHand.set(name, madeByHand(existing, history, networkNames(known.networks)));
+    const change = await findCommitChange(one, history, commits?.get(name), listPushed);
+    return change === undefined ? [] : [[name, change] as const];
+  });
+  return { byHand, repeated, commitChanges: new Map(changes.flat()) };
+}
+
+export async function readReferenced(client: Client): Promise<Referenced> {
+  const [networks, secrets, configs] = await Promise.all([
+    client.networks.list(),
+    client.secrets.list(),
+    client.configs.list(),
+  ]);
+  return { networks, secrets, configs };
+}
+
+const lookupsMax = 10;
+
+export async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>): Promise<readonly R[]> {
+  const results: R[] = [];
+  for (let at = 0; at < items.length; at += lookupsMax) {
+    results.push(...(await Promise.all(items.slice(at, at + lookupsMax).map(act))));
+  }
+  return results;
+}
+
+async function ended(
+  client: Client,
+  services: readonly ApiService[],
+  ofStack: Filters,
+): Promise<Pick<Present, 'failed' | 'succeeded'>> {
+  const suspects = services.filter(
+    ({ Spec, Stopped }) => !Stopped && !hasSchedule(Spec.Labels) && (hasRestartLimit(Spec) || isJobSpec(Spec)),
+  );
+  if (suspects.length === 0) return { failed: [], succeeded: [] };
+  const [nodes, all] = await Promise.all([
+    client.nodes.list(),
+    client.tasks.list({ ...ofStack, '_up-to-date': ['true'] }),
+  ]);
+  const found = suspects.map((service) => {
+    const tasks = all.filter(({ ServiceID }) => ServiceID === service.ID);
+    const { isGivenUp, job, done, isWorking, converged } = progressOf(service, tasks, nodes);
+    // Only a new run gives a job the login that its image needs.
+    const cannotStart = job && done === 0 && !isWorking && tasks.some(({ Status }) => Status.State === 'rejected');
+    return { id: service.ID, hasFailed: isGivenUp || cannotStart, hasSucceeded: job && converged };
+  });
+  return {
+    failed: found.flatMap(({ id, hasFailed }) => (hasFailed ? id : [])),
+    succeeded: found.flatMap(({ id, hasSucceeded }) => (hasSucceeded ? id : [])),
+  };
+}
+
+/** Pins the tag to a digest. */
+async function resolved(
+  ctx: Context,
+  spec: ServiceSpec,
+  { running, when, auth }: { running: ServiceSpec | undefined; when: string; auth: string | undefined },
+): Promise<ServiceSpec> {
+  const written = spec.TaskTemplate.ContainerSpec.Image;
+  const tagged = withImage(spec, withDefaultTag(written));
+  if (when === 'never') return tagged;
+  return pinImage(await ctx.client(), tagged, (text) => ctx.stderr.write(text), auth, running);
+}
+
+function withImageOf({ TaskTemplate: task }: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  return withImage(spec, task.ContainerSpec.Image, task.Placement?.Platforms);
+}
+
+const rehearsalNotice: Notice = {
+  kind: 'rehearsal',
+  text: "this cluster is a rehearsal: a deploy brings back the stack's schedules and shared storage, and its services have the real passwords",
+};
+
+/** Refuses a node that is no manager, and returns the warnings about its cluster. */
+function checkManager({ Swarm }: ApiInfo): readonly Notice[] {
+  if (Swarm.ControlAvailable) return Swarm.Cluster?.TsCluster?.RehearsalOf === undefined ? [] : [rehearsalNotice];
+  throw new CliError(
+    'Error: this node is not a manager of a cluster. Use "tscluster init" or "tscluster join", or run this command on a manager.',
+  );
+}
+
+/** Under the names that the file uses, which may be the beginnings of ids. */
+async function externalNetworks(client: Client, plan: StackPlan): Promise<Referenced['networks']> {
+  const found = [];
+  for (const name of plan.externalNetworks) {
+    if (['host', 'bridge', 'none'].includes(name)) continue;
+    try {
+      const network = await client.networks.find(name);
+      found.push({ ...network, Name: name });
+      if (network.Scope !== 'swarm') {
+        throw invalid(
+          `network "${name}" is declared as external, but it is not in the right scope: "${network.Scope}" instead of "swarm"`,
+        );
+      }
+    } catch (error) {
+      if (!isKind(error, 'not_found')) throw error;
+      throw new ClusterError('not_found', refusals.noNetwork(name), { cause: error });
+    }
+  }
+  return found;
+}

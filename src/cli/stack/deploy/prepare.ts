@@ -1,0 +1,101 @@
+/** All that comes before the first write of a deploy: its plan, and what to say beside it. */
+
+import { printable } from '../../../lib/text.ts';
+import { listForeignNames } from '../../../model/networks/foreign-names.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import { comparesClients, isDue, mayExplainRefusal, type Notice } from '../../../stack/deploy/notices.ts';
+import { networkNames } from '../../../stack/deploy/operations.ts';
+import { warnOfPrunedRoutes } from '../../../stack/deploy/pruned-routes.ts';
+import type { Context } from '../../context.ts';
+import { type BuildOptions, buildStack } from '../build/build.ts';
+import { warnOfAncestors } from '../build/commits.ts';
+import { cachePushedImages } from '../build/earlier-builds.ts';
+import { findImageVolumes } from './image-volumes.ts';
+import { warnOfMovedTags } from './moved-tags.ts';
+import { changesOf, leaderNotices } from './notices.ts';
+import { type Deploy, planDeploy, type StackSource } from './plan.ts';
+import { printNotices } from './print-notices.ts';
+import { readStack } from './read.ts';
+import { adoptsVolume, findSavedVolumes } from './saved-volumes.ts';
+import { type Entry, summaryOf } from './summary.ts';
+
+export interface Prepared {
+  readonly source: StackSource;
+  readonly planned: Deploy;
+  readonly entries: readonly Entry[];
+  /** Those that are due. */
+  readonly notices: readonly Notice[];
+}
+
+/** If it fails, it first prints the notices so far: one of them may be the cause. */
+export async function prepareDeploy(ctx: Context, stack: string | undefined, options: BuildOptions): Promise<Prepared> {
+  const notices: Notice[] = [];
+  try {
+    const read = await readStack(ctx, stack, options, notices);
+    const { source, planned } =
+      options.build === true
+        ? await buildStack(ctx, read, options)
+        : { source: read, planned: await planDeploy(ctx, read, options) };
+    notices.push(...(planned.notices ?? []), ...(await warnOfAncestors(ctx, source.loaded, planned.commitChanges)));
+    const listPushed = cachePushedImages(await ctx.client());
+    const [saved, foreign, anonymous, moved, isAdopting] = await Promise.all([
+      findSavedVolumes(ctx, planned),
+      foreignNotices(ctx, source, planned),
+      planned.operations.some((one) => one.kind === 'service' && one.existing)
+        ? findImageVolumes(ctx, source, planned)
+        : [],
+      warnOfMovedTags(source.plan, planned.operations, listPushed),
+      notices.some(comparesClients) && adoptsVolume(ctx, planned),
+    ]);
+    const backups = [...saved.values()].flat().map((text) => ({ kind: 'has-backup', text }));
+    const changes = changesOf(source.plan, planned, isAdopting);
+    const all = [
+      ...notices,
+      ...foreign,
+      ...anonymous,
+      ...moved,
+      ...leaderNotices(source.plan, planned),
+      ...backups,
+      ...warnOfPrunedRoutes(planned.operations),
+    ];
+    return { source, planned, entries: summaryOf(planned, saved), notices: all.filter((one) => isDue(one, changes)) };
+  } catch (error) {
+    printNotices(ctx, notices.filter(mayExplainRefusal));
+    throw error;
+  }
+}
+
+/** Makes a function that warns of the images' volumes which new tasks show, each only once. */
+export function createImageVolumeWarner(ctx: Context, { source, planned, notices }: Prepared): () => Promise<void> {
+  const told = new Set(notices.map(({ subject }) => subject));
+  return async () => {
+    const fresh = (await findImageVolumes(ctx, source, planned)).filter(({ subject }) => !told.has(subject));
+    for (const { subject } of fresh) told.add(subject);
+    printNotices(ctx, fresh);
+  };
+}
+
+/** Stacks meet only on external networks. */
+async function foreignNotices(ctx: Context, { stack, plan }: StackSource, deploy: Deploy): Promise<readonly Notice[]> {
+  if (plan.externalNetworks.length === 0) return [];
+  const client = await ctx.client();
+  const [services, networks] = await Promise.all([client.services.list(), client.networks.list()]);
+  const specs = new Map(services.map(({ Spec }) => [Spec.Name, Spec]));
+  for (const one of deploy.operations.filter((one) => one.kind === 'service')) {
+    if (one.action === 'removed') specs.delete(one.name);
+    else specs.set(one.name, one.spec);
+  }
+  const names = networkNames(networks);
+  const all = [...specs.values()];
+  const { idleAliases, foreignNames = listForeignNames(all, all, idleAliases) } = deploy.checked;
+  const isOfStack = (service: string) => specs.get(service)?.Labels[stackLabel] === stack;
+  const found = foreignNames.filter(({ asker, reached }) => isOfStack(asker) || isOfStack(reached));
+  return found.map(({ asker, name, meant, reached, network }) => ({
+    kind: 'foreign-name',
+    text: printable(
+      `in ${asker}, the name "${name}" leads to ${reached} of another stack, on the network ${names.get(network) ?? network}: write ${meant} in its place`,
+    ),
+    services: plan.services.filter(({ spec }) => [asker, meant, reached].includes(spec.Name)).map(({ key }) => key),
+    subject: printable(`"${name}" in ${asker}`),
+  }));
+}

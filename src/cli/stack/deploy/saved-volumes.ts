@@ -1,0 +1,114 @@
+/**
+ * Finds what is left of the volumes that a deploy adds: their files, or their backups, which only
+ * the repository remembers.
+ */
+
+import type { Client } from '../../../client/index.ts';
+import { deadline } from '../../../lib/clock.ts';
+import { messageOf } from '../../../lib/errors.ts';
+import { groupBy } from '../../../lib/group-by.ts';
+import { listed } from '../../../lib/listed.ts';
+import { humanSize } from '../../../lib/text.ts';
+import { backupSettings } from '../../../model/backups/settings.ts';
+import { replicasOf } from '../../../model/defaults.ts';
+import type { BackupRun } from '../../../model/messages/backups.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { imaginedTask } from '../../../tasks/hypothetical-task.ts';
+import { parseSlot } from '../../../tasks/name.ts';
+import { isDefined, listTaskVolumes } from '../../../tasks/volumes/volumes.ts';
+import type { Context } from '../../context.ts';
+import { ago } from '../../output/time.ts';
+import type { Deploy } from './plan.ts';
+
+interface AddedVolume {
+  readonly name: string;
+  readonly service: string;
+  /** False: its task has to wait, perhaps for this very backup. */
+  readonly starts: boolean;
+}
+
+/** For the nodes, and again for the repository. A deploy must not depend on either. */
+const waitLimitS = 5;
+
+/**
+ * Returns, by service, warnings of volumes that would start empty although they have a backup. It
+ * never fails.
+ */
+export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<ReadonlyMap<string, readonly string[]>> {
+  const added = listAddedVolumes(deploy);
+  if (added.length === 0) return new Map();
+  const client = await ctx.client();
+  const absent = await limitWait(ctx, filterAbsent(client, added)).catch(() => []);
+  if (absent.length === 0) return new Map();
+  const runs = await limitWait(ctx, client.backups.list()).catch((error: unknown) => {
+    const names = listed(absent.map(({ name }) => name));
+    ctx.stderr.write(
+      `WARNING: cannot tell whether the new volume ${names} has a backup (${messageOf(error)}): see "tscluster backups ls"\n`,
+    );
+    return [];
+  });
+  const warningsOf = (volumes: readonly AddedVolume[]) =>
+    volumes.flatMap((one) => warnOfEmptyStart(one, runs, ctx.clock.now()));
+  return new Map([...groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]));
+}
+
+/** Whether a new service mounts a local volume that a node has already. It never fails. */
+export async function adoptsVolume(ctx: Context, { operations }: Deploy): Promise<boolean> {
+  const names = operations.flatMap((one) =>
+    one.kind === 'service' && one.action === 'new' ? listLocalVolumeNames(one.spec) : [],
+  );
+  if (names.length === 0) return false;
+  const listing = await limitWait(ctx, (await ctx.client()).volumes.list()).catch(() => undefined);
+  return (listing?.Volumes ?? []).some(({ Name, Status }) => names.includes(Name) && (Status?.Nodes ?? []).length > 0);
+}
+
+function limitWait<T>({ clock }: Context, work: Promise<T>): Promise<T> {
+  return deadline(clock, waitLimitS * 1000, work, () => new Error(`no answer within ${waitLimitS} s`));
+}
+
+/** Lists the local volumes of new tasks that their slots did not have. Most deploys have none. */
+function listAddedVolumes({ operations, checked }: Deploy): readonly AddedVolume[] {
+  const added = operations.flatMap((operation) => {
+    if (operation.kind !== 'service' || operation.isInterim) return [];
+    const { name: service, spec, existing } = operation;
+    const tasks = checked.services?.findLast(({ name }) => name === service)?.forecast.Created ?? [];
+    return tasks.flatMap(({ Name, NodeID }) => {
+      const slot = parseSlot(Name).number || 0;
+      const before =
+        existing !== undefined && slot <= replicasOf(existing.Spec) ? listLocalVolumeNames(existing.Spec, slot) : [];
+      const names = listLocalVolumeNames(spec, slot).filter((name) => !before.includes(name));
+      return names.map((name) => ({ name, service, starts: NodeID !== '' }));
+    });
+  });
+  return [...new Map(added.map((one) => [one.name, one])).values()];
+}
+
+/** Lists the local volumes of a slot, by default of the first. */
+export function listLocalVolumeNames(spec: ServiceSpec, slot?: number): readonly string[] {
+  const volumes = listTaskVolumes(imaginedTask({ id: '', spec }, slot), undefined);
+  return volumes.filter(({ mount }) => !isDefined(mount)).map(({ name }) => name);
+}
+
+/** Keeps the volumes whose files are nowhere, if the cluster has a repository. */
+async function filterAbsent(client: Client, added: readonly AddedVolume[]): Promise<readonly AddedVolume[]> {
+  if (backupSettings.backupTo.read((await client.info()).Swarm.Cluster?.Spec?.Labels) === '') return [];
+  const present = ((await client.volumes.list()).Volumes ?? []).filter(
+    ({ Status, Driver, Options }) =>
+      (Status?.Nodes ?? []).length > 0 || Driver !== 'local' || Object.keys(Options ?? {}).length > 0,
+  );
+  return added.filter(({ name }) => !present.some(({ Name }) => Name === name));
+}
+
+/**
+ * Warns of an empty start. It names the backup, because the next run saves the empty volume as the
+ * newest.
+ */
+function warnOfEmptyStart({ name, starts }: AddedVolume, runs: readonly BackupRun[], now: number): readonly string[] {
+  const run = runs.findLast(({ Volumes }) => Volumes.some(({ Name }) => Name === name));
+  const saved = run?.Volumes.find(({ Name }) => Name === name);
+  if (run === undefined || saved === undefined) return [];
+  const backup = `a backup of it from ${ago(run.CreatedAt, now).toLowerCase()} (${humanSize(saved.Size)})`;
+  return [
+    `volume "${name}" ${starts ? 'starts empty' : 'is on no node'}, although the repository has ${backup}. To restore that: tscluster volume restore ${name} --at ${run.ID}`,
+  ];
+}

@@ -1,0 +1,157 @@
+/** `stack deploy --rollback-on-failure`: the part of `stack rollback` that needs no judgement. */
+
+import { listed } from '../../../lib/listed.ts';
+import { printable } from '../../../lib/text.ts';
+import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
+import { TaskState } from '../../../model/task-state.ts';
+import {
+  findStaying,
+  listChangedStores,
+  listDependencies,
+  type ServiceChange,
+  type StayReason,
+} from '../../../stack/deploy/failed-deploy.ts';
+import { isAwaited, lastDeployOf } from '../../../stack/deploy/last-deploy.ts';
+import type { ServiceOperation } from '../../../stack/deploy/operations.ts';
+import { inOrder } from '../../../stack/deploy/order.ts';
+import { isLiveOn } from '../../../tasks/task.ts';
+import type { Context } from '../../context.ts';
+import { readNode, readTask } from '../../read-task.ts';
+import { describeWayBack } from '../../service/wait/held-release.ts';
+import type { WaitOptions } from '../../service/wait/progress.ts';
+import { hasEndedBy, timeLimit, waitUntil } from '../../waiting.ts';
+import type { Applied } from '../deploy/apply.ts';
+import type { Deploy, StackSource } from '../deploy/plan.ts';
+import { applyRollback, planRollback } from './undo.ts';
+import { findWayBack } from './way-back.ts';
+
+interface FailedDeploy extends Applied {
+  readonly source: StackSource;
+  readonly planned: Deploy;
+  /** The names of the services that have failed for good. */
+  readonly failed: readonly string[];
+}
+
+const stayTexts: Readonly<Record<StayReason, string>> = {
+  'earlier-deploy': 'was changed by another run of "stack deploy"',
+  'changed-since': 'has been changed again since',
+  data: 'has a writable volume or bind, whose files may no longer suit its earlier version',
+  access: 'would take back the auth, allow or certificate of a route',
+  'moved-route': 'has exchanged a route with a service that does not return',
+};
+
+/** Takes back what this run of the command has changed, or says why it does not. */
+export async function rollBackFailedDeploy(ctx: Context, deploy: FailedDeploy, options: WaitOptions): Promise<void> {
+  const {
+    source: { stack },
+    planned,
+    failed,
+  } = deploy;
+  const decline = (why: string): void => void ctx.stderr.write(`Not rolling back: ${printable(why)}\n`);
+  const command = `"tscluster stack rollback ${stack}"`;
+  if (!listWrites(planned).some(({ name }) => failed.includes(name))) {
+    decline(
+      failed.length === 0
+        ? 'the wait has ended before any task or update had failed'
+        : 'what has failed is no update or migration of this deploy',
+    );
+    const wayBack = await findWayBack(ctx, stack, deploy.targets);
+    if (wayBack !== undefined) ctx.stderr.write(`${describeWayBack(wayBack)}\n`);
+    return;
+  }
+  if (!(await awaitAttempts(ctx, deploy, options)))
+    return decline(`a migration still runs. When it has ended, run ${command}`);
+  const services = await (await ctx.client()).services.list({ label: [`${stackLabel}=${stack}`] }, { status: true });
+  const [last, changes] = [lastDeployOf(services), listChanges(deploy)];
+  if (changes.length === 0)
+    return decline(`this run has changed no service. To undo the last deploy that did, run ${command}`);
+  if (last === undefined) return decline('the stack has no record of this deploy: use "tscluster service rollback"');
+  if (last.Number !== deploy.number) return decline('another deploy has followed this one');
+  const stores = listChangedStores(changes, listAllDependencies(deploy));
+  if (stores.length > 0)
+    return decline(
+      `this deploy has changed ${listed(stores)}, whose data may no longer suit the earlier release. If it does, run ${command}`,
+    );
+  const whole = await planRollback(ctx, stack, services, last);
+  const returns = whole.operations.filter(({ action, isInterim }) => action === 'changed' && !isInterim);
+  const staying = findStaying(
+    changes.filter(({ name }) => !wouldUndoEarlierRun(deploy, name)),
+    returns.map(({ spec }) => spec),
+    services.map(({ Spec }) => Spec),
+  );
+  const left = [
+    ...[...staying].map(([name, reason]) => `${name} ${stayTexts[reason]}`),
+    ...whole.secrets.map(({ name }) => `a route's secret ${name} keeps its new content`),
+  ];
+  for (const text of left) ctx.stderr.write(`Not undone: ${printable(text)}\n`);
+  if (left.length > 0) ctx.stderr.write(`To undo that too, run ${command}\n`);
+  const operations = inOrder(returns.filter(({ name }) => !staying.has(name)));
+  const jobs = whole.jobs.filter(({ service }) => listWrites(planned).some(({ name }) => name === service.Spec.Name));
+  const names = [...new Set(operations.map(({ name }) => name)), ...jobs.map(({ service }) => service.Spec.Name)];
+  if (names.length > 0 && (await applyRollback(ctx, { operations, secrets: [], jobs }, options))) {
+    ctx.stderr.write(`Error: the deploy has failed, and has rolled back ${listed(names)}\n`);
+  }
+}
+
+/**
+ * Lets the running attempts of the migrations end, so that no old code starts on a schema that is
+ * being changed. False: one has outlasted the time-out.
+ */
+async function awaitAttempts(ctx: Context, { targets }: FailedDeploy, { timeout }: WaitOptions): Promise<boolean> {
+  const labels = targets.map(({ spec }) => spec?.Labels);
+  const migrations = targets.map(({ ref }) => ref).filter((name) => isAwaited(name, labels));
+  const attempts = migrations.length === 0 ? [] : await listAttempts(ctx, migrations);
+  if (attempts.length === 0) return true;
+  ctx.stderr.write('Before the rollback, waiting for the running attempt of a migration to end\n');
+  const wait = { see: `tscluster service ps ${migrations.join(' ')}`, limit: timeLimit(ctx, timeout) };
+  try {
+    return await waitUntil(
+      ctx,
+      wait,
+      async () => !(await listAttempts(ctx, migrations)).some((id) => attempts.includes(id)),
+    );
+  } catch (error) {
+    if (hasEndedBy(error, 'timeout')) return false;
+    throw error;
+  }
+}
+
+/** Lists the ids of the started tasks of these services. Nothing waits for one on a lost node. */
+async function listAttempts(ctx: Context, services: string[]): Promise<readonly string[]> {
+  const client = await ctx.client();
+  const [tasks, nodes] = await Promise.all([client.tasks.list({ service: services }), client.nodes.list()]);
+  const known = new Map(nodes.map((node) => [node.ID, readNode(node)]));
+  return tasks.flatMap((task) => {
+    const facts = readTask(task);
+    return facts.status.state >= TaskState.starting && isLiveOn(facts, known.get(facts.nodeId)) ? task.ID : [];
+  });
+}
+
+function listWrites({ operations }: Deploy): readonly ServiceOperation[] {
+  return operations
+    .filter((one) => one.kind === 'service')
+    .filter(({ action, isRerun, isInterim }) => !isInterim && (action !== 'unchanged' || isRerun));
+}
+
+/** Leaves out the writes that only try the same spec again. */
+function listChanges({ planned, targets }: FailedDeploy): readonly ServiceChange[] {
+  return listWrites(planned)
+    .filter(({ action, changes }) => action === 'new' || action === 'removed' || changes.length > 0)
+    .map(({ name, existing }) => ({
+      name,
+      before: existing?.Spec,
+      after: targets.find(({ ref }) => ref === name)?.spec,
+    }));
+}
+
+/** Those of the earlier release count too, since that is the one to return. */
+function listAllDependencies({ source, targets }: FailedDeploy): readonly string[] {
+  const earlier = targets.flatMap(({ before }) => ownLabels.dependsOn.read(before?.Spec.Labels));
+  return [...listDependencies(source.stack, source.loaded.file), ...earlier.map(({ name }) => name)];
+}
+
+/** A run that completes an earlier one shares its number, and so its way back. */
+function wouldUndoEarlierRun({ planned, targets, number }: FailedDeploy, name: string): boolean {
+  const before = targets.find(({ ref }) => ref === name)?.before;
+  return before?.TsCluster?.Deployed?.Number === number && planned.repeated?.has(name) !== true;
+}

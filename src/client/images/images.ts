@@ -1,0 +1,53 @@
+import { ClusterError, isKind } from '../../lib/errors.ts';
+import type { ApiDistribution, PrunedImages } from '../../model/messages/api-types.ts';
+import type { ClusterImageRow, ManifestName, RemovedImage } from '../../model/messages/cluster-images.ts';
+import type { ImageList } from '../../model/messages/image.ts';
+import { authHeader, enc, type Filters, filterText } from '../request.ts';
+import type { Transport } from '../transport.ts';
+import type { LocalImage } from './archive.ts';
+import type { Pushed } from './push.ts';
+
+export class ImagesClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters): Promise<ImageList> {
+    return this.#http.json('GET', '/tscluster/images', { query: { filters: filterText(filters) } });
+  }
+
+  /** The images that the managers keep. A manager up to 0.4.0 ignores `origin`. */
+  listKept(origin?: 'pushed'): Promise<ClusterImageRow[]> {
+    return this.#http.json('GET', '/tscluster/cluster-images', { query: { origin } });
+  }
+
+  /** Removes a name from the managers, and the image with its last one. */
+  remove(name: string): Promise<RemovedImage> {
+    return this.#http.json('DELETE', `/images/${name.split('/').map(enc).join('/')}`);
+  }
+
+  /** Throws unless the daemon takes pushes from this client. */
+  async checkPush(): Promise<void> {
+    await this.#http.send('GET', '/v2/').catch((error: unknown) => {
+      if (!isKind(error, 'not_found')) throw error;
+      throw new ClusterError('unimplemented', 'this daemon stores no images: upgrade the managers, or use a registry');
+    });
+  }
+
+  /** Takes several requests. Resolves when a majority of the managers holds the image. */
+  async push(image: LocalImage, name: ManifestName, onWait: (why: string) => void): Promise<Pushed> {
+    return (await import('./push.ts')).pushImage(this.#http, image, name, onWait);
+  }
+
+  prune(filters: Filters): Promise<PrunedImages> {
+    return this.#http.json('POST', '/images/prune', { query: { filters: filterText(filters) } });
+  }
+
+  /** The digest of a tag, from the managers or else from its registry. */
+  distribution(reference: string, registryAuth?: string): Promise<ApiDistribution> {
+    const path = `/distribution/${reference.split('/').map(enc).join('/')}/json`;
+    return this.#http.json('GET', path, authHeader(registryAuth));
+  }
+}

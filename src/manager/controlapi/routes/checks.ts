@@ -1,0 +1,174 @@
+/** Checks routes against the rest of the cluster: other routes, published ports and secrets. */
+import { ClusterError, invalid } from '../../../lib/errors.ts';
+import { listNodesWithoutAnswerRules, proxiesWithoutAccessRules } from '../../../model/kinds.ts';
+import { usesTunnel } from '../../../model/networks/data-path.ts';
+import type { Secret } from '../../../model/objects.ts';
+import {
+  checkRoutesApart,
+  formatRoute,
+  hasAccessRules,
+  hasAnswerRules,
+  type Route,
+  routeAddress,
+  routesMax,
+} from '../../../model/routes/route.ts';
+import { credentialsIn, proxyPortOf, routesOf } from '../../../model/routes/routing.ts';
+import { routeSettings, whyNoCaSigns } from '../../../model/routes/settings.ts';
+import { secretText } from '../../../model/secret.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { isEncrypted } from '../../../model/values/network-options.ts';
+import { within } from '../../../model/values/parse.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { readSite } from '../../../pki/site.ts';
+import type { Transaction } from '../../store/port.ts';
+import { secretNamed } from '../secret-settings.ts';
+
+type Content = Pick<Secret, 'spec'>;
+
+/**
+ * Refuses a spec whose routes conflict with other routes or ports, or cannot be served. Only what
+ * is new is checked, so an expired certificate blocks no other change. A step of a deploy may take
+ * an address that another service of its stack still has, so that no request finds it missing.
+ * `checkRoutesHandedOver` has seen the deploy's end.
+ */
+export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', isStep = false): void {
+  const routes = routesOf(spec);
+  if (routes.length === 0 && proxyPortOf(spec) === undefined) return;
+  const others = [...tx.list('service')].filter(({ id }) => id !== serviceId).map((other) => other.spec);
+  for (const other of [spec, ...others]) {
+    checkPorts(spec, other);
+    checkPorts(other, spec);
+  }
+  const before = routesOf(tx.get('service', serviceId)?.spec ?? { Labels: {} });
+  const added = newAmong(routes, before);
+  const count = routes.length + others.flatMap(routesOf).length;
+  const last = added.at(-1);
+  if (last !== undefined && count > routesMax)
+    throw invalid(
+      `route ${routeAddress(last)}: a cluster has at most ${routesMax} routes, and these would be ${count}`,
+    );
+  const stack = spec.Labels[stackLabel];
+  const hosts = new Set(before.map(({ host }) => host));
+  for (const other of sharingHosts(added, others)) {
+    const isSibling = stack !== undefined && other.Labels[stackLabel] === stack;
+    if (isSibling && isStep) continue;
+    // Docker's client changes the `tls` of a shared host in one service after the other.
+    checkRoutesApart(added, routesOf(other), other.Name, isSibling ? hosts : undefined);
+  }
+  for (const route of added) within(`route ${routeAddress(route)}`, () => checkSources(tx, route));
+  checkProxies(tx, added);
+  checkAllNodes(tx, newAmong(routes.filter(hasAnswerRules), before.filter(hasAnswerRules)));
+}
+
+function checkAllNodes(view: ClusterView, [route]: readonly Route[]): void {
+  const older = route === undefined ? [] : listNodesWithoutAnswerRules(view);
+  if (route === undefined || older.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `route ${routeAddress(route)}: not every node knows "headers", "compress" and "sticky" yet: upgrade tscluster on ${older.join(', ')}`,
+  );
+}
+
+function checkProxies(view: ClusterView, routes: readonly Route[]): void {
+  const route = routes.find(hasAccessRules);
+  const older = route === undefined ? [] : proxiesWithoutAccessRules(view);
+  if (route === undefined || older.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `route ${routeAddress(route)}: not every proxy knows "allow" and "strip_auth" yet: upgrade tscluster on ${older.join(', ')}`,
+  );
+}
+
+/** Refuses a service's new routes if they conflict with any that are left after a whole plan. */
+export function checkRoutesHandedOver(before: ClusterView, after: ClusterView, name: string): void {
+  const routesIn = (view: ClusterView) => routesOf(view.serviceByName(name)?.spec ?? { Labels: {} });
+  const added = newAmong(routesIn(after), routesIn(before));
+  if (added.length === 0) return;
+  const all = Array.from(after.list('service'), ({ spec }) => spec);
+  for (const spec of sharingHosts(added, all))
+    if (spec.Name !== name) checkRoutesApart(added, routesOf(spec), spec.Name);
+}
+
+/** Only these can conflict with the routes. */
+function sharingHosts(routes: readonly Route[], specs: readonly ServiceSpec[]): readonly ServiceSpec[] {
+  const hosts = new Set(routes.map(({ host }) => host));
+  return specs.filter((spec) => routesOf(spec).some(({ host }) => hosts.has(host)));
+}
+
+function newAmong(routes: readonly Route[], before: readonly Route[]): readonly Route[] {
+  const known = new Set(before.map(formatRoute));
+  return routes.filter((route) => !known.has(formatRoute(route)));
+}
+
+function checkPorts(routed: ServiceSpec, publishing: ServiceSpec): void {
+  const [route] = routesOf(routed);
+  const port = proxyPortOf(publishing);
+  if (route === undefined || port === undefined) return;
+  throw invalid(
+    `route ${routeAddress(route)} of service ${routed.Name} needs the ports 80 and 443, and service ${publishing.Name} publishes tcp/${port}: publish another port, or replace it by a route`,
+  );
+}
+
+function checkSources(tx: Transaction, { host, tls, certificate, auth }: Route): void {
+  const reason =
+    tls === 'auto' ? whyNoCaSigns(host, routeSettings.acmeDirectory.read(tx.cluster()?.spec.Labels)) : undefined;
+  if (reason !== undefined) throw invalid(reason);
+  if (certificate !== undefined) checkCertificate(secretNamed(tx, certificate), tx.now, host);
+  if (auth !== undefined) checkPassword(secretNamed(tx, auth));
+}
+
+function checkCertificate(secret: Content, now: number, host?: string): void {
+  within(`secret ${secret.spec.Name}`, () => {
+    const { notBefore, notAfter } = readSite(secretText(secret), host);
+    if (notAfter <= now) throw invalid(`its certificate expired at ${new Date(notAfter).toISOString()}`);
+    if (notBefore > now + 5 * 60_000)
+      throw invalid(`its certificate is not valid before ${new Date(notBefore).toISOString()}`);
+  });
+}
+
+function checkPassword(secret: Content): void {
+  const { Name } = secret.spec;
+  if (credentialsIn(secret) === undefined) throw invalid(`secret ${Name} must be one line USER:PASSWORD, in UTF-8`);
+  if (/^[^:]*:(\${1,2}(apr1|2[aby]|[156])\$|\{SHA\})/.test(secretText(secret)))
+    throw invalid(`secret ${Name} has a hash, as htpasswd writes it: give the password itself`);
+}
+
+/**
+ * Refuses new content for a secret if a route that names it could not use it. A certificate may
+ * have other names now: a deploy changes the secret before the routes.
+ */
+export function checkRouteSecretUpdate(tx: Transaction, next: Content): void {
+  const { Name } = next.spec;
+  const routes = [...tx.list('service')].flatMap(({ spec }) => routesOf(spec));
+  if (routes.some(({ certificate }) => certificate === Name)) checkCertificate(next, tx.now);
+  if (routes.some(({ auth }) => auth === Name)) checkPassword(next);
+}
+
+export function checkRouteSecretUnused(view: ClusterView, name: string): void {
+  const [user] = [...view.list('service')].flatMap(({ spec }) =>
+    routesOf(spec)
+      .filter(({ certificate, auth }) => certificate === name || auth === name)
+      .map((route) => `route ${routeAddress(route)} of service ${spec.Name}`),
+  );
+  if (user !== undefined) throw new ClusterError('failed_precondition', `secret '${name}' is in use by ${user}`);
+}
+
+export function routeWarnings(view: ClusterView, spec: ServiceSpec): string[] {
+  const passwords = new Set(routesOf(spec).flatMap(({ auth }) => auth ?? []));
+  const padded = [...passwords].filter((name) => /^[^:]*: | $/m.test(secretText(view.secretByName(name))));
+  return [
+    ...padded.map((name) => `the password in secret ${name} begins or ends with a space, which clients must send too`),
+    ...encryptionWarnings(view, spec),
+  ];
+}
+
+function encryptionWarnings(view: ClusterView, spec: ServiceSpec): string[] {
+  const hasEncrypted = (spec.TaskTemplate.Networks ?? []).some(({ Target }) =>
+    isEncrypted(view.get('network', Target)?.spec.Options),
+  );
+  if (!hasEncrypted || routesOf(spec).length === 0 || usesTunnel(view.cluster()?.dataPath)) return [];
+  return [
+    `routes do not use the encrypted network of ${spec.Name}: requests travel unencrypted from a proxy to a task on another node`,
+  ];
+}

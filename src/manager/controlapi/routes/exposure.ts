@@ -1,0 +1,115 @@
+/** Warnings about what routes serve, to whom and where. None of them changes anything. Pure. */
+import { groupBy } from '../../../lib/group-by.ts';
+import type { Node, Service } from '../../../model/objects.ts';
+import { listProtections, type Route, routeAddress } from '../../../model/routes/route.ts';
+import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../../model/routes/routing.ts';
+import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
+import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
+import { scopeOf } from '../../../model/values/ip.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { hostnameOf } from '../../../tasks/name.ts';
+
+export interface Exposure {
+  readonly kind: 'open-route' | 'open-port' | 'shared-host';
+  readonly text: string;
+  /** The plan of each of these services tells of it. */
+  readonly serviceIds: readonly string[];
+}
+
+const stackOf = ({ spec }: Service) => spec.Labels[stackLabel];
+
+/** Finds what a whole plan leaves open, or takes. Its single steps may do so for a moment. */
+export function findExposures(before: ClusterView, after: ClusterView): readonly Exposure[] {
+  const known = new Set(clusterRoutes(before).map(({ route }) => routeAddress(route)));
+  const hosts = groupBy(clusterRoutes(after), ({ route }) => route.host);
+  const ofRoutes = [...hosts.values()].flatMap((ofHost) =>
+    ofHost.flatMap((one) => [
+      ...warnOfOpenPath(one, listShorterRoutes(one.route, hosts)),
+      ...(known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost)),
+    ]),
+  );
+  return [...ofRoutes, ...[...after.list('service')].flatMap(warnOfOpenPorts)];
+}
+
+/** Warns of the same for one service, if its routes or ports change outside a deploy. */
+export function warnOfExposures(before: ClusterView, after: ClusterView, serviceId: string): readonly string[] {
+  const [old, fresh] = [before, after].map((view) => {
+    const spec = view.get('service', serviceId)?.spec;
+    const routes = spec?.Labels[ownLabels.routes.name];
+    return routes && JSON.stringify([routes, listReachablePorts(spec).map(({ TargetPort }) => TargetPort)]);
+  });
+  if (old === fresh) return [];
+  return findExposures(before, after).flatMap(({ serviceIds, text }) => (serviceIds.includes(serviceId) ? text : []));
+}
+
+/** Warns of blanks that come with pasted text. A browser drops a policy's rule that has one. */
+export function warnOfOddBlanks(spec: ServiceSpec): readonly string[] {
+  return routesOf(spec).flatMap((route) =>
+    Object.entries(route.headers ?? {})
+      .filter(([, value]) => /[^\S \t]|\p{Cf}/u.test(value))
+      .map(
+        ([name]) =>
+          `the header ${name} of route ${routeAddress(route)} has a no-break space or an invisible character, so browsers may ignore it: type it again with plain spaces`,
+      ),
+  );
+}
+
+/** Lists the routes above a path. Where its host has none, those of a wildcard serve. */
+function listShorterRoutes(
+  { host, path }: Route,
+  hosts: ReadonlyMap<string, readonly ServiceRoute[]>,
+): readonly ServiceRoute[] {
+  const [ofHost = [], ofWildcard = []] = [host, host.replace(/^[^.]+/, '*')].map((name) =>
+    hosts.get(name)?.filter(({ route }) => path.startsWith(`${route.path}/`)),
+  );
+  return ofHost.length > 0 ? ofHost : ofWildcard;
+}
+
+/** A redirect shows nothing, and cannot have a password. */
+function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly ServiceRoute[]): readonly Exposure[] {
+  if (route.redirect !== undefined) return [];
+  const listLacking = (other: ServiceRoute) => listProtections(other.route).filter((key) => route[key] === undefined);
+  const above = shorter.find((other) => listLacking(other).length > 0);
+  if (above === undefined) return [];
+  const keys = `"${listLacking(above).join('" and "')}"`;
+  const text = `route ${routeAddress(route)} of ${service.spec.Name} lacks the ${keys} of ${routeAddress(above.route)}: a route inherits nothing, so give it its own unless it should be open`;
+  return [{ kind: 'open-route', text, serviceIds: [service.id, above.service.id] }];
+}
+
+/** Warns once of each port of the containers that a route protects, and that is also published. */
+function warnOfOpenPorts({ id, spec }: Service): readonly Exposure[] {
+  const ports = new Map(listReachablePorts(spec).map((port) => [port.TargetPort, port]));
+  return [...ports].flatMap(([target, { PublishedPort: published, PublishMode }]): readonly Exposure[] => {
+    const route = routesOf(spec).find((one) => one.port === target && listProtections(one).length > 0);
+    if (route === undefined) return [];
+    const keys = `"${listProtections(route).join('" and "')}"`;
+    const removal = PublishMode === 'host' ? `target=${target},mode=host` : target;
+    const text = `${spec.Name} publishes its port ${target}${published ? ` as ${published}` : ''}, which leads past the ${keys} of route ${routeAddress(route)}. The route does not need it: remove it from "ports" (--publish-rm ${removal}), or publish it only on 127.0.0.1`;
+    return [{ kind: 'open-port', text, serviceIds: [id] }];
+  });
+}
+
+/** Lists the published TCP ports that other machines can reach. */
+function listReachablePorts(spec: ServiceSpec | undefined): readonly PortConfig[] {
+  return (spec?.EndpointSpec?.Ports ?? []).filter(
+    ({ Protocol, HostIP = '' }) =>
+      (Protocol || 'tcp') === 'tcp' && (['', '0.0.0.0', '::'].includes(HostIP) || scopeOf(HostIP) !== undefined),
+  );
+}
+
+function warnOfSharedHost({ service, route }: ServiceRoute, ofHost: readonly ServiceRoute[]): readonly Exposure[] {
+  const other = ofHost.find((one) => stackOf(one.service) !== stackOf(service))?.service;
+  if (other === undefined) return [];
+  const owner = stackOf(other) === undefined ? `service ${other.spec.Name}` : `stack ${stackOf(other)}`;
+  const text = `route ${routeAddress(route)} of ${service.spec.Name} takes a part of a host that ${owner} serves: give it another host, unless both should share this one`;
+  return [{ kind: 'shared-host', text, serviceIds: [service.id] }];
+}
+
+/** A drain moves tasks, but neither the proxy nor its visitors. */
+export function warnOfDrainedProxy(view: ClusterView, node: Node): readonly string[] {
+  const isServing = node.status.state !== 'down' && isProxyNode(view, node) && clusterRoutes(view).length > 0;
+  if (node.spec.Availability !== 'drain' || !isServing) return [];
+  return [
+    `${hostnameOf(node)} still serves routes while it is drained. If a domain points to it, and not to a floating address or balancer, that site is down while the host is off.`,
+  ];
+}

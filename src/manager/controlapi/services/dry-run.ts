@@ -1,0 +1,30 @@
+/**
+ * The dry run of a create or an update: the same checks, then a forecast of the placement. Writes
+ * nothing.
+ */
+import { defined } from '../../../lib/defined.ts';
+import { lookup } from '../../../model/lookup.ts';
+import { keepingReplicas } from '../../../model/schedules/autoscale.ts';
+import { forecast } from '../../../scheduler/index.ts';
+import { limitView } from '../../../tasks/access/view.ts';
+import type { Handler } from '../context.ts';
+import { nameTaken } from '../names.ts';
+import { listVolumeWarnings } from '../volumes/warnings.ts';
+import { resolveReferences } from './references.ts';
+import { checkImmutable, checkSpec, normal, updateWarnings } from './service.ts';
+
+const unnamed = 'unnamed';
+
+export const dryRunService: Handler<'service.dryRun'> = ({ store }, request) =>
+  store.transact((tx) => {
+    const given = normal({ ...request.spec, Name: request.spec.Name || unnamed });
+    const service = request.id === undefined ? undefined : lookup(tx, 'service', request.id);
+    if (service !== undefined) checkImmutable(service, given);
+    else if (tx.serviceByName(given.Name) !== undefined) throw nameTaken('service', given.Name);
+    checkSpec(given);
+    const spec = resolveReferences(tx, keepingReplicas(given, service?.spec), service?.id);
+    const seen = request.limitedTo === undefined ? tx : limitView(tx, request.limitedTo);
+    const desired = { spec, seen, now: tx.now, ...defined({ service }) };
+    const warnings = [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec, service?.spec)];
+    return { warnings, forecast: forecast(tx, desired) };
+  });

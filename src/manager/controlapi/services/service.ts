@@ -1,0 +1,314 @@
+import { defined } from '../../../lib/defined.ts';
+import { ClusterError, invalid, toClusterError } from '../../../lib/errors.ts';
+import { newId } from '../../../lib/ids.ts';
+import { socketWarnings } from '../../../model/api-socket.ts';
+import { lookup } from '../../../model/lookup.ts';
+import type { RegistryAuthUpdate } from '../../../model/messages/control.ts';
+import { admitNewAliases, warnOfIdleAliases } from '../../../model/networks/aliases.ts';
+import type { Service } from '../../../model/objects.ts';
+import { modeBefore, revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
+import {
+  describeSkip,
+  isScaled,
+  manualRollbackMessage,
+  respecced,
+  rolledBack,
+} from '../../../model/releases/update.ts';
+import { serviceRules } from '../../../model/rules/service.ts';
+import { keepingReplicas, whatDecides } from '../../../model/schedules/autoscale.ts';
+import { checkSchedule } from '../../../model/schedules/schedule.ts';
+import { nameFiles } from '../../../model/services/file-versions.ts';
+import { jobStatusAfter } from '../../../model/services/job.ts';
+import { parseRegistryAuth, registryAuthFor } from '../../../model/services/registry-auth.ts';
+import { isStopped } from '../../../model/services/stopped.ts';
+import type { ServiceMode, ServiceSpec } from '../../../model/spec.ts';
+import { spreadLevels } from '../../../model/values/constraint.ts';
+import { logWarnings } from '../../../model/values/log-options.ts';
+import { fixedHostPortsOf } from '../../../model/values/ports.ts';
+import { safeUpdateConfig } from '../../../model/volumes/data-folders.ts';
+import { chooseRollbackOrder } from '../../../scheduler/index.ts';
+import { warnOfClosingSpec } from '../../../tasks/access/closure.ts';
+import { olderNodeWarnings } from '../../../tasks/images/cluster-images.ts';
+import { runsOnce } from '../../../tasks/releases/change.ts';
+import { getHold } from '../../../tasks/releases/hold.ts';
+import { orderNotice, sameCode } from '../../../tasks/releases/migration.ts';
+import { describeFailed, describeKept, findWayBack, type WayBack } from '../../../tasks/releases/way-back.ts';
+import { isDriverKnown, listOwnDrivers } from '../../../tasks/volumes/volumes.ts';
+import type { Store, Transaction } from '../../store/port.ts';
+import { quarantineAddresses } from '../../writes/quarantine.ts';
+import { dropRevisions, keepRevision } from '../../writes/revisions.ts';
+import { keepFailure, openHold, writeService } from '../../writes/service.ts';
+import { keepTakenBack, takeBackJob, takeBackMigrations } from '../../writes/taken-back.ts';
+import { checkVersion, type Handler } from '../context.ts';
+import { inventName, nameTaken } from '../names.ts';
+import { routeWarnings } from '../routes/checks.ts';
+import { warnOfExposures, warnOfOddBlanks } from '../routes/exposure.ts';
+import { listVolumeWarnings } from '../volumes/warnings.ts';
+import { warnOfHolds } from './hold-warnings.ts';
+import { recordCommit, recorded } from './records.ts';
+import { resolveReferences } from './references.ts';
+import { shortages } from './shortages.ts';
+
+export const createService: Handler<'service.create'> = async ({ store, random }, request) => {
+  const { id = newId(random) } = request;
+  const auth = givenAuth(request.registryAuth);
+  return store.transact((tx) => {
+    const name = request.spec.Name || inventName(random, (candidate) => tx.serviceByName(candidate) !== undefined);
+    const given = normal({ ...request.spec, Name: name });
+    checkSpec(given);
+    if (tx.serviceByName(name) !== undefined) throw nameTaken('service', name);
+    const spec = resolveReferences(tx, keepingReplicas(given), undefined, request.step !== undefined);
+    const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
+    const draft = recordCommit(tx, { id, spec, specVersion: 1, ...more }, request.commit);
+    tx.create('service', recorded(draft, undefined, request, tx.now));
+    openHold(tx, id);
+    const exposures = request.step === undefined ? warnOfExposures(store.view, tx, id) : [];
+    return { id, warnings: [...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec), ...exposures] };
+  });
+};
+
+export const updateService: Handler<'service.update'> = async ({ store }, request) => {
+  if (request.rollback) return rollBack(store, request, previousOf);
+  const given = normal(request.spec);
+  const auth = givenAuth(request.registryAuth);
+  return store.transact((tx) => {
+    const service = lookup(tx, 'service', request.id);
+    checkVersion(service, request.version);
+    checkImmutable(service, given);
+    checkSpec(given);
+    const spec = resolveReferences(tx, keepingReplicas(given, service.spec), service.id, request.step !== undefined);
+    const login = auth ?? keptAuth(service, spec, request.registryAuthFrom);
+    const isHeld = getHold(tx, service) !== undefined;
+    const draft = admitNewAliases(respecced(service, spec, tx.now, login, isHeld), service);
+    const isRevised = draft.revision !== service.revision;
+    if (isRevised) keepRevision(tx, service);
+    const next = recorded(isRevised ? recordCommit(tx, draft, request.commit) : draft, service, request, tx.now);
+    const isRelease = request.step !== undefined || asksForCode(tx, service, spec);
+    if (isRelease) writeService(tx, service, next, 'release');
+    else writeService(tx, service, isHeld ? keepTakenBack(service, next) : next, 'upkeep');
+    return {
+      warnings: [
+        ...updateWarnings(tx, spec),
+        ...listVolumeWarnings(tx, spec, service.spec),
+        ...(request.step === undefined ? warnOfExposures(store.view, tx, service.id) : []),
+        ...(request.step === undefined ? warnOfHolds(store.view, tx, [service]) : []),
+        ...scaleNotice(given, service.spec),
+        ...orderNotice(tx, lookup(tx, 'service', service.id), tx.now),
+      ],
+    };
+  });
+};
+
+/** Whether an update by hand asks for code. Each one runs a job, but only `--force` a held one. */
+function asksForCode(tx: Transaction, service: Service, { TaskTemplate: next }: ServiceSpec): boolean {
+  const { TaskTemplate: present } = service.spec;
+  if (!sameCode(present, next)) return true;
+  const isForced = (next.ForceUpdate ?? 0) > (present.ForceUpdate ?? 0);
+  return runsOnce(tx, service) && (isForced || getHold(tx, service) === undefined);
+}
+
+export function checkSpec(spec: ServiceSpec): void {
+  serviceRules.check(spec);
+  checkSchedule(spec);
+}
+
+/** No error: Docker's client sends the same request for a deploy and for `service scale`. */
+function scaleNotice(given: ServiceSpec, present: ServiceSpec): string[] {
+  const [asked, text] = [given.Mode.Replicated?.Replicas, whatDecides(given)];
+  return asked === undefined || asked === present.Mode.Replicated?.Replicas || text === undefined ? [] : [text];
+}
+
+/** Undefined when the header has no credentials. Errors: `invalid`. */
+function givenAuth(header = ''): string | undefined {
+  return parseRegistryAuth(header) === undefined ? undefined : header;
+}
+
+function keptAuth(
+  service: Service,
+  spec: ServiceSpec,
+  from: RegistryAuthUpdate['registryAuthFrom'],
+): string | undefined {
+  const { previousSpec, previousRegistryAuth } = service;
+  // The previous spec, with its credentials.
+  const holder =
+    from !== 'previous-spec' || previousSpec === undefined
+      ? service
+      : { spec: previousSpec, ...defined({ registryAuth: previousRegistryAuth }) };
+  return registryAuthFor(holder, spec.TaskTemplate.ContainerSpec.Image);
+}
+
+export const rollbackService: Handler<'service.rollback'> = async ({ store }, request) => {
+  if (request.takeBack === true) {
+    return store.transact((tx) => {
+      const job = lookup(tx, 'service', request.id);
+      checkVersion(job, request.version);
+      takeBackJob(tx, job);
+      return { warnings: [] };
+    });
+  }
+  return rollBack(store, request, (tx, service) =>
+    request.deploy === undefined
+      ? { spec: revisionOf(tx, service, request.to) }
+      : beforeDeploy(tx, service, request.deploy),
+  );
+};
+
+/**
+ * Only the references of the earlier spec are checked, because their objects may be gone by now.
+ */
+function rollBack(
+  store: Store,
+  request: {
+    readonly id: string;
+    readonly version: number;
+    readonly registryAuth?: string;
+    readonly by?: string;
+    readonly deploy?: number;
+  },
+  choose: (tx: Transaction, service: Service) => WayBack,
+): Promise<{ warnings: string[] }> {
+  const auth = givenAuth(request.registryAuth);
+  return store.transact((tx) => {
+    const service = lookup(tx, 'service', request.id);
+    checkVersion(service, request.version);
+    const way = choose(tx, service);
+    const { spec: earlier, skip, reverted } = way;
+    const spec = restored(tx, service, earlier, request.deploy !== undefined);
+    const { order, warning } = chooseRollbackOrder(tx, service, spec, tx.now);
+    keepRevision(tx, service, !isScaled(service.spec, spec));
+    takeBackMigrations(tx, service, spec, request.deploy !== undefined);
+    const rollback = {
+      spec,
+      message: manualRollbackMessage,
+      startedAt: tx.now,
+      by: 'user',
+      ...defined({ order, skip }),
+    } as const;
+    const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
+    writeService(tx, service, auth === undefined ? draft : { ...draft, registryAuth: auth }, 'rollback');
+    const own = [skip && `${spec.Name} ${describeSkip(skip)}`, warning].filter((text) => text !== undefined);
+    // The plan of a stack's rollback names the kept files, also of services that it leaves alone.
+    for (const text of [request.deploy === undefined && describeKept(way), describeFailed(way)])
+      if (text) own.push(`${spec.Name} ${text}`);
+    if (reverted && request.deploy !== undefined)
+      own.push(
+        `${spec.Name} also returns to the earlier content of ${nameFiles(reverted)}: if it needs the later one, repeat that update`,
+      );
+    if (request.deploy === undefined) own.push(...warnOfExposures(store.view, tx, service.id));
+    return { warnings: [...own, ...updateWarnings(tx, spec), ...listVolumeWarnings(tx, spec, service.spec)] };
+  });
+}
+
+function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec, isStep: boolean): ServiceSpec {
+  try {
+    return resolveReferences(tx, withPresentNetworks(tx, id, earlier), id, isStep);
+  } catch (error) {
+    const { kind, message } = toClusterError(error);
+    const advice = kind === 'not_found' ? 'create it again' : 'use an update instead';
+    throw new ClusterError(kind, `service ${spec.Name} cannot return to that spec: ${message}: ${advice}`, {
+      cause: error,
+    });
+  }
+}
+
+function beforeDeploy(tx: Transaction, service: Service, number: number): WayBack {
+  const { deployed, spec, revision = 1 } = service;
+  if (deployed?.Number !== number || deployed.Before === undefined) {
+    throw new ClusterError('failed_precondition', `deploy ${number} is not the last that changed service ${spec.Name}`);
+  }
+  const { Revision } = deployed.Before;
+  const before = {
+    ...(Revision === revision ? spec : revisionOf(tx, service, Revision)),
+    Mode: modeBefore(deployed, spec.Mode),
+  };
+  return findWayBack(tx, service, { spec: before, number: Revision, isOfDeploy: true }, tx.now);
+}
+
+function previousOf(tx: Transaction, service: Service): WayBack {
+  const { spec, previousSpec } = service;
+  if (previousSpec === undefined) throw invalid(`service ${spec.Name} does not have a previous spec`);
+  return findWayBack(tx, service, { spec: previousSpec }, tx.now);
+}
+
+/** The earlier spec with the current number of replicas: a rollback concerns code, not load. */
+function revisionOf(tx: Transaction, service: Service, number: number): ServiceSpec {
+  const { Name, Mode } = service.spec;
+  if (number === (service.revision ?? 1)) throw invalid(`service ${Name} is at revision ${number}`);
+  const kept = revisionsOf(tx, service.id);
+  const found = kept.find((revision) => revision.number === number);
+  if (found !== undefined) return { ...found.spec, Mode };
+  const numbers = kept.map((revision) => revision.number).join(', ');
+  const rest = kept.length === 0 ? 'there is no earlier one' : `kept are ${numbers}`;
+  throw new ClusterError('not_found', `service ${Name} has no revision ${number}: ${rest}`);
+}
+
+/** Lists the warnings about settings that have no effect, or not the expected one. */
+export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
+  const { UpdateConfig, EndpointSpec, TaskTemplate, Mode } = spec;
+  const { Placement: placement } = TaskTemplate;
+  const [probe = ''] = TaskTemplate.ContainerSpec.Healthcheck?.Test ?? [];
+  const volumes = [...new Set(listOwnDrivers(TaskTemplate))].filter((driver) => !isDriverKnown(tx, driver));
+  const isIdle = spreadLevels(placement).length < (placement?.Preferences ?? []).length;
+  const isBlocked =
+    safeUpdateConfig(TaskTemplate, UpdateConfig).order === 'start-first' && fixedHostPortsOf(EndpointSpec).length > 0;
+  return [
+    ...(isBlocked
+      ? [
+          Mode.Global === undefined
+            ? 'update order start-first with host-mode ports: a new task can only start on a node that has none yet'
+            : 'update order start-first with host-mode ports: no new task of a global service can start beside the old one, use stop-first',
+        ]
+      : []),
+    ...(isIdle
+      ? [
+          'placement preferences: tasks are spread over nodes anyway, and else over node.labels.KEY or engine.labels.KEY only',
+        ]
+      : []),
+    ...(isStopped(tx.serviceByName(spec.Name) ?? {})
+      ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
+      : []),
+    ...warnOfClosingSpec(tx, spec, tx.now),
+    ...warnOfIdleAliases(tx.serviceByName(spec.Name)),
+    ...shortages(tx, spec),
+    ...routeWarnings(tx, spec),
+    ...warnOfOddBlanks(spec),
+    ...olderNodeWarnings(tx, TaskTemplate.ContainerSpec.Image),
+    ...logWarnings(TaskTemplate.LogDriver),
+    ...socketWarnings(TaskTemplate.ContainerSpec.Mounts, (Mode.Global ?? Mode.GlobalJob) !== undefined),
+    ...volumes.map((driver) => `no node has the volume driver "${driver}": the tasks stay pending`),
+    ...(['', 'NONE', 'CMD', 'CMD-SHELL'].includes(probe)
+      ? []
+      : [`health is not checked: a test begins with CMD or CMD-SHELL, not with "${probe}"`]),
+  ];
+}
+
+export const removeService: Handler<'service.remove'> = async ({ store }, request) => {
+  await store.transact((tx) => {
+    const service = lookup(tx, 'service', request.id);
+    const { id, endpoint } = service;
+    keepFailure(tx, service);
+    dropRevisions(tx, id);
+    quarantineAddresses(tx, endpoint?.vips ?? []);
+    tx.remove('service', id);
+  });
+  return {};
+};
+
+/** Adds the fields that every reader relies on: one mode, and labels. */
+export function normal(spec: ServiceSpec): ServiceSpec {
+  const hasMode = Object.values(spec.Mode ?? {}).some((value) => value !== undefined);
+  return { ...spec, Labels: spec.Labels ?? {}, Mode: hasMode ? spec.Mode : { Replicated: { Replicas: 1 } } };
+}
+
+export function checkImmutable(service: Service, spec: ServiceSpec): void {
+  if (spec.Name !== service.spec.Name) {
+    throw new ClusterError('unimplemented', 'renaming services is not supported');
+  }
+  if (modeOf(spec.Mode) !== modeOf(service.spec.Mode)) {
+    throw new ClusterError('unimplemented', 'service mode change is not allowed');
+  }
+}
+
+function modeOf(mode: ServiceMode): string {
+  return Object.entries(mode).find(([, value]) => value !== undefined)?.[0] ?? 'Replicated';
+}

@@ -1,0 +1,42 @@
+/** Keeps the specs that a service had before. */
+
+import { defined } from '../../lib/defined.ts';
+import { networksOf } from '../../model/networks/network.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { revisionsMax, revisionsOf } from '../../model/releases/revisions.ts';
+import { isUpdating } from '../../model/releases/update.ts';
+import { getHold } from '../../tasks/releases/hold.ts';
+import { findReleaseWait } from '../../tasks/releases/order.ts';
+import { getTrial, judgeCurrentRevision, judgeTrial } from '../../tasks/releases/trial.ts';
+import type { Transaction } from '../store/port.ts';
+
+/** Saves the current spec as a revision and prunes the oldest. Call before replacing the spec. */
+export function keepRevision(tx: Transaction, service: Service, isRolledBack = false): void {
+  const names = networksOf(service.spec.TaskTemplate).map((id) => [id, tx.get('network', id)?.spec.Name ?? id]);
+  const hold = getHold(tx, service);
+  tx.create('revision', {
+    ...judgeCurrentRevision(tx, service, tx.now),
+    ...((isUpdating(service) || findReleaseWait(tx, service, tx.now) !== undefined) && { outcome: 'overtaken' }),
+    ...(isRolledBack && { outcome: 'rolled back' }),
+    ...(names.length > 0 && { networks: Object.fromEntries(names) }),
+  });
+  const kept = revisionsOf(tx, service.id);
+  const needed = [hold?.runs, ...kept.slice(-2).map((one) => one.follows)];
+  const spare = kept.filter(({ number }) => !needed.includes(number));
+  for (const { id } of spare.slice(0, Math.max(0, kept.length - revisionsMax))) tx.remove('revision', id);
+}
+
+/** Keeps what a task shows about the trial of its spec. Call before deleting the task. */
+export function keepEvidence(tx: Transaction, service: Service, task: Task): void {
+  const { trial: _, ...rest } = service;
+  const trial = judgeTrial(getTrial(service), service.spec, [task], tx.now);
+  if (trial !== getTrial(service)) tx.update('service', { ...rest, ...defined({ trial }) });
+  for (const { trial: before, ...revision } of revisionsOf(tx, service.id)) {
+    const after = judgeTrial(before, revision.spec, [task], tx.now);
+    if (after !== before) tx.update('revision', { ...revision, ...defined({ trial: after }) });
+  }
+}
+
+export function dropRevisions(tx: Transaction, serviceId: string): void {
+  for (const { id } of revisionsOf(tx, serviceId)) tx.remove('revision', id);
+}

@@ -1,0 +1,63 @@
+/** Writes the record of `model/releases/taken-back.ts`. */
+import { invalid } from '../../lib/errors.ts';
+import type { Service } from '../../model/objects.ts';
+import { describeKeptCode, findTakenBack, getRunNumber, hasChanged } from '../../model/releases/taken-back.ts';
+import { hasSchedule } from '../../model/services/job.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { completionOf } from '../../tasks/outcome.ts';
+import { sameDeploy } from '../../tasks/releases/change.ts';
+import { hasRunBefore, isMigration, listDependants, migrationsOf } from '../../tasks/releases/migration.ts';
+import { hasReleaseRun } from '../../tasks/releases/rotation.ts';
+import { isJob } from '../../tasks/slot.ts';
+import type { Draft, Transaction } from '../store/port.ts';
+
+/**
+ * Marks the unfinished migrations of the release that `service` leaves for the spec `kept`.
+ * `isWholeDeploy`: this is a step of `stack rollback`.
+ */
+export function takeBackMigrations(tx: Transaction, service: Service, kept: ServiceSpec, isWholeDeploy = false): void {
+  const { Labels, TaskTemplate } = service.spec;
+  const awaited = migrationsOf(Labels);
+  for (const job of [...tx.list('service')].filter(({ id }) => id !== service.id)) {
+    const isOfDeploy = isWholeDeploy && sameDeploy(job, service) && isMigration(tx, job);
+    if (!isOfDeploy && !awaited.includes(job.spec.Name)) continue;
+    const completion = completionOf(tx, job);
+    // A migration that somebody runs ahead of the next release is no part of this one.
+    const isOfRelease = isOfDeploy || completion === 'failed' || !hasRunBefore(tx, service, TaskTemplate);
+    if (completion !== 'succeeded' && isOfRelease) recordKeptCode(tx, job, service, kept);
+  }
+}
+
+/** Marks a job or migration of a deploy that is rolled back, so that neither version of it runs. */
+export function takeBackJob(tx: Transaction, job: Service): void {
+  if (!isMigration(tx, job) && (!isJob(job) || hasSchedule(job.spec.Labels)))
+    throw invalid(`service ${job.spec.Name} does not run once: roll it back instead`);
+  if (completionOf(tx, job) !== 'succeeded') recordKeptCode(tx, job, job, job.spec);
+}
+
+/** Keeps a job taken back through an update that does not ask for its run. */
+export function keepTakenBack(before: Service, next: Draft<'service'>): Draft<'service'> {
+  const record = findTakenBack(before);
+  return record === undefined ? next : { ...next, takenBack: { ...record, Run: getRunNumber({ ...before, ...next }) } };
+}
+
+function recordKeptCode(tx: Transaction, job: Service, service: Service, kept: ServiceSpec): void {
+  const known = findTakenBack(job)?.Kept ?? [];
+  const others = listDependants(tx, job).filter(({ id }) => id !== service.id);
+  const isDependant = migrationsOf(service.spec.Labels).includes(job.spec.Name);
+  const added = [...others, ...(isDependant ? [service] : [])].flatMap((dependant) => {
+    const spec = dependant === service ? kept : dependant.spec;
+    // A rollback can also return to code that has never run, and that may need the migration.
+    return hasReleaseRun(tx, dependant, spec.TaskTemplate) ? describeKeptCode(dependant.spec, spec) : [];
+  });
+  // The rollback of a later change says nothing about this release.
+  const leavesRelease = !hasRunBefore(tx, service, service.spec.TaskTemplate);
+  const own = added.filter(
+    (one) =>
+      leavesRelease &&
+      one.Service === kept.Name &&
+      !known.some((old) => old.Service === one.Service && hasChanged(old)),
+  );
+  const byName = new Map([...added, ...known, ...own].map((one) => [one.Service, one]));
+  tx.update('service', { ...job, takenBack: { Run: getRunNumber(job), Kept: [...byName.values()] } });
+}

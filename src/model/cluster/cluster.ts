@@ -1,0 +1,155 @@
+/** The cluster as one object: its settings, certificates and address plan. */
+
+import type { BackupStatus } from '../backups/backup.ts';
+import type { DataPath } from '../networks/data-path.ts';
+import type { NodeNetwork } from '../node.ts';
+import type { ClusterSpec } from '../spec.ts';
+import type { StoreObject } from '../store-object.ts';
+import type { LostClaim } from '../volumes/claim.ts';
+import type { VolumeHold } from '../volumes/volume-hold.ts';
+import { type Rebalancing } from './rebalancing.ts';
+
+/** The one object of the `clusters` table. */
+export interface Cluster extends StoreObject {
+  readonly spec: ClusterSpec;
+  readonly rootCa: RootCa;
+  /** With autolock: the key that encrypts the managers' keys on their disks (`pki/autolock.ts`). */
+  readonly unlockKey?: string;
+  /** When that key was created, ms since the epoch. */
+  readonly unlockKeyAt?: number;
+  /**
+   * Removed nodes by id, with the time until which their certificates are refused (ms since the
+   * epoch).
+   */
+  readonly removedNodes: Readonly<Record<string, number>>;
+  /** Removed managers, kept separately so that removed workers never displace them. */
+  readonly removedManagers?: Readonly<Record<string, number>>;
+  /** The longest certificate lifetime that was ever set, in ns. Absent: it was never lowered. */
+  readonly longestCertExpiry?: number;
+  /** The next Raft member id. No id is used twice. */
+  readonly nextRaftId: number;
+  /**
+   * When it was last recovered or restored, ms since the epoch. Absent: never. Each recovery starts
+   * a new Raft group, which supersedes the earlier ones.
+   */
+  readonly recoveredAt?: number;
+  /**
+   * The addresses (`host:port`) of the managers of superseded groups, oldest first. They outlive
+   * `node rm`, because a removed manager that starts again must still learn of the recovery.
+   */
+  readonly earlierManagers?: readonly string[];
+  /** It is a rehearsal, made from the backups of the cluster with this id. It only reads those. */
+  readonly rehearsalOf?: string;
+  /** Chosen at `init`; absent: the defaults (`defaultClusterNetwork`). */
+  readonly network?: ClusterNetwork;
+  /**
+   * Quarantined subnets of removed nodes, by node id, with the end of the quarantine (ms since the
+   * epoch).
+   */
+  readonly restingPlaces?: Readonly<Record<string, NodeNetwork & { readonly until: number }>>;
+  /** Absent: it was always plain. */
+  readonly dataPath?: DataPath;
+  /** Absent: there was no encrypted network yet. */
+  readonly networkKeys?: NetworkKeys;
+  /**
+   * The kinds that were written and that every manager must read (`model/kinds.ts`). It only grows.
+   */
+  readonly kinds?: readonly string[];
+  /** A later release has taken over the tasks of the first one (`manager/legacy/objects.ts`). */
+  readonly isConverted?: true;
+  /** It was founded with rebalancing as its default. */
+  readonly rebalances?: true;
+  readonly rebalancing?: Rebalancing;
+  readonly notified?: NotifyStatus;
+  readonly backups?: BackupStatus;
+  /** The last generation that a claim got. */
+  readonly generation?: number;
+  /** The claims of removed nodes, oldest first, until their slots have others. */
+  readonly lostClaims?: readonly LostClaim[];
+  readonly volumeHolds?: readonly VolumeHold[];
+}
+
+/** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */
+export interface NetworkKeys {
+  /** Nodes encrypt with the first one and accept all. */
+  readonly keys: readonly NetworkKey[];
+  /** Ms since the epoch. */
+  readonly changedAt: number;
+}
+
+export interface NetworkKey {
+  /** Rises with each new key. */
+  readonly number: number;
+  /** 32 bytes in hex. */
+  readonly secret: string;
+}
+
+export interface RootCa {
+  readonly certPem: string;
+  /** The signing key. The encryption of the Raft log and snapshots protects it. */
+  readonly keyPem: string;
+  /** Join tokens contain the SHA-256 of `certPem`. */
+  readonly joinTokens: { readonly worker: string; readonly manager: string };
+  /**
+   * During a root rotation: the next root, which already signs. It replaces the old one when every
+   * node has a certificate from it.
+   */
+  readonly rotation?: RootRotation;
+}
+
+export interface RootRotation {
+  readonly certPem: string;
+  readonly keyPem: string;
+  /**
+   * The next root's certificate, signed by the current root. With it, nodes that trust only the
+   * current root accept certificates from the next one.
+   */
+  readonly crossPem: string;
+}
+
+/**
+ * The cluster's address plan. All blocks are IPv4 in CIDR form. They overlap neither each other nor
+ * the hosts' own networks.
+ */
+export interface ClusterNetwork {
+  /** Overlay networks get their subnets from these pools, in this order. */
+  readonly addressPools: readonly string[];
+  /** Prefix length of those subnets, e.g. 24. */
+  readonly subnetSize: number;
+  /** UDP port of VXLAN between nodes. */
+  readonly dataPathPort: number;
+  /** Each node gets a /24 from these pools for its containers' gateway addresses. */
+  readonly gatewayPools: readonly string[];
+  /** Each node gets one address of this block on the ingress network. */
+  readonly ingressPool: string;
+}
+
+/** What a new leader has to know, so that it repeats no message. */
+export interface NotifyStatus {
+  readonly notices: Notices;
+  readonly missed?: Missed;
+  /** Why the last request to a receiver failed, without any part of its URL. Empty: it did not. */
+  readonly failures: { readonly notify?: string; readonly notifyPing?: string };
+}
+
+/** By code and subject. */
+export type Notices = Readonly<Record<string, Notice>>;
+
+/** The titles of the problems whose message was not delivered, by code and subject. */
+export type Missed = Readonly<Record<string, string>>;
+
+/** The last message about one kind of problem of one subject. */
+export interface Notice {
+  /** Such as `node n2 (node-down)`, for the message about its end. */
+  readonly title: string;
+  /** Ms since the epoch. */
+  readonly at: number;
+  readonly isOver: boolean;
+  /** It has come back soon after its end, or has got worse again. */
+  readonly isFlapping: boolean;
+  /** How bad the receiver takes it to be. 0.2.0 stores neither: what is bad is told again. */
+  readonly isCritical?: boolean;
+  readonly parts?: readonly string[];
+  /** It has got better since that message. */
+  readonly hasEased?: boolean;
+}

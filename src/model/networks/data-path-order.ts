@@ -1,0 +1,34 @@
+/** Which nodes have carried out an order to change the data path. Pure. */
+
+import type { Node } from '../objects.ts';
+import type { ClusterView } from '../view.ts';
+import { type DataPathOrder, dataPathOf, type TunnelReport, usesTunnel } from './data-path.ts';
+
+/** A node that has never connected has no address, and carries no traffic. */
+export function membersOf(view: ClusterView): readonly Node[] {
+  return [...view.list('node')].filter(({ description, status }) => description !== undefined && status.addr !== '');
+}
+
+export function hasCarriedOut({ tunnel }: Node, { step, turn }: DataPathOrder): boolean {
+  return tunnel?.turn === turn && tunnel.step === step;
+}
+
+/**
+ * The order of a restored cluster whose node was told to encrypt after the backup. Undefined: the
+ * stored one holds. A node's word counts only in this direction, and only until its first report.
+ */
+export function keptEncryption(
+  view: ClusterView,
+  nodeId: string,
+  reached: Pick<TunnelReport, 'step' | 'turn'>,
+): DataPathOrder | undefined {
+  if (view.get('node', nodeId)?.isUnreported !== true || !usesTunnel(reached)) return undefined;
+  const order = dataPathOf(view.cluster());
+  if (usesTunnel(order) && (order.wanted === 'encrypted' || reached.turn <= order.turn)) return undefined;
+  return reached.turn < order.turn ? undefined : { step: reached.step, wanted: 'encrypted', turn: reached.turn + 1 };
+}
+
+/** Those that have not carried out the order, or miss the test packets of another. */
+export function lateNodes(view: ClusterView, order: DataPathOrder): readonly Node[] {
+  return membersOf(view).filter((node) => !hasCarriedOut(node, order) || node.tunnel?.unheard !== undefined);
+}

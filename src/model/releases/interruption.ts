@@ -1,0 +1,19 @@
+/** Whether an update or a rollback takes a service down, and whether it has to. Pure. */
+import type { EffectiveUpdateConfig } from '../defaults.ts';
+import { isExclusive } from '../lease.ts';
+import type { Forecast } from '../messages/explain.ts';
+import type { ServiceSpec } from '../spec.ts';
+
+/** Whether all tasks stop before a new one starts. */
+export function stopsAll({ order, parallelism }: EffectiveUpdateConfig, { Replaced, Kept }: Forecast): boolean {
+  return order === 'stop-first' && Replaced > 0 && Kept === 0 && (parallelism === 0 || parallelism >= Replaced);
+}
+
+/** Whether it would be bad advice to run its old and new tasks side by side. */
+export function mustRunAlone({ Labels, TaskTemplate, EndpointSpec }: ServiceSpec): boolean {
+  return (
+    isExclusive(Labels) ||
+    (TaskTemplate.ContainerSpec.Mounts ?? []).some(({ Type, ReadOnly }) => Type !== 'tmpfs' && ReadOnly !== true) ||
+    (EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode === 'host')
+  );
+}

@@ -1,0 +1,66 @@
+/** Earlier specs of services, for `service history` and `service rollback`. */
+
+import { defined } from '../../lib/defined.ts';
+import { sameSpec } from '../equal.ts';
+import type { Revision, Service } from '../objects.ts';
+import type { BuildRecord, Deployed } from '../services/service.ts';
+import type { ServiceMode, ServiceSpec } from '../spec.ts';
+import type { ClusterView } from '../view.ts';
+import { isPaused, isUpdating } from './update.ts';
+
+/** Earlier specs kept per service. */
+export const revisionsMax = 10;
+
+/** The newest is the last. The current spec is not among them. */
+export function revisionsOf(view: ClusterView, serviceId: string): readonly Revision[] {
+  return view
+    .idsByPrefix('revision', revisionId(serviceId, ''), revisionsMax + 1)
+    .flatMap((id) => view.get('revision', id) ?? [])
+    .sort((one, other) => one.number - other.number);
+}
+
+export function revisionId(serviceId: string, number: number | ''): string {
+  return `${serviceId}.${number}`;
+}
+
+export function currentRevision(service: Service): Omit<Revision, 'meta'> {
+  const { id, spec, author, deployed, revision: number = 1 } = service;
+  return {
+    id: revisionId(id, number),
+    serviceId: id,
+    number,
+    spec,
+    since: service.revisedAt ?? service.meta.createdAt,
+    outcome: isPaused(service) ? 'paused' : isUpdating(service) ? 'updating' : 'applied',
+    ...(author?.revision === number && defined({ by: author.name, deployedFrom: author.commit })),
+    ...(deployed?.After.Revision === number && deployed.Before?.Revision !== number && { deploy: deployed.Number }),
+    ...(service.rollbackRevision === number && { isRollback: true }),
+  };
+}
+
+/** Finds the build that made a revision's image. */
+export function findBuild(
+  { builds = [] }: Pick<Service, 'builds'>,
+  { number, spec }: Pick<Revision, 'number' | 'spec'>,
+): BuildRecord | undefined {
+  return builds.findLast(
+    ({ revision, image }) => revision <= number && image === spec.TaskTemplate.ContainerSpec.Image,
+  );
+}
+
+/** A network that was removed appears by its name, which a new network may have taken. */
+export function withPresentNetworks(view: ClusterView, serviceId: string, spec: ServiceSpec): ServiceSpec {
+  const names = new Map(revisionsOf(view, serviceId).flatMap(({ networks = {} }) => Object.entries(networks)));
+  const Networks = spec.TaskTemplate.Networks?.map((use) => {
+    const name = view.get('network', use.Target) === undefined ? names.get(use.Target) : undefined;
+    return name === undefined ? use : { ...use, Target: view.networkByName(name)?.id ?? name };
+  });
+  return Networks === undefined ? spec : { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } };
+}
+
+/** The size to which the rollback of a deploy returns: it undoes only that deploy's scaling. */
+export function modeBefore(deployed: Deployed | undefined, present: ServiceMode): ServiceMode {
+  return deployed?.Before === undefined || sameSpec(deployed.Before.Mode, deployed.After.Mode)
+    ? present
+    : deployed.Before.Mode;
+}

@@ -1,0 +1,85 @@
+/** The rules of a rollback that leaders apply, and that clients need for their plans. Pure. */
+
+import { defined } from '../../lib/defined.ts';
+import type { ApiRevision, ApiService } from '../messages/api-types.ts';
+import { formatRoute, type Route, routeAddress } from '../routes/route.ts';
+import { routesOf } from '../routes/routing.ts';
+import { withVersions } from '../services/file-versions.ts';
+import { ownLabels } from '../services/labels.ts';
+import type { Revision } from '../services/service.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { safeUpdateConfig } from '../volumes/data-folders.ts';
+import { isScaled } from './update.ts';
+
+/** Whether a rollback takes the order start-first from the updates, provided that there is room. */
+export function inheritsStartFirst(from: ServiceSpec, to: ServiceSpec): boolean {
+  if (to.RollbackConfig !== undefined || from.RollbackConfig?.Order === 'stop-first') return false;
+  return [from, to].every((spec) => safeUpdateConfig(spec.TaskTemplate, spec.UpdateConfig).order === 'start-first');
+}
+
+/**
+ * Returns the number of the revision that a service's previous spec came from. Undefined also if
+ * the last change only scaled. `revisions`: oldest first.
+ */
+export function findSourceRevision(
+  revisions: readonly Pick<Revision, 'number' | 'spec'>[],
+  current: ServiceSpec,
+  previous: ServiceSpec | undefined,
+): number | undefined {
+  if (previous === undefined || isScaled(previous, current)) return undefined;
+  return revisions.findLast(({ spec }) => isScaled(spec, previous))?.number;
+}
+
+/** Finds the revision of a service's previous spec in its history from the API. */
+export function findPrevious(
+  history: readonly ApiRevision[],
+  { Spec, PreviousSpec }: ApiService,
+): ApiRevision | undefined {
+  const revisions = history.map((one) => ({ number: one.Revision, spec: one.Spec })).reverse();
+  const number = findSourceRevision(revisions, Spec, PreviousSpec);
+  return history.find(({ Revision }) => Revision === number);
+}
+
+/** Returns what a rollback to `asked` installs, by a service's history from the API. */
+export function followSkip(history: readonly ApiRevision[], asked: ApiRevision): ApiRevision {
+  const target = history.find(({ Revision }) => Revision === asked.SkipsTo);
+  if (target === undefined) return asked;
+  return {
+    ...target,
+    Spec: keepAccessRules(withVersions(target.Spec, asked.Keeps), [(history[0] ?? asked).Spec, asked.Spec]),
+  };
+}
+
+/**
+ * Returns the spec with the `auth` and `allow` of later ones, of which the last decides. A route's
+ * rules hold from the moment of a deploy, also if its tasks never serve.
+ */
+export function keepAccessRules(spec: ServiceSpec, later: readonly ServiceSpec[]): ServiceSpec {
+  const format = (routes: readonly Route[]) => routes.map(formatRoute).join(' ');
+  const label = format(later.map(routesOf).reduce(protect, routesOf(spec)));
+  if (label === format(routesOf(spec))) return spec;
+  return { ...spec, Labels: { ...spec.Labels, [ownLabels.routes.name]: label } };
+}
+
+function protect(routes: readonly Route[], later: readonly Route[]): readonly Route[] {
+  // Without its own route, a protected path would be served by a shorter one.
+  const narrower = later.flatMap((route): Route | readonly Route[] => {
+    const wider = findServingRoute(routes, route);
+    const isOpen = route.auth === undefined && route.allow === undefined;
+    if (isOpen || wider === undefined || routeAddress(wider) === routeAddress(route)) return [];
+    return { ...wider, host: route.host, path: route.path, strip: route.strip && wider.redirect === undefined };
+  });
+  return [...routes, ...narrower].map((route) => {
+    const { auth, stripAuth, allow } = findServingRoute(later, route) ?? {};
+    return { ...route, ...defined({ allow }), ...(route.redirect === undefined && defined({ auth, stripAuth })) };
+  });
+}
+
+/** Finds the route that gets the requests for an address. */
+function findServingRoute(routes: readonly Route[], { host, path }: Route): Route | undefined {
+  const onHost = (name: string) =>
+    routes
+      .filter((route) => route.host === name && `${path}/`.startsWith(`${route.path}/`))
+      .sort((one, other) => other.path.length - one.path.length)[0];
+  return onHost(host) ?? onHost(host.replace(/^[^.]+/, '*'));
+}

@@ -1,0 +1,197 @@
+/**
+ * The states of a service update, as Docker names them. The control API and the update loop share
+ * them. Pure.
+ */
+import { defined } from '../../lib/defined.ts';
+import { listed } from '../../lib/listed.ts';
+import { defaultUpdateConfig, type EffectiveUpdateConfig } from '../defaults.ts';
+import { sameEndpoint, sameService, sameTaskSpec } from '../equal.ts';
+import type { Service, UpdateStatus } from '../objects.ts';
+import { sameHostAccess } from '../rules/host.ts';
+import { keepingReplicas } from '../schedules/autoscale.ts';
+import { isJobSpec, jobStatusAfter } from '../services/job.ts';
+import { registryAuthFor } from '../services/registry-auth.ts';
+import type { Skip } from '../services/service.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { safeUpdateConfig } from '../volumes/data-folders.ts';
+import { digestIn } from './image-pin.ts';
+
+/** True while an update replaces tasks. */
+export function isUpdating(service: Service): boolean {
+  const state = service.updateStatus?.state;
+  return state === 'updating' || state === 'rollback_started';
+}
+
+/** A failure paused the update. It continues when the service is updated, not when it is scaled. */
+export function isPaused(service: Service): boolean {
+  const state = service.updateStatus?.state;
+  return state === 'paused' || state === 'rollback_paused';
+}
+
+/** The update has replaced every outdated task. */
+export function isUpdated(service: Service): boolean {
+  const state = service.updateStatus?.state;
+  return state === 'completed' || state === 'rollback_completed';
+}
+
+export function isRollback(service: Service): boolean {
+  return service.updateStatus?.state.startsWith('rollback_') === true;
+}
+
+/** The settings of the running update. A rollback has its own. */
+export function updateConfigOf(service: Service): EffectiveUpdateConfig {
+  const { TaskTemplate, UpdateConfig, RollbackConfig } = service.spec;
+  if (!isRollback(service)) return safeUpdateConfig(TaskTemplate, UpdateConfig);
+  const inherited = { ...defaultUpdateConfig, ...defined({ Order: service.updateStatus?.order }) };
+  return safeUpdateConfig(TaskTemplate, RollbackConfig ?? inherited);
+}
+
+type Draft = Omit<Service, 'meta'>;
+
+export function startedUpdate(now: number): UpdateStatus {
+  return { state: 'updating', startedAt: now, message: 'update in progress' };
+}
+
+export function completedUpdate(status: UpdateStatus, now: number): UpdateStatus {
+  return status.state === 'rollback_started'
+    ? { ...status, state: 'rollback_completed', completedAt: now, message: withSkip('rollback completed', status) }
+    : { ...status, state: 'completed', completedAt: now, message: 'update completed' };
+}
+
+export function describeSkip({ over, to }: Skip): string {
+  const skipped = `revision${over.length > 1 ? 's' : ''} ${listed(over.toReversed().map(String))}`;
+  return `returns to revision ${to}, because no task of ${skipped} has served`;
+}
+
+function withSkip(message: string, { skip }: Pick<UpdateStatus, 'skip'>): string {
+  return skip === undefined ? message : `${message}; the service ${describeSkip(skip)}`;
+}
+
+export function pausedUpdate(status: UpdateStatus, message: string): UpdateStatus {
+  return { ...status, state: status.state === 'rollback_started' ? 'rollback_paused' : 'paused', message };
+}
+
+/**
+ * The service with another spec. While tasks of the old spec stay up to date, a running update
+ * continues: scaling neither restarts it nor loses the spec to roll back to. A paused update stays
+ * paused, because scaling does not acknowledge the failure. Any other change starts a new update.
+ */
+export function respecced(
+  service: Service,
+  spec: ServiceSpec,
+  now: number,
+  registryAuth = registryAuthFor(service, spec.TaskTemplate.ContainerSpec.Image),
+  isHeld = false,
+): Draft {
+  const {
+    meta: _,
+    updateStatus,
+    updateProgress,
+    previousSpec,
+    registryAuth: __,
+    previousRegistryAuth,
+    ...draft
+  } = service;
+  const same = tasksStayUpToDate(service.spec, spec);
+  const next = {
+    ...draft,
+    spec,
+    specVersion: service.specVersion + (same ? 0 : 1),
+    ...(isScaled(service.spec, spec) ? {} : nextRevision(service, now)),
+    ...jobStatusAfter(service, spec, now),
+    ...defined({ registryAuth }),
+  };
+  const goesOn = same && (isUpdating(service) || ((isHeld || isPaused(service)) && isMereScaling(service.spec, spec)));
+  // The same spec again, as from a repeated deploy, must not become the one to roll back to.
+  const previous = sameService(service.spec, spec)
+    ? defined({ previousSpec, previousRegistryAuth })
+    : previousOf(service);
+  if (!goesOn) return { ...next, ...previous };
+  return {
+    ...next,
+    ...defined({ previousRegistryAuth, updateStatus, updateProgress }),
+    ...(previousSpec === undefined ? {} : { previousSpec: { ...previousSpec, Mode: spec.Mode } }),
+  };
+}
+
+/** Returns the spec with a change that only replaces its tasks. */
+export function withRestart(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: (spec.TaskTemplate.ForceUpdate ?? 0) + 1 } };
+}
+
+/** Scaling does not outdate tasks. Nor do service labels, except those for host access. */
+function tasksStayUpToDate(one: ServiceSpec, other: ServiceSpec): boolean {
+  return (
+    sameTaskSpec(one.TaskTemplate, other.TaskTemplate) &&
+    sameEndpoint(one.EndpointSpec, other.EndpointSpec) &&
+    sameHostAccess(one.Labels, other.Labels)
+  );
+}
+
+/** The specs differ at most in the number of replicas. */
+export function isScaled(one: ServiceSpec, other: ServiceSpec): boolean {
+  return sameService({ ...one, Mode: other.Mode }, other);
+}
+
+function previousOf({ spec, registryAuth }: Service): Pick<Service, 'previousSpec' | 'previousRegistryAuth'> {
+  return { previousSpec: spec, ...defined({ previousRegistryAuth: registryAuth }) };
+}
+
+function isMereScaling(one: ServiceSpec, other: ServiceSpec): boolean {
+  return isScaled(one, other) && !sameService(one, other);
+}
+
+function nextRevision(service: Service, now: number): Pick<Service, 'revision' | 'revisedAt'> {
+  return { revision: (service.revision ?? 1) + 1, revisedAt: now };
+}
+
+export interface Rollback extends Pick<UpdateStatus, 'order' | 'skip'> {
+  readonly spec: ServiceSpec;
+  readonly message: string;
+  readonly startedAt: number;
+  /**
+   * A user's rollback can be rolled back. After a failure, the failed spec is not kept for that.
+   */
+  readonly by: 'user' | 'failure';
+}
+
+/** As SwarmKit does it (manager/controlapi/service.go, manager/orchestrator/update/updater.go). */
+export function rolledBack(service: Service, rollback: Rollback, now: number): Draft {
+  const { spec, startedAt, by, order, skip } = rollback;
+  const message = withSkip(rollback.message, rollback);
+  const status = { startedAt, message, ...defined({ order, skip }), ...(by === 'failure' && { cause: message }) };
+  const {
+    meta: _,
+    previousSpec: __,
+    updateStatus: ___,
+    updateProgress: ____,
+    registryAuth: _____,
+    previousRegistryAuth: ______,
+    ...draft
+  } = service;
+  const registryAuth = registryAuthFor(service, spec.TaskTemplate.ContainerSpec.Image);
+  return {
+    ...draft,
+    ...defined({ registryAuth }),
+    spec: keepingReplicas(spec, service.spec),
+    specVersion: service.specVersion + 1,
+    rollbackRevision: (service.revision ?? 1) + 1,
+    ...noteUndoneImage(service, spec, now),
+    // The update loop does not handle jobs, so nothing would complete the rollback of one.
+    ...(isJobSpec(spec) ? {} : { updateStatus: { state: 'rollback_started', ...status } }),
+    ...nextRevision(service, now),
+    ...jobStatusAfter(service, spec, now),
+    ...(by === 'user' ? previousOf(service) : {}),
+  };
+}
+
+const undoneImagesMax = 10;
+
+function noteUndoneImage(service: Service, next: ServiceSpec, now: number): Pick<Service, 'rolledBackFrom'> {
+  const Digest = digestIn(service.spec.TaskTemplate.ContainerSpec.Image);
+  if (Digest === undefined || Digest === digestIn(next.TaskTemplate.ContainerSpec.Image)) return {};
+  const others = (service.rolledBackFrom ?? []).filter((one) => one.Digest !== Digest);
+  return { rolledBackFrom: [...others, { Digest, At: now }].slice(-undoneImagesMax) };
+}
+
+export const manualRollbackMessage = 'manually requested rollback';

@@ -1,0 +1,81 @@
+/** The table `certificate`. Its keys are protected like secrets, and no API answer has them. */
+import type { StoreObject } from '../store-object.ts';
+
+export const certificateSources = ['auto', 'own', 'internal'] as const;
+export type CertificateSource = (typeof certificateSources)[number];
+
+/** A host keeps what it has from one source while it uses another, so going back orders nothing. */
+export function certificateId(source: CertificateSource, host: string): string {
+  return `${source}:${host}`;
+}
+
+/** The root behind `tls: internal`. It has only `issued`. */
+export const internalRootId = 'root';
+/** It has only `account`. */
+export const acmeAccountId = 'account';
+
+/** All times are ms since the epoch. */
+export interface Certificate extends StoreObject {
+  readonly host?: string;
+  readonly issued?: Issued;
+  /** What `issued` came from: the URL of an ACME directory, or the id of a secret. */
+  readonly origin?: string;
+  readonly renewAt?: number;
+  /** When the CA wants it renewed (RFC 9773), and when to ask again. */
+  readonly advice?: { readonly start?: number; readonly end?: number; readonly askAt: number };
+  /** Stored before the CA signs, so that the next leader can finish it. */
+  readonly order?: Order;
+  /** Why there is no certificate, or no newer one. */
+  readonly error?: string;
+  readonly retry?: {
+    readonly failures: number;
+    /** The end of the back-off. */
+    readonly at: number;
+    /** What the CA's limits demand. */
+    readonly earliest: number;
+    /** Other ACME settings than these end the wait. */
+    readonly settings: string;
+  };
+  /** The host does not lead to the proxy, as far as the leader can see. */
+  readonly unreached?: { readonly since: number; readonly reason?: string };
+  /** Less than a sixth of its lifetime is left. */
+  readonly isExpiring?: true;
+  readonly account?: AcmeAccount;
+}
+
+export interface Order {
+  readonly url: string;
+  readonly keyPem: string;
+  readonly directory: string;
+  readonly at: number;
+  /** The CA was asked to validate. Let's Encrypt does not show that, and counts each request. */
+  readonly isChallenged?: true;
+  /** Since then the CA signs, or has signed. */
+  readonly finalizedAt?: number;
+}
+
+export interface Issued {
+  /** Only certificates, the host's first, without blank lines. */
+  readonly chainPem: string;
+  /** PKCS#8. */
+  readonly keyPem: string;
+  readonly issuer: string;
+  readonly notBefore: number;
+  readonly notAfter: number;
+}
+
+/** One key serves every CA, so the proxies' answer to challenges never changes. */
+export interface AcmeAccount {
+  readonly keyPem: string;
+  /** RFC 7638, in base64url. */
+  readonly thumbprint: string;
+  readonly registration?: {
+    readonly directory: string;
+    readonly url: string;
+    readonly email: string;
+    /** The URL of the CA's terms of service. */
+    readonly terms?: string;
+  };
+  /** When the recent orders began. */
+  readonly orderTimes?: readonly number[];
+}

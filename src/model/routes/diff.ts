@@ -1,0 +1,62 @@
+/** What differs between two lists of routes, in the words of a stack file. Pure. */
+import { isKind } from '../../lib/errors.ts';
+import { parseRoute, type Route, routeAddress } from './route.ts';
+
+const none = '(none)';
+
+/** Compares two labels. It leaves out routes that stay, and the keys that stay in a changed one. */
+export function describeRouteChanges(before = '', after = ''): string {
+  const [olds, news] = [listEntries(before), listEntries(after)];
+  const removed = new Set([...olds].filter((entry) => !news.has(entry)));
+  const added = new Set([...news].filter((entry) => !olds.has(entry)));
+  const successors = readRoutes(added);
+  const parts: string[] = [];
+  for (const [address, old] of readRoutes(removed)) {
+    const fresh = successors.get(address);
+    if (fresh === undefined) continue;
+    const changes = compareKeys(old.route, fresh.route);
+    if (changes.length === 0) continue;
+    parts.push(`${address} ${changes.join(', ')}`);
+    removed.delete(old.entry);
+    added.delete(fresh.entry);
+  }
+  if (removed.size + added.size > 0) parts.push(formatChange([...removed].join(' '), [...added].join(' ')));
+  return parts.join('; ') || formatChange(before, after);
+}
+
+function listEntries(label: string): ReadonlySet<string> {
+  return new Set(label.match(/\S+/g));
+}
+
+function formatChange(old: string | undefined, fresh: string | undefined): string {
+  return `${old || none} -> ${fresh || none}`;
+}
+
+/** Reads routes by their address. It passes over one with the keys of a later release. */
+function readRoutes(entries: Iterable<string>): ReadonlyMap<string, { entry: string; route: Route }> {
+  const routes = new Map<string, { entry: string; route: Route }>();
+  for (const entry of entries) {
+    try {
+      const route = parseRoute(entry);
+      routes.set(routeAddress(route), { entry, route });
+    } catch (error) {
+      if (!isKind(error, 'invalid')) throw error;
+    }
+  }
+  return routes;
+}
+
+function compareKeys(before: Route, after: Route): readonly string[] {
+  const [olds, news] = [listKeys(before), listKeys(after)];
+  return [...new Set([...olds.keys(), ...news.keys()])]
+    .filter((key) => olds.get(key) !== news.get(key))
+    .map((key) => `${key}: ${formatChange(olds.get(key), news.get(key))}`);
+}
+
+function listKeys({ headers = {}, stripAuth, tls, ...rest }: Route): ReadonlyMap<string, string> {
+  const keys = Object.entries({ ...rest, strip_auth: stripAuth, tls: tls !== 'own' && tls });
+  return new Map<string, string>([
+    ...keys.filter(([, value]) => value).map(([key, value]) => [key, String(value)] as const),
+    ...Object.entries(headers).map(([name, value]) => [`headers.${name}`, `"${value}"`] as const),
+  ]);
+}

@@ -1,0 +1,76 @@
+/** The requests that a proxy keeps. They have no query and no header. */
+import { invalid } from '../../lib/errors.ts';
+import { quote } from '../../lib/text.ts';
+
+/** In one answer of a proxy. */
+export const loggedRequestsMax = 1_000;
+export const loggedPathCharsMax = 256;
+
+export interface LoggedRequest {
+  /** When it began, in ms since the epoch. */
+  readonly at: number;
+  readonly durationMs: number;
+  readonly status: number;
+  readonly client: string;
+  readonly host: string;
+  readonly method: string;
+  readonly path: string;
+  readonly taskId?: string;
+  /** Why the proxy answered in place of the task, or the answer is not whole. */
+  readonly reason?: string;
+}
+
+export interface RouteLogQuery {
+  /** As in a route. */
+  readonly host?: string;
+  /** `502` or `5xx`. */
+  readonly status?: string;
+  /** They began at or after this time, in ms since the epoch. */
+  readonly since?: number;
+  /** They began before this time. */
+  readonly until?: number;
+  readonly slowerThanMs?: number;
+  /** The cursor of an earlier answer to the same query. */
+  readonly after?: string;
+}
+
+export interface RouteLog {
+  /** In the order of their starts; up to 0.4.0, of their ends. */
+  readonly requests: readonly LoggedRequest[];
+  readonly cursor: string;
+  /** Some requests since `after` are missing. */
+  readonly hasGap: boolean;
+  /** Without `after`: the proxy may lack requests from before this time. */
+  readonly wholeSince?: number;
+  /** Too many match. Those that are left out began before this time. */
+  readonly cutAt?: number;
+  /** The proxy could not read all of its files in time. */
+  readonly isUnfinished?: true;
+}
+
+/** Errors: `invalid`. */
+export function statusPattern(text: string): string {
+  if (/^[1-5](\d\d|xx)$/i.test(text)) return text.toLowerCase();
+  throw invalid(`${quote(text)} is not a status: use a number such as 502, or a class such as 5xx`);
+}
+
+/** Tells whether the query asks for more than releases up to 0.4.0 understand. */
+export function isSearch({
+  since,
+  until,
+  slowerThanMs,
+}: Partial<Record<'since' | 'until' | 'slowerThanMs', unknown>>): boolean {
+  return (since ?? until ?? slowerThanMs) !== undefined;
+}
+
+/** Says how long a proxy may read its files. Managers up to 0.4.0 wait three seconds. */
+export function getReadLimitMs(query: RouteLogQuery): number {
+  return isSearch(query) ? 20_000 : 1_500;
+}
+
+export function matchesQuery(request: LoggedRequest, query: RouteLogQuery): boolean {
+  const { host, status = '', since = 0, until = Infinity, slowerThanMs = -1 } = query;
+  if (request.at < since || request.at >= until || request.durationMs <= slowerThanMs) return false;
+  const isOfHost = [undefined, request.host, request.host.replace(/^[^.]+/, '*')].includes(host);
+  return isOfHost && String(request.status).startsWith(status.replace('xx', ''));
+}

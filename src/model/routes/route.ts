@@ -1,0 +1,257 @@
+/**
+ * Routes: the addresses under which the proxy serves a service. One route is written
+ * `HOST[/PATH]:PORT` or `host=…,port=…`. Spaces separate the routes in a label.
+ */
+import { defined } from '../../lib/defined.ts';
+import { invalid } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/group-by.ts';
+import { quote } from '../../lib/text.ts';
+import { secretName } from '../secret.ts';
+import { parseAddress } from '../values/ip.ts';
+import type { LabelValue } from '../values/label.ts';
+import { block, oneOf, port, type Reader, text, within } from '../values/parse.ts';
+import { formatHeader, parseHeader, type RouteHeaders, readHeaders } from './headers.ts';
+
+/** In a cluster. */
+export const routesMax = 1024;
+export const strippedSegmentsMax = 4;
+const pathCharsMax = 255;
+const allowedBlocksMax = 64;
+/** The kind (`model/kinds.ts`) of the routes for which `hasAccessRules` holds. */
+export const accessRulesKind = 'allow and strip_auth of routes';
+/** The same for `hasAnswerRules`. */
+export const answerRulesKind = 'headers, compress and sticky of routes';
+
+export interface Route {
+  /** Lower case, without a last dot. It may begin with `*.`, which stands for one label. */
+  readonly host: string;
+  /** `/api`, without a last slash. Empty: the whole host. */
+  readonly path: string;
+  /** The container's port. A route has either this or `redirect`. */
+  readonly port?: number;
+  /** A host. */
+  readonly redirect?: string;
+  /** The task sees the request without `path`. */
+  readonly strip: boolean;
+  readonly protocol: 'http' | 'h2c';
+  /** `own`: from the secret `certificate`. */
+  readonly tls: 'auto' | 'internal' | 'own' | 'off';
+  /** The name of a secret with a chain and its key. */
+  readonly certificate?: string;
+  /** The name of a secret with `USER:PASSWORD`. */
+  readonly auth?: string;
+  /** The task does not get the header with that password. */
+  readonly stripAuth?: boolean;
+  /** The blocks of the clients that may enter. Absent: all. */
+  readonly allow?: readonly string[];
+  readonly headers?: RouteHeaders;
+  /** Answers of text are sent with gzip. */
+  readonly compress?: boolean;
+  /** Each client's address stays on one task. */
+  readonly sticky?: boolean;
+}
+
+/** Also true for `sticky=false`: 0.4.0 reads a label with such a key as no routes at all. */
+export function hasAnswerRules({ headers, compress, sticky }: Route): boolean {
+  return (headers ?? compress ?? sticky) !== undefined;
+}
+
+export type Protection = 'auth' | 'allow';
+
+export function listProtections(route: Route): readonly Protection[] {
+  return (['auth', 'allow'] as const).filter((key) => route[key] !== undefined);
+}
+
+export function hasAccessRules({ allow, stripAuth }: Route): boolean {
+  return allow !== undefined || stripAuth === true;
+}
+
+const labelPattern = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
+
+export const routeHost: Reader<string> = (value) => {
+  const host = text(value).replace(/\.$/, '');
+  const labels = host.replace(/^\*\./, '').split('.');
+  if (host.length <= 253 && labels.every((label) => labelPattern.test(label))) return host.toLowerCase();
+  const advice = /\P{ASCII}/u.test(host) ? 'write it in Punycode (xn--…)' : 'use letters, digits, "-" and "."';
+  throw invalid(`${quote(text(value))} is not a host name: ${advice}`);
+};
+
+export const routePath: Reader<string> = (value) => {
+  const path = text(value).replace(/\/$/, '');
+  if (path.length > pathCharsMax) throw invalid(`a path has at most ${pathCharsMax} characters`);
+  if (/^(\/[\w.~@+-]+)*$/.test(path) && !/\/\.\.?(\/|$)/.test(path)) return path;
+  throw invalid(`${quote(text(value))} is not a path: begin with "/", use letters, digits and "._~@+-", and no ".."`);
+};
+
+/** An address stands for itself. */
+function allowedBlock(value: string): string {
+  const family = parseAddress(value)?.family;
+  return block(family === undefined ? value : `${value}/${family === 4 ? 32 : 128}`);
+}
+
+function readSwitch(value: string): boolean {
+  return oneOf('true', 'false')(value) === 'true';
+}
+
+/** CONTRIBUTING.md has the checklist for a new key. */
+const fields = {
+  host: routeHost,
+  path: routePath,
+  port: (value: string) => port(/^[1-9]\d*$/.test(value) && Number(value) <= 65_535 ? Number(value) : value),
+  redirect: routeHost,
+  strip: oneOf('true', 'false'),
+  protocol: oneOf('http', 'h2c'),
+  tls: oneOf('auto', 'internal', 'off'),
+  certificate: secretName,
+  auth: secretName,
+  strip_auth: oneOf('true', 'false'),
+  allow: allowedBlock,
+  header: parseHeader,
+  compress: readSwitch,
+  sticky: readSwitch,
+};
+export const routeKeys: readonly string[] = Object.keys(fields);
+type Fields = { readonly [K in Exclude<keyof typeof fields, 'allow' | 'header'>]?: ReturnType<(typeof fields)[K]> };
+
+/** Only `allow` and `header` may be repeated. Errors: `invalid`. */
+export function routeOfFields(pairs: readonly (readonly [string, string])[]): Route {
+  const read = new Map<string, unknown>();
+  const allowed = new Set<string>();
+  const headers: ReturnType<typeof parseHeader>[] = [];
+  for (const [key, value] of pairs) {
+    if (!Object.hasOwn(fields, key)) {
+      const hint = headers.length > 0 ? "; write a comma in a header's value as %2C" : '';
+      throw invalid(`unknown key ${quote(key)}: use ${routeKeys.join(', ')}${hint}`);
+    }
+    if (read.has(key)) throw invalid(`${key} is given twice`);
+    const field = within(key, () => fields[key as keyof typeof fields](value));
+    if (key === 'allow') allowed.add(String(field));
+    else if (key === 'header') headers.push(parseHeader(value));
+    else read.set(key, field);
+  }
+  const {
+    host,
+    path = '',
+    strip,
+    strip_auth: stripAuth,
+    protocol = 'http',
+    tls,
+    ...rest
+  }: Fields = Object.fromEntries(read);
+  if (host === undefined) throw invalid('host is missing');
+  if (tls !== undefined && rest.certificate !== undefined) throw invalid('give either tls or certificate');
+  // Browsers treat these names as secure without TLS, and no CA signs them.
+  const auto = /(^|\.)localhost$/.test(host) ? 'off' : 'auto';
+  const source = rest.certificate === undefined ? (tls === undefined || tls === 'auto' ? auto : tls) : 'own';
+  const optional = defined({
+    stripAuth: stripAuth === 'true' || undefined,
+    allow: allowed.size === 0 ? undefined : [...allowed],
+    headers: headers.length === 0 ? undefined : readHeaders(headers),
+  });
+  return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest, ...optional });
+}
+
+function checked(route: Route): Route {
+  const { host, path, redirect, strip } = route;
+  if ((route.port === undefined) === (redirect === undefined))
+    throw invalid("give either the container's port or a redirect");
+  if (redirect === host || redirect?.startsWith('*')) throw invalid(`${host} cannot redirect to ${redirect}`);
+  if (redirect !== undefined && (strip || route.auth !== undefined || route.protocol !== 'http'))
+    throw invalid('a redirect takes no strip, auth or protocol');
+  if (redirect !== undefined && (route.compress || route.sticky))
+    throw invalid('a redirect takes no compress or sticky');
+  if (route.stripAuth && route.auth === undefined) throw invalid('strip_auth needs auth');
+  if ((route.allow?.length ?? 0) > allowedBlocksMax) throw invalid(`allow takes at most ${allowedBlocksMax} blocks`);
+  if (strip && path === '') throw invalid('strip needs a path');
+  if (strip && path.split('/').length - 1 > strippedSegmentsMax)
+    throw invalid(`strip removes at most ${strippedSegmentsMax} segments, and ${quote(path)} has more`);
+  // The proxy chooses a certificate by name, and clients send none for an address.
+  if (route.tls !== 'off' && parseAddress(host) !== undefined)
+    throw invalid(
+      `HTTPS needs a name, and ${host} is an address: use "tls: off", or a name with "tls: internal" or "certificate"`,
+    );
+  return route;
+}
+
+/** Further fields may follow the short form: `shop.test:80,tls=internal`. Errors: `invalid`. */
+export function parseRoute(entry: string): Route {
+  const pairsOf = (part: string, at: number): [string, string][] => {
+    const [key = '', ...value] = part.split('=');
+    if (at > 0 || value.length > 0) return [[key, value.join('=')]];
+    const [, host, path = '', target = ''] = /^([^/:]*)(\/[^:]*)?:([^:/]*)$/.exec(part) ?? [];
+    if (host === undefined) throw invalid("use HOST[/PATH]:PORT, with the container's port");
+    return Object.entries({ host, ...defined({ path: path || undefined }), port: target });
+  };
+  return within(`route ${quote(entry, 120)}`, () => routeOfFields(entry.split(',').flatMap(pairsOf)));
+}
+
+/** The shortest text that `parseRoute` reads as this route. */
+export function formatRoute(route: Route): string {
+  const { host, path, redirect, certificate, auth } = route;
+  const options = defined({
+    ...(redirect === undefined ? {} : { host, path: path || undefined, redirect }),
+    strip: route.strip || undefined,
+    protocol: route.protocol === 'http' ? undefined : route.protocol,
+    tls: route.tls === 'auto' || route.tls === 'own' ? undefined : route.tls,
+    certificate,
+    auth,
+    strip_auth: route.stripAuth,
+    compress: route.compress || undefined,
+    sticky: route.sticky || undefined,
+  });
+  const headers = Object.entries(route.headers ?? {}).map((header) => `header=${formatHeader(header)}`);
+  const allowed = (route.allow ?? []).map((one) => `allow=${one}`);
+  const short = redirect === undefined ? [`${routeAddress(route)}:${route.port}`] : [];
+  return [...short, ...Object.entries(options).map((pair) => pair.join('=')), ...allowed, ...headers].join(',');
+}
+
+/** No two routes of a cluster have the same. */
+export function routeAddress({ host, path }: Pick<Route, 'host' | 'path'>): string {
+  return host + path;
+}
+
+export function routeUrl(route: Route): string {
+  return `${route.tls === 'off' ? 'http' : 'https'}://${routeAddress(route)}`;
+}
+
+/**
+ * An address has one route, and a host one certificate, unless it is `changing`. The service
+ * `holder` has the `others`; by default it is the same one. Errors: `invalid`.
+ */
+export function checkRoutesApart(
+  routes: readonly Route[],
+  others: readonly Route[],
+  holder?: string,
+  changing?: ReadonlySet<string>,
+): void {
+  const owner = holder === undefined ? 'this service' : `service ${holder}`;
+  const byHost = groupBy(others, ({ host }) => host);
+  for (const route of routes) {
+    for (const other of byHost.get(route.host) ?? []) {
+      if (other === route) continue;
+      const name = `route ${routeAddress(route)}`;
+      if (other.path === route.path)
+        throw invalid(`${name} is already in use by ${owner}`, { code: 'route_in_use', ...defined({ holder }) });
+      if (tlsOf(other) === tlsOf(route) || changing?.has(route.host)) continue;
+      throw invalid(
+        `${name} has "${tlsOf(route)}", and ${routeAddress(other)} of ${owner} has "${tlsOf(other)}": all routes of a host need the same`,
+      );
+    }
+  }
+}
+
+export function tlsOf({ tls, certificate }: Route): string {
+  return certificate === undefined ? `tls: ${tls}` : `certificate: ${certificate}`;
+}
+
+export const routeList: LabelValue<readonly Route[]> = {
+  form: 'routes',
+  parse(label) {
+    const entries = label.match(/\S+/g) ?? [];
+    const extra = entries[routesMax];
+    if (extra !== undefined) throw invalid(`route ${quote(extra)}: a cluster has at most ${routesMax} routes`);
+    const routes = entries.map(parseRoute);
+    checkRoutesApart(routes, routes);
+    return routes;
+  },
+};

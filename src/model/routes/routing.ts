@@ -1,0 +1,152 @@
+/** What the proxies of a cluster serve, as a function of its state. Pure. */
+import { defined } from '../../lib/defined.ts';
+import type { Node, Secret, Service } from '../objects.ts';
+import { secretText } from '../secret.ts';
+import { ownLabels } from '../services/labels.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { matcherOf } from '../values/constraint.ts';
+import type { ChangeEvent, ClusterView } from '../view.ts';
+import { acmeAccountId, certificateId, certificateSources, type Issued } from './certificate.ts';
+import { type Route, routeAddress, routesMax } from './route.ts';
+import { routeSettings } from './settings.ts';
+
+export interface ServedRoute extends Route {
+  /** `USER:PASSWORD` in base64. With `auth` but without this, nobody may enter. */
+  readonly credentials?: string;
+}
+
+export interface Routing {
+  /** By service id. Empty: no proxy runs. */
+  readonly routes: ReadonlyMap<string, readonly ServedRoute[]>;
+  /** By the host of a route. */
+  readonly certificates: ReadonlyMap<string, Issued>;
+  /** Proxies answer the HTTP-01 challenges of these hosts with `TOKEN.THUMBPRINT`. */
+  readonly acme?: { readonly thumbprint: string; readonly hosts: readonly string[] };
+  /** CIDR blocks. */
+  readonly trustedProxies: readonly string[];
+  /** Connections from the trusted proxies begin with a PROXY header. */
+  readonly proxyProtocol: boolean;
+}
+
+/** Specs are immutable. */
+const parsed = new WeakMap<object, readonly Route[]>();
+
+export function routesOf(spec: Pick<ServiceSpec, 'Labels'>): readonly Route[] {
+  if (spec.Labels?.[ownLabels.routes.name] === undefined) return [];
+  const routes = parsed.get(spec) ?? ownLabels.routes.read(spec.Labels);
+  parsed.set(spec, routes);
+  return routes;
+}
+
+/** Whether it has a route or a published port. Its command is then a server, and should not end. */
+export function isServer(spec: Pick<ServiceSpec, 'Labels' | 'EndpointSpec'>): boolean {
+  return (spec.EndpointSpec?.Ports ?? []).length > 0 || routesOf(spec).length > 0;
+}
+
+/** Lists the ports of its containers to which routes lead. */
+export function listRoutedPorts(spec: Pick<ServiceSpec, 'Labels'>): readonly number[] {
+  return [...new Set(routesOf(spec).flatMap(({ port }) => port ?? []))];
+}
+
+/** A port that the service publishes, and that routes would need. */
+export function proxyPortOf({ EndpointSpec: endpoint }: ServiceSpec): number | undefined {
+  return endpoint?.Ports?.find(
+    ({ Protocol, PublishedPort = 0 }) => Protocol !== 'udp' && [80, 443].includes(PublishedPort),
+  )?.PublishedPort;
+}
+
+export interface ServiceRoute {
+  readonly service: Service;
+  readonly route: Route;
+}
+
+/**
+ * A rollback after a failure is not checked, and a deploy changes services in turn. So routes may
+ * conflict. Then the older service keeps the address, and decides the certificate of the host.
+ */
+export function clusterRoutes(view: ClusterView): readonly ServiceRoute[] {
+  const all = new Map<string, ServiceRoute>();
+  const firstOfHost = new Map<string, Route>();
+  for (const service of view.list('service')) {
+    for (const route of routesOf(service.spec)) {
+      if (all.size === routesMax || all.has(routeAddress(route))) continue;
+      if (!firstOfHost.has(route.host)) firstOfHost.set(route.host, route);
+      const { tls, certificate } = firstOfHost.get(route.host) ?? route;
+      all.set(routeAddress(route), { service, route: defined({ ...route, tls, certificate }) });
+    }
+  }
+  return [...all.values()];
+}
+
+export function routingOf(view: ClusterView): Routing {
+  const routes = new Map<string, ServedRoute[]>();
+  const certificates = new Map<string, Issued>();
+  const ordered = new Set<string>();
+  for (const { service, route } of clusterRoutes(view)) {
+    const credentials = route.auth === undefined ? undefined : credentialsIn(view.secretByName(route.auth));
+    if (!routes.has(service.id)) routes.set(service.id, []);
+    routes.get(service.id)?.push(credentials === undefined ? route : { ...route, credentials });
+    const issued = servedCertificate(view, route);
+    if (issued !== undefined) certificates.set(route.host, issued);
+    if (route.tls === 'auto') ordered.add(route.host);
+  }
+  const labels = view.cluster()?.spec.Labels;
+  const thumbprint = view.get('certificate', acmeAccountId)?.account?.thumbprint;
+  return {
+    routes,
+    certificates,
+    ...(thumbprint === undefined || ordered.size === 0 ? {} : { acme: { thumbprint, hosts: [...ordered] } }),
+    trustedProxies: routeSettings.trustedProxies.read(labels),
+    proxyProtocol: routeSettings.proxyProtocol.read(labels),
+  };
+}
+
+/** After a change of `tls`, the earlier certificate serves until the new one is there. */
+export function servedCertificate(view: ClusterView, { host, tls }: Route): Issued | undefined {
+  if (tls === 'off') return undefined;
+  return [tls, ...certificateSources]
+    .map((source) => view.get('certificate', certificateId(source, host))?.issued)
+    .find(Boolean);
+}
+
+/** Whether `routingOf` may have another result after this event. */
+export function changesRouting(event: ChangeEvent): boolean {
+  if (event.table === 'cluster') return event.before?.spec !== event.after?.spec;
+  if (event.table !== 'service') return event.table === 'secret' || event.table === 'certificate';
+  return event.before?.spec.Labels[ownLabels.routes.name] !== event.after?.spec.Labels[ownLabels.routes.name];
+}
+
+/** Compiles the test for a proxy node. Only these nodes get keys and passwords. */
+export function matchProxyNodes(view: ClusterView): (node: Node) => boolean {
+  const constraints = routeSettings.nodes.read(view.cluster()?.spec.Labels);
+  return constraints.length === 0 ? ({ role }) => role === 'manager' : matcherOf(constraints);
+}
+
+export function isProxyNode(view: ClusterView, node: Node): boolean {
+  return matchProxyNodes(view)(node);
+}
+
+export function proxyNodes(view: ClusterView): readonly Node[] {
+  return [...view.list('node')].filter(matchProxyNodes(view));
+}
+
+/** Undefined unless the secret is one line `USER:PASSWORD`. */
+export function credentialsIn(secret: Pick<Secret, 'spec'> | undefined): string | undefined {
+  const line = secretText(secret).replace(/(?<![\r\n])[\r\n]+$/, '');
+  return /^[^:\p{Cc}\ufffd]{1,255}:[^\p{Cc}\ufffd]{1,1024}$/u.test(line)
+    ? Buffer.from(line).toString('base64')
+    : undefined;
+}
+
+/** RFC 8555 §7.3.4. */
+export interface ExternalAccount {
+  readonly id: string;
+  /** In base64url. */
+  readonly key: string;
+}
+
+/** Undefined unless the secret is one line `KEY_ID:HMAC_KEY`. */
+export function externalAccountIn(secret: Pick<Secret, 'spec'> | undefined): ExternalAccount | undefined {
+  const [, id, key] = /^([!-~]{1,255}):([\w+/=-]{1,1024})$/.exec(secretText(secret).trim()) ?? [];
+  return id === undefined || key === undefined ? undefined : { id, key };
+}

@@ -1,0 +1,52 @@
+/**
+ * `service run` makes a one-off: a temporary job that stands in for one slot of a service. Its
+ * container runs only while a client is attached (design/task-model.md). Pure.
+ */
+import { isRecord } from '../../lib/record.ts';
+import type { Labels } from '../spec.ts';
+
+/** Only the leader sets it. Its value is the `Original` as JSON. */
+export const oneOffLabel = 'tscluster.one-off';
+/** Nodes that report this kind can also run a one-off. */
+export const oneOffKind = 'one-off tasks';
+/** Other managers drop `User` and `Env` of a command, and would run it without them. */
+export const oneOffSettingsKind = 'user and variables of one-off tasks';
+
+/** Templates and leases of a one-off are those of this slot. */
+export interface Original {
+  readonly serviceId: string;
+  readonly serviceName: string;
+  readonly serviceLabels: Labels;
+  readonly slot: number | string;
+}
+
+export function isOneOff(labels: Labels): boolean {
+  return originOf(labels) !== undefined;
+}
+
+export function originOf(labels: Labels): Original | undefined {
+  const text = labels[oneOffLabel];
+  if (text === undefined) return undefined;
+  try {
+    const value: unknown = JSON.parse(text);
+    return isRecord(value) && isRecord(value['serviceLabels']) ? (value as unknown as Original) : undefined;
+  } catch {
+    return undefined; // earlier releases accepted any label
+  }
+}
+
+export interface OneOffCommand {
+  /** Empty: the service's own. */
+  readonly Args: readonly string[];
+  readonly Entrypoint?: string;
+  readonly User?: string;
+  /** `NAME=value`, without templates. They replace the service's variables of those names. */
+  readonly Env?: readonly string[];
+  readonly Tty: boolean;
+  readonly OpenStdin: boolean;
+}
+
+/** Whether the command needs `oneOffSettingsKind`. */
+export function hasOwnSettings({ User = '', Env = [] }: OneOffCommand): boolean {
+  return User !== '' || Env.length > 0;
+}

@@ -1,0 +1,50 @@
+/**
+ * A file or folder that travels with a deploy: a secret with a tar archive, which the node unpacks.
+ * Its first entry is the file or folder itself, and each folder comes before what it holds.
+ */
+
+import { blockBytes, numberOf, padding, setNumber } from '../../lib/tar.ts';
+import type { FileTarget, TaskSpec } from '../spec.ts';
+
+/** An older node would mount the archive itself, and an older leader would send it there. */
+export const packedKind = 'mounts that travel';
+
+/** On the secret, with the path that it was made from. Such a secret may be larger than others. */
+export const packedLabel = 'tscluster.packed';
+
+/**
+ * The mode of a reference to such a secret: Go's `fs.ModeDir`. A field of our own would be lost
+ * when Docker's client updates the service.
+ */
+export const packedMode = 2 ** 31;
+
+/** The name of the first entry. */
+export const packedRoot = 'files';
+
+/** In base64, it fits one entry of the log. */
+export const packedBytesMax = 2 ** 20;
+
+export function isPacked(file: FileTarget | undefined): boolean {
+  return file?.Mode === packedMode;
+}
+
+/**
+ * For comparing only. Git keeps no write bits of group and others, so clones differ in them, and in
+ * the checksums of the headers. The mount is read-only anyway.
+ */
+export function withoutSharedWrites(archive: Buffer): Buffer {
+  const bytes = Buffer.from(archive);
+  for (let at = 0; at + blockBytes <= bytes.length; ) {
+    const header = bytes.subarray(at, at + blockBytes);
+    const [mode, size] = [numberOf(header, 'mode'), numberOf(header, 'size')];
+    if (mode === undefined || size === undefined) break;
+    setNumber(header, 'mode', mode & 0o7755);
+    setNumber(header, 'checksum', 0);
+    at += blockBytes + size + padding(size).length;
+  }
+  return bytes;
+}
+
+export function hasPackedFiles(task: Partial<TaskSpec> | undefined): boolean {
+  return task?.ContainerSpec?.Secrets?.some(({ File }) => isPacked(File)) === true;
+}

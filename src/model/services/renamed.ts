@@ -1,0 +1,35 @@
+/** Recognises a service under a new name. Pure. */
+
+import type { Mount, ServiceSpec } from '../spec.ts';
+import { shownImageName } from '../values/image-reference.ts';
+import { stackLabel } from './labels.ts';
+
+export function hasSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
+  return repositoryOf(one) === repositoryOf(other) || (hasOwnImage(one) && hasOwnImage(other));
+}
+
+/** The volume that both write, with the same image repository and at the same target. */
+export function twinVolume(one: ServiceSpec, other: ServiceSpec): string | undefined {
+  if (!hasSameImage(one, other)) return undefined;
+  const theirs = writtenBy(other);
+  return writtenBy(one).find(({ Source, Target }) =>
+    theirs.some((mount) => mount.Source === Source && mount.Target === Target),
+  )?.Source;
+}
+
+function writtenBy({ TaskTemplate }: ServiceSpec): readonly Mount[] {
+  return (TaskTemplate.ContainerSpec.Mounts ?? []).filter(
+    ({ Type, Source, ReadOnly }) =>
+      Type === 'volume' && Source && !ReadOnly && !/\.Service\.|\.Task\.(ID|Name)/.test(Source),
+  );
+}
+
+function repositoryOf({ TaskTemplate }: ServiceSpec): string {
+  return shownImageName(TaskTemplate.ContainerSpec.Image).repository;
+}
+
+/** A build names its image after the service, so a renamed one has another repository. */
+function hasOwnImage(spec: ServiceSpec): boolean {
+  const letters = (name: string) => name.toLowerCase().replace(/[^a-z0-9]/g, '');
+  return letters(repositoryOf(spec)) === letters(spec.Name) && spec.Labels[stackLabel] !== undefined;
+}

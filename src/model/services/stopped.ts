@@ -1,0 +1,25 @@
+/** `service stop` and `start`. Neither changes the spec or makes a revision. Pure. */
+import type { Service } from '../objects.ts';
+
+export const verbs = ['restart', 'stop', 'start'] as const;
+export type Verb = (typeof verbs)[number];
+
+export function isStopped(service: Pick<Service, 'stopped'>): boolean {
+  return service.stopped === true;
+}
+
+/** An update ends here, because every task after the start has the service's spec. */
+export function stopped({
+  meta: _,
+  updateStatus: __,
+  updateProgress: ___,
+  ...service
+}: Service): Omit<Service, 'meta'> {
+  return { ...service, stopped: true };
+}
+
+export function started(service: Service, now: number): Omit<Service, 'meta'> {
+  const { stopped: _, ...draft } = stopped(service);
+  const specVersion = service.specVersion + 1;
+  return { ...draft, specVersion, startVersion: specVersion, startedAt: now };
+}

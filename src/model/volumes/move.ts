@@ -1,0 +1,60 @@
+/** The move of local volumes from one node to another: `design/volumes.md`. */
+import type { StoreObject } from '../store-object.ts';
+
+/**
+ * `copying`: the tasks still run. `stopping`: they stop. `verifying`: the rest is sent, and both
+ * copies are compared. `switched`: the target has the real copy, and has yet to learn it.
+ * `undoing`: the source keeps the real copy, and has yet to learn it.
+ */
+export type MovePhase = 'copying' | 'stopping' | 'verifying' | 'switched' | 'done' | 'undoing' | 'failed';
+
+/** What a move takes, from which node and to which. */
+export interface MoveSpec {
+  /** Several if a task has several. */
+  readonly volumes: readonly string[];
+  /** Ids of nodes. */
+  readonly from: string;
+  readonly to: string;
+  /** The slots that move with them, e.g. `db.1`. */
+  readonly slots: readonly string[];
+}
+
+export interface Move extends StoreObject, MoveSpec {
+  readonly phase: MovePhase;
+  /** A drain or a constraint began it, so it ends when that reason does. */
+  readonly isAutomatic: boolean;
+  /** It began before a recovery, so the nodes may be further than its phase. */
+  readonly isRecovered?: true;
+  readonly progress?: MoveProgress;
+  /** Why it is undone or has failed. */
+  readonly error?: string;
+}
+
+export interface MoveProgress {
+  readonly sentBytes: number;
+  /** Of the volumes that have begun. 0: unknown. */
+  readonly totalBytes: number;
+}
+
+/** A move as clients get it. */
+export interface MoveDocument {
+  /** Empty in a dry run, and if there is nothing to move. */
+  readonly ID: string;
+  readonly Volumes: readonly string[];
+  /** Hostnames. */
+  readonly From: string;
+  readonly To: string;
+  /** The slots that stop and start again, e.g. `db.1`. */
+  readonly Tasks: readonly string[];
+  readonly Phase: MovePhase | 'planned';
+  /** Its state in a sentence. */
+  readonly Message: string;
+  readonly SentBytes: number;
+  readonly TotalBytes: number;
+  /** After the move: a task of `Tasks` that does not run yet. `Err` is empty while it may still. */
+  readonly Unstarted?: { readonly Task: string; readonly Err: string };
+}
+
+export function hasEnded(phase: MoveDocument['Phase']): boolean {
+  return phase === 'done' || phase === 'failed';
+}

@@ -1,0 +1,159 @@
+/** Volume messages between nodes and managers. Each node has its own data for a volume name. */
+
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import type { Labels, Mount } from '../spec.ts';
+import { label, trueOrFalse } from '../values/label.ts';
+import type { Claim, GenerationStamp } from './claim.ts';
+
+export interface VolumeUse {
+  /** The slot of the task, `web.1`. */
+  readonly usedBy: string;
+  /** Ms since the epoch. */
+  readonly usedAt: number;
+}
+
+/** The last use of a volume. Leaders of earlier releases find data by it. */
+export interface VolumeUses extends VolumeUse {
+  /** The last use by each other slot, newest first. A backup job must not hide whose copy it is. */
+  readonly earlier?: readonly VolumeUse[];
+}
+
+/** `usedBy` of an import. No slot has such a name. */
+export const importUser = '(import)';
+
+export const earlierUsesMax = 8;
+
+/** Returns the last use by each slot, newest first. */
+export function listUses({ usedBy, usedAt, earlier = [] }: VolumeUses): readonly VolumeUse[] {
+  return [{ usedBy, usedAt }, ...earlier];
+}
+
+/** Returns the uses with `use` as the newest. */
+export function addUse(use: VolumeUse, before: VolumeUses | undefined): VolumeUses {
+  const others = before === undefined ? [] : listUses(before).filter(({ usedBy }) => usedBy !== use.usedBy);
+  // The oldest stays, however many jobs follow: it is the likeliest owner.
+  const earlier = others.length > earlierUsesMax ? others.toSpliced(-2, 1) : others;
+  return earlier.length === 0 ? use : { ...use, earlier };
+}
+
+/** A node's copy of a local volume, as the node reports it. */
+export interface ReportedVolume extends VolumeUses {
+  readonly name: string;
+  readonly mark?: CopyMark;
+  readonly stamp?: GenerationStamp;
+}
+
+/**
+ * Keeps tasks off a copy. `old`: a move has sent it away, or an import or a restore has replaced
+ * it. `partial`: a move still fills it.
+ */
+export interface CopyMark {
+  readonly state: 'old' | 'partial';
+  readonly moveId: string;
+  /** A partial copy arrives beside the old one that this move left. */
+  readonly replaces?: string;
+  /** The generation of the old files, if a move back has written its own stamp over theirs. */
+  readonly oldGeneration?: number;
+  /** An import has set these files aside, under another name than that of their volume. */
+  readonly of?: string;
+}
+
+/** Returns the mark of the old copy beside which this partial one arrives, if there is one. */
+export function findReplacedMark(mark: CopyMark | undefined): CopyMark | undefined {
+  const { replaces, oldGeneration } = mark ?? {};
+  return replaces === undefined ? undefined : { state: 'old', moveId: replaces, ...defined({ oldGeneration }) };
+}
+
+/** Refuses a copy that no task may use. Errors: `failed_precondition`. */
+export function checkUnmarked(name: string, mark: CopyMark | undefined): void {
+  if (mark === undefined) return;
+  if (mark.of !== undefined)
+    throw new ClusterError(
+      'failed_precondition',
+      `volume "${name}" on this node is an old copy of "${mark.of}": to use its files, read them with "tscluster volume export --node", and import them`,
+    );
+  throw new ClusterError(
+    'failed_precondition',
+    `volume "${name}" on this node is the ${mark.state} copy of a move: "tscluster volume ls" shows the current one, and "tscluster volume prune" deletes this one`,
+  );
+}
+
+/**
+ * Refuses a removal unless the copy has the mark that it expects, so a late one never hits what
+ * became the current copy. Errors: `conflict`.
+ */
+export function checkMark(mark: CopyMark | undefined, moveId: string | undefined): void {
+  if (mark?.moveId !== moveId) throw new ClusterError('conflict', 'a move has changed this copy meanwhile: try again');
+}
+
+/** Volume details that a node returns on request. */
+export interface VolumeFacts extends ReportedVolume {
+  readonly createdAt: number;
+  readonly labels: Labels;
+  /** Its plugin. Absent: `local`. */
+  readonly driver?: string;
+  /** `driver_opts`, without passwords. */
+  readonly options: Labels;
+  /** Absent if it was not requested, would take too long, or the files are remote. */
+  readonly sizeBytes?: number;
+  /** For an anonymous volume: the task that it belongs to. */
+  readonly taskId?: string;
+  /** An import is under way: the node has neither taken its files nor dropped them yet. */
+  readonly isArriving?: true;
+}
+
+/** A volume without a name in the spec, or one that the image declares. It goes with its task. */
+export interface AnonymousVolume {
+  readonly name: string;
+  /** Where the container has it. */
+  readonly target: string;
+}
+
+/** Docker's label for anonymous volumes. */
+export const anonymousLabel = 'com.docker.volume.anonymous';
+
+/** On a volume: all its consumers get one copy. `x-one-node` sets it. */
+export const oneNodeLabel = label('tscluster.one-node', trueOrFalse, false);
+
+export function asksOneNode({ VolumeOptions }: Mount): boolean {
+  return oneNodeLabel.read(VolumeOptions?.Labels);
+}
+
+/**
+ * Whether a deploy has put this volume in the place of a relative folder. Its name is the record of
+ * that (`stack/mounts/sources.ts`).
+ */
+export function standsForFolder(mount: Mount): boolean {
+  return asksOneNode(mount) && /^[a-zA-Z\d-]+\.[a-zA-Z\d-]+\.[\da-f]{8}$/.test(mount.Source ?? '');
+}
+
+/** Whether the volume is a folder of its node: the driver `local` without options. */
+export function isLocalVolume({ driver, options }: VolumeFacts): boolean {
+  return driver === undefined && Object.keys(options).length === 0;
+}
+
+export interface VolumeOnNode extends VolumeFacts {
+  readonly nodeId: string;
+  readonly hostname: string;
+  /** Names of the tasks that use it, e.g. `web.1`. */
+  readonly tasks: readonly string[];
+  readonly claim?: Claim;
+}
+
+export interface VolumeList {
+  readonly volumes: readonly VolumeOnNode[];
+  /** Hostnames of nodes that did not answer. Their volume information may be stale. */
+  readonly silent: readonly string[];
+}
+
+/** Maximum volumes per report. The most recently used are kept. */
+export const reportedVolumesMax = 1_000;
+/** Volumes in one reply. */
+export const volumeFactsMax = 2_000;
+/** Anonymous volumes in the status of one task. */
+export const anonymousVolumesMax = 32;
+
+export function isNamedVolume(mount: Mount): mount is Mount & { readonly Source: string } {
+  return mount.Type === 'volume' && Boolean(mount.Source);
+}

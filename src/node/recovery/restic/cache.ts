@@ -1,0 +1,69 @@
+/**
+ * restic's cache of snapshots and indexes, which it stores encrypted. Each call would otherwise
+ * fetch all of them, and a provider bills each request.
+ */
+
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { checkRoom } from '../../../worker/storage/confined.ts';
+import { runUnqueued } from '../../../worker/system/run.ts';
+
+/** 10,000 snapshots take about a tenth of it. */
+const cacheBytesMax = 1e9;
+
+/**
+ * Lends the cache's folder to restic calls. A daemon has one for all repositories, since it must
+ * not be emptied under a running restic.
+ */
+export class ResticCache {
+  readonly #dataDir: string;
+  readonly #folder: string;
+  readonly #bytesMax: number;
+  #borrowers = 0;
+  /** The cache is lent no more, and is emptied after the last call that has it. */
+  #isSpoilt = false;
+
+  constructor(dataDir: string, bytesMax = cacheBytesMax) {
+    this.#dataDir = dataDir;
+    this.#folder = join(dataDir, 'restic-cache');
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Returns the folder, which needs a `release`. Undefined: restic has to do without. */
+  async take(): Promise<string | undefined> {
+    await checkRoom(this.#dataDir, 0).catch(() => (this.#isSpoilt = true));
+    if (this.#isSpoilt) {
+      await this.#emptyIfUnused();
+      return undefined;
+    }
+    this.#borrowers += 1;
+    return this.#folder;
+  }
+
+  async release(): Promise<void> {
+    if ((await this.#bytes()) > this.#bytesMax) this.#isSpoilt = true;
+    this.#borrowers -= 1;
+    if (this.#isSpoilt) await this.#emptyIfUnused();
+  }
+
+  /**
+   * Empties the cache after a call has gone wrong: restic 0.14 never replaces a damaged file here.
+   */
+  async discard(): Promise<void> {
+    this.#isSpoilt = true;
+    await this.#emptyIfUnused();
+  }
+
+  async #bytes(): Promise<number> {
+    // It fails if another restic renames a file meanwhile, and that one's release measures again.
+    return 1024 * Number.parseInt(await runUnqueued('du', ['-sk', '--', this.#folder]).catch(() => '0'), 10);
+  }
+
+  async #emptyIfUnused(): Promise<void> {
+    if (this.#borrowers > 0) return;
+    this.#borrowers += 1;
+    await rm(this.#folder, { recursive: true, force: true }).catch(() => {});
+    this.#borrowers -= 1;
+    this.#isSpoilt = false;
+  }
+}

@@ -1,0 +1,197 @@
+/** A repository by way of the distribution's restic, from 0.14 on. */
+
+import { dirname } from 'node:path';
+import { text as textOf } from 'node:stream/consumers';
+import { type Clock, sleep } from '../../../lib/clock.ts';
+import { ClusterError, isKind, messageOf } from '../../../lib/errors.ts';
+import { asList, isRecord } from '../../../lib/record.ts';
+import { stallLimitMs } from '../../../lib/stall.ts';
+import { plural } from '../../../lib/text.ts';
+import type { Repository, Snapshot } from '../../../manager/backups/repository.ts';
+import { listHostNeeds } from '../../../model/backups/restic-advice.ts';
+import { getLocalFolder, getStorageKind, type ResticEnv } from '../../../model/backups/restic-env.ts';
+import { openLimitMs } from '../../../model/messages/backups.ts';
+import { checkRoom } from '../../../worker/storage/confined.ts';
+import { runUnqueued } from '../../../worker/system/run.ts';
+import type { ResticCache } from './cache.ts';
+import { type ResticCall, runRestic } from './process.ts';
+
+const listLimitMs = 100_000;
+/** It prints nothing while it repacks. */
+const pruneLimitMs = 6 * 3_600_000;
+const roomCheckMs = 250;
+/** Each snapshot is a request of its own, and restic's default is five at a time. */
+const readConnections = 32;
+/** They travel on the command line. */
+const forgetIdsMax = 1_000;
+
+const listing = { quietMaxMs: listLimitMs, readsSilently: true } as const;
+const transfer = { quietMaxMs: stallLimitMs, readsSilently: true } as const;
+
+export interface ResticOptions {
+  readonly clock: Clock;
+  /** The daemon's. A repository on the same disk must not fill it. */
+  readonly dataDir: string;
+  readonly cache?: ResticCache | undefined;
+}
+
+export class Restic implements Repository {
+  readonly #env: ResticEnv;
+  readonly #options: ResticOptions;
+
+  constructor(env: ResticEnv, options: ResticOptions) {
+    this.#env = env;
+    this.#options = options;
+  }
+
+  withoutCache(): Repository {
+    return new Restic(this.#env, { ...this.#options, cache: undefined });
+  }
+
+  async open(signal: AbortSignal): Promise<string> {
+    const call = { args: ['cat', 'config', '--no-lock'], quietMaxMs: openLimitMs, signal };
+    const text = await textOf(this.#run(call)).catch((cause: unknown) => {
+      // restic's words for a missing key or storage kind do not lead to the remedy.
+      if (signal.aborted || !(cause instanceof ClusterError)) throw cause;
+      throw new ClusterError(cause.kind, [cause.message, ...listHostNeeds(this.#env)].join('; note that '), { cause });
+    });
+    const config = parseJson(text);
+    return String(isRecord(config) ? config['id'] : '');
+  }
+
+  async checkWritable(signal: AbortSignal): Promise<void> {
+    // It takes the same lock as a backup, which is a file that it writes.
+    await textOf(this.#run({ args: ['cat', 'config'], ...listing, signal }));
+  }
+
+  async create(signal: AbortSignal): Promise<void> {
+    const folder = getLocalFolder(this.#env);
+    // restic would make the whole path, and so hide a mistyped or unmounted one.
+    if (folder !== undefined)
+      await runUnqueued('test', ['-d', dirname(folder)]).catch(() => {
+        throw new ClusterError('failed_precondition', `the folder ${dirname(folder)} does not exist`);
+      });
+    await textOf(this.#run({ args: ['init'], quietMaxMs: openLimitMs, signal }));
+  }
+
+  async ids(signal: AbortSignal): Promise<readonly string[]> {
+    const args = ['list', 'snapshots', '--quiet', '--no-lock'];
+    return (await textOf(this.#run({ args, ...listing, signal }))).match(/^[\da-f]{64}$/gm) ?? [];
+  }
+
+  async snapshots(signal: AbortSignal): Promise<readonly Snapshot[]> {
+    const call = { args: ['snapshots', '--json', ...this.#readFlags()], ...listing, signal };
+    let hasComplained = false;
+    const list = parseSnapshots(await textOf(this.#runCached({ ...call, onComplaint: () => (hasComplained = true) })));
+    const { cache } = this.#options;
+    if (!hasComplained || cache === undefined) return list;
+    const read = new Set(list.map(({ id }) => id));
+    if ((await this.ids(signal)).every((id) => read.has(id))) return list;
+    // What it has left out may be damaged only in the cache.
+    await cache.discard();
+    return parseSnapshots(await textOf(this.#run(call)));
+  }
+
+  async save({ host, path, tags }: Omit<Snapshot, 'id'>, input: AsyncIterable<Uint8Array>, given: AbortSignal) {
+    // `--force` skips the search for a parent, which reads every snapshot and is of no use here.
+    const args = ['backup', '--quiet', '--force', '--stdin', `--stdin-filename=${path}`, `--host=${host}`];
+    const ended = new AbortController();
+    const signal = AbortSignal.any([given, ended.signal]);
+    this.#watchRoom(signal).catch((error: unknown) => ended.abort(error));
+    const call = { args: [...args, ...tags.map((tag) => `--tag=${tag}`)], input, ...transfer, signal };
+    await textOf(this.#runCached(call)).finally(() => ended.abort());
+  }
+
+  read({ id, path }: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.#runCached({ args: ['dump', '--quiet', ...this.#readFlags(), id, path], ...transfer, signal });
+  }
+
+  async unlock(signal: AbortSignal): Promise<void> {
+    await textOf(this.#run({ args: ['unlock'], ...transfer, signal }));
+  }
+
+  async forget(ids: readonly string[], signal: AbortSignal): Promise<void> {
+    // Storage that deletes nothing keeps this shared lock, which then prevents the exclusive one.
+    // That would stay too, and block every backup.
+    await this.checkWritable(signal);
+    for (let at = 0; at < ids.length; at += forgetIdsMax)
+      await this.#removeSnapshots(ids.slice(at, at + forgetIdsMax), signal);
+    // The limit bounds its time, and the room that it needs in a repository that may be full. It
+    // has no cache, which it would fill with the trees of other programs' snapshots.
+    const args = ['prune', '--quiet', '--max-repack-size=2g'];
+    await textOf(this.#run({ args, isNice: true, quietMaxMs: pruneLimitMs, signal }));
+  }
+
+  /**
+   * Removes the snapshots, and checks that they are gone: restic 0.17 and 0.18 succeed even if one
+   * stays (restic issue 5233).
+   */
+  async #removeSnapshots(ids: readonly string[], signal: AbortSignal): Promise<void> {
+    let why = 'the storage has kept them';
+    const call = { args: ['forget', '--quiet', ...ids], ...transfer, signal };
+    // The listing has just read the cache, and a refusal to delete is no reason to empty it.
+    await textOf(this.#runCached({ ...call, onComplaint: (text) => (why = text) }, { keepsCache: true }));
+    const left = new Set(await this.ids(signal));
+    const kept = ids.filter((id) => left.has(id)).length;
+    if (kept > 0)
+      throw new ClusterError('failed_precondition', `restic has not removed ${plural(kept, 'snapshot')}: ${why}`);
+  }
+
+  #readFlags(): readonly string[] {
+    return ['--no-lock', `--option=${getStorageKind(this.#env)}.connections=${readConnections}`];
+  }
+
+  #run(call: ResticCall): AsyncGenerator<Buffer> {
+    return runRestic(this.#env, call, this.#options.clock);
+  }
+
+  async *#runCached(call: ResticCall, { keepsCache = false } = {}): AsyncGenerator<Buffer> {
+    const { cache } = this.#options;
+    const cacheDir = await cache?.take();
+    try {
+      yield* this.#run({ ...call, cacheDir });
+    } catch (error) {
+      // The cache may be the cause.
+      if (!keepsCache && isKind(error, 'failed_precondition')) await cache?.discard();
+      throw error;
+    } finally {
+      if (cacheDir !== undefined) await cache?.release();
+    }
+  }
+
+  /** Rejects before a local repository has filled the disk of Raft's log and the volumes. */
+  async #watchRoom(signal: AbortSignal): Promise<void> {
+    const { clock, dataDir } = this.#options;
+    const folder = getLocalFolder(this.#env);
+    if (folder === undefined) return;
+    // By a program, because the folder may be on a server that hangs.
+    const devices = await runUnqueued('stat', ['-L', '-c', '%d', '--', folder, dataDir]).catch(() => '');
+    if (new Set(devices.trim().split('\n')).size !== 1 || devices === '') return;
+    for (; ; await sleep(clock, roomCheckMs, signal))
+      await checkRoom(dataDir, 0).catch((error: unknown) => {
+        throw new ClusterError(
+          'failed_precondition',
+          `the repository is on the leader's own disk, and ${messageOf(error)}`,
+        );
+      });
+  }
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new ClusterError('failed_precondition', 'restic has printed no JSON', { cause });
+  }
+}
+
+function parseSnapshots(text: string): readonly Snapshot[] {
+  return asList(parseJson(text))
+    .filter(isRecord)
+    .map(({ id, hostname, paths, tags }) => ({
+      id: String(id),
+      host: String(hostname),
+      path: String(asList(paths)[0]),
+      tags: asList(tags).map(String),
+    }));
+}

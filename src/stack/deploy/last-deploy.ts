@@ -1,0 +1,74 @@
+/** What the services of a stack remember of deploys, and what follows from it. Pure. */
+
+import { sameService } from '../../model/equal.ts';
+import type { ApiRevision, ApiService } from '../../model/messages/api-types.ts';
+import { isScaled } from '../../model/releases/update.ts';
+import { keepingReplicas } from '../../model/schedules/autoscale.ts';
+import { hasSchedule, isJobSpec } from '../../model/services/job.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import type { Deployed } from '../../model/services/service.ts';
+import { diffSpecs, type FieldChange } from '../../model/services/spec-diff.ts';
+import type { Labels, ServiceSpec } from '../../model/spec.ts';
+
+/** The newest record of any of these services. */
+export function lastDeployOf(services: readonly ApiService[]): Deployed | undefined {
+  return services
+    .flatMap(({ TsCluster }) => TsCluster?.Deployed ?? [])
+    .sort((one, other) => one.Number - other.Number || one.Step - other.Step)
+    .at(-1);
+}
+
+/**
+ * The changes since the last deploy that were no rollbacks. `history`: newest first. Of a service
+ * that another client deploys, nothing is known.
+ */
+export function madeByHand(
+  { Spec, TsCluster }: ApiService,
+  history: readonly ApiRevision[],
+  networks: ReadonlyMap<string, string>,
+): readonly FieldChange[] {
+  const { After, Before } = TsCluster?.Deployed ?? {};
+  if (After === undefined) return [];
+  const since = history.filter(({ Revision }) => Revision > After.Revision);
+  const edits = since.flatMap(({ Spec: spec, IsRollback }, at) => {
+    const earlier = history[at + 1]?.Spec;
+    return IsRollback || earlier === undefined ? [] : diffSpecs({ ...earlier, Mode: spec.Mode }, spec, networks);
+  });
+  // Scaling makes no revision.
+  const { Mode } = (since.some(({ IsRollback }) => IsRollback) && Before) || After;
+  return [...edits, ...diffSpecs(keepingReplicas({ ...Spec, Mode }, Spec), Spec)];
+}
+
+/** Whether the specs differ at most by scaling and restarts. */
+export function isSameRelease(one: ServiceSpec, other: ServiceSpec): boolean {
+  const { ForceUpdate = 0 } = other.TaskTemplate;
+  return isScaled({ ...one, TaskTemplate: { ...one.TaskTemplate, ForceUpdate } }, other);
+}
+
+/** It runs once for each change. Its earlier version would meet the data of the later one. */
+export function isMigration({ Spec }: ApiService, stack: readonly ApiService[]): boolean {
+  return (
+    (isJobSpec(Spec) && !hasSchedule(Spec.Labels)) ||
+    isAwaited(
+      Spec.Name,
+      stack.map((other) => other.Spec.Labels),
+    )
+  );
+}
+
+/** Whether a service with one of these sets of labels waits for `service` to complete. */
+export function isAwaited(service: string, others: readonly (Labels | undefined)[]): boolean {
+  return others
+    .flatMap((labels) => ownLabels.dependsOn.read(labels))
+    .some(({ name, condition }) => name === service && condition === 'service_completed_successfully');
+}
+
+/** Whether `spec` is the one that the last deploy gave the service, and that was rolled back. */
+export function isRepeat(
+  { TsCluster }: ApiService,
+  [current, before]: readonly ApiRevision[],
+  spec: ServiceSpec,
+): boolean {
+  if (!current?.IsRollback || before === undefined) return false;
+  return before.Revision === TsCluster?.Deployed?.After.Revision && sameService(before.Spec, spec);
+}

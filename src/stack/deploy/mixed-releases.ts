@@ -1,0 +1,53 @@
+/** Finds out whether a stack's services will run different releases after its rollback. Pure. */
+import { listed } from '../../lib/listed.ts';
+import type { ApiRevision } from '../../model/messages/api-types.ts';
+
+/** What one service will run. */
+export interface Destination {
+  readonly name: string;
+  readonly history: readonly ApiRevision[];
+  readonly runs: ApiRevision;
+  /** The revision that it had before the deploy. Absent: the rollback leaves it alone. */
+  readonly before?: number;
+}
+
+/** Revisions without the number of their deploy can be one deploy's if they are this close. */
+const sameDeployMs = 5_000;
+
+/** The others have worked in the later release, so only the user knows whether they may stay. */
+export function warnOfMixedReleases(services: readonly Destination[]): readonly string[] {
+  const isAhead = (one: Destination, other: Destination): boolean =>
+    one !== other && listMissed(other).some((missed) => isOfItsDeploy(one, missed, other));
+  const ahead = services.filter((one) => services.some((other) => isAhead(one, other))).map(({ name }) => name);
+  const behind = services.filter((other) => services.some((one) => isAhead(one, other))).map(({ name }) => name);
+  if (ahead.length === 0) return [];
+  return [
+    `${listed(behind)} will run an earlier release than ${listed(ahead)}, because an earlier deploy took effect only in part. To go further back, choose from "tscluster service history ${ahead[0]}", and run "tscluster service rollback --to REVISION ${ahead[0]}"`,
+  ];
+}
+
+function getOrigin({ history, runs }: Destination): ApiRevision {
+  return history.find(({ Revision }) => Revision === runs.Origin) ?? runs;
+}
+
+/** Lists the revisions that brought later code than it will run, before the last deploy. */
+function listMissed(service: Destination): readonly ApiRevision[] {
+  const { history, before = 0 } = service;
+  const first = getOrigin(service).Revision;
+  return history.filter(({ Revision, Origin }) => Origin === undefined && Revision > first && Revision <= before);
+}
+
+/** Whether `missed`, a revision of `other`, came with the deploy whose code `service` will run. */
+function isOfItsDeploy(service: Destination, missed: ApiRevision, other: Destination): boolean {
+  const origin = getOrigin(service);
+  if (origin.Deploy !== undefined && missed.Deploy !== undefined) return origin.Deploy === missed.Deploy;
+  const gapMs = measureGapMs(origin, missed);
+  // Two deploys can be seconds apart, so neither revision may have a closer partner.
+  const hasCloser = (revision: ApiRevision, { history }: Destination): boolean =>
+    history.some((partner) => partner.Origin === undefined && measureGapMs(revision, partner) < gapMs);
+  return gapMs < sameDeployMs && !hasCloser(origin, other) && !hasCloser(missed, service);
+}
+
+function measureGapMs(one: ApiRevision, other: ApiRevision): number {
+  return Math.abs(Date.parse(one.Since) - Date.parse(other.Since));
+}

@@ -1,0 +1,132 @@
+/** What a deploy says beside its plan, and how little of it. Pure. */
+
+import { groupBy } from '../../lib/group-by.ts';
+
+export interface Notice {
+  /** Programs go by this, and never by the text. */
+  readonly kind: string;
+  readonly text: string;
+  /** The text in lines, for a terminal. */
+  readonly lines?: readonly string[];
+  /** The keys of the services that it is about. Absent: the whole stack. */
+  readonly services?: readonly string[];
+  /** What stands for it in the line of another notice of its kind. Default: its services. */
+  readonly subject?: string;
+}
+
+/**
+ * The kinds that always appear, each with its own line to write. `data`: a service may miss its
+ * files. `stop`: a service will not work.
+ */
+export const warningKinds: Readonly<Record<string, 'data' | 'stop'>> = {
+  'no-volume': 'data',
+  'anonymous-volume': 'data',
+  'no-hostname': 'data',
+  'other-data': 'data',
+  'files-appeared': 'data',
+  'loose-database': 'data',
+  'stays-bound': 'data',
+  'left-behind': 'data',
+  submodule: 'data',
+  'has-backup': 'data',
+  'earlier-reading': 'data',
+  'missing-path': 'stop',
+  'own-name': 'stop',
+  'docker-socket': 'stop',
+  'no-node': 'stop',
+  'no-address': 'stop',
+};
+
+/** Warnings that always appear too, but about what may be meant. All other kinds are notes. */
+const cautionKinds = [
+  'rolled-back',
+  'foreign-build',
+  'registry-build',
+  'ancestor',
+  'secret-in-build',
+  'open-database',
+  'missing-dependency',
+  'pruned-route',
+  'open-route',
+  'open-port',
+  'moved-tag',
+  'shared-host',
+  'rehearsal',
+  'relative-device',
+  'unreachable-dns',
+];
+
+/** What a plan does. */
+export interface Changes {
+  /** The keys of the services that it creates or changes. */
+  readonly services: ReadonlySet<string>;
+  /** It changes a service that exists. */
+  readonly isUpdate: boolean;
+  /** It changes a service that another client has deployed. */
+  readonly isTakeover: boolean;
+  /** It creates a service on a volume that exists, as a move from Swarm does after its imports. */
+  readonly adoptsVolume: boolean;
+}
+
+/** Whether the notice compares with the way in which other clients read a stack. */
+export function comparesClients({ kind }: Notice): boolean {
+  return ['dotenv', 'env-syntax', 'expanded-default'].includes(kind);
+}
+
+export function isDue(notice: Notice, changes: Changes): boolean {
+  const { kind, services } = notice;
+  // A build that was expected is missed most when nothing changes.
+  if (kind in warningKinds || cautionKinds.includes(kind) || ['not-built', 'kept-build'].includes(kind)) return true;
+  // Our own earlier releases read an `env_file` as Docker's client does.
+  if (comparesClients(notice))
+    return changes.adoptsVolume || (kind === 'env-syntax' ? changes.isUpdate : changes.isTakeover);
+  return services === undefined ? changes.services.size > 0 : services.some((key) => changes.services.has(key));
+}
+
+/** Whether the notice comes before a deploy's first write, because that may lose the files. */
+export function precedesWrites({ kind }: Notice): boolean {
+  return kind === 'anonymous-volume';
+}
+
+/** Any notice may be the cause of a refusal, apart from a comparison with other clients. */
+export function mayExplainRefusal(notice: Notice): boolean {
+  return !comparesClients(notice);
+}
+
+/** The notes on what a service needs of its node. `no-node` says that too, and has the remedy. */
+const needKinds = ['runtime', 'devices'];
+
+export interface NoticeLines {
+  readonly first: readonly string[];
+  /** What will stop a service. */
+  readonly last: readonly string[];
+}
+
+export function linesOf(all: readonly Notice[], isTerminal = false): NoticeLines {
+  const unplaced = new Set(all.flatMap(({ kind, services = [] }) => (kind === 'no-node' ? services : [])));
+  const notices = [...new Map(all.map((one) => [one.text, one])).values()].filter(
+    ({ kind, services }) => !(needKinds.includes(kind) && services?.every((key) => unplaced.has(key))),
+  );
+  const weighing = (weight: string | undefined) =>
+    notices.filter(({ kind }) => (cautionKinds.includes(kind) ? 'data' : warningKinds[kind]) === weight);
+  const notes = [...groupBy(weighing(undefined), ({ kind }) => kind).values()].flatMap(folded);
+  return {
+    first: [...notes, ...weighing('data').map(({ text }) => `WARNING: ${text}`)],
+    last: weighing('stop').map(
+      ({ text, lines = [text] }, at, { length }) =>
+        `WILL FAIL (${at + 1} of ${length}): ${isTerminal ? lines.join('\n') : text}`,
+    ),
+  };
+}
+
+const subjectsMax = 40;
+
+function folded([first, ...rest]: readonly Notice[]): readonly string[] {
+  if (first === undefined) return [];
+  const listSubjects = ({ subject, services = [] }: Notice): readonly string[] =>
+    subject === undefined ? services : [subject];
+  const subjects = [...new Set(rest.flatMap(listSubjects))].filter((one) => !listSubjects(first).includes(one));
+  if (subjects.length === 0) return [first.text];
+  const more = subjects.length > subjectsMax ? ` and ${subjects.length - subjectsMax} more` : '';
+  return [`${first.text}. Likewise: ${subjects.slice(0, subjectsMax).join(', ')}${more}`];
+}

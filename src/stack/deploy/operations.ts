@@ -1,0 +1,266 @@
+/** A deploy as a list of operations: what the file wants, against what the cluster has. Pure. */
+
+import { ClusterError } from '../../lib/errors.ts';
+import { sameTaskSpec } from '../../model/equal.ts';
+import type { ApiNetwork, ApiSecret, ApiService } from '../../model/messages/api-types.ts';
+import type { PlanRequest } from '../../model/messages/control.ts';
+import { digestIn, imageIn } from '../../model/releases/image-pin.ts';
+import { hasChanged, sameProgram, staysOffRelease } from '../../model/releases/taken-back.ts';
+import { keepingReplicas } from '../../model/schedules/autoscale.ts';
+import { hasSchedule, isJobSpec } from '../../model/services/job.ts';
+import { stackLabel } from '../../model/services/labels.ts';
+import { twinVolume } from '../../model/services/renamed.ts';
+import { diffLabels, diffSpecs, type FieldChange } from '../../model/services/spec-diff.ts';
+import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
+import type { FilePlan, NetworkPlan, StackPlan } from '../convert.ts';
+import { refusals } from '../refusals.ts';
+import { isAwaited } from './last-deploy.ts';
+import { inOrder } from './order.ts';
+
+interface Common {
+  readonly name: string;
+  readonly action: 'new' | 'changed' | 'removed' | 'unchanged';
+  readonly changes: readonly FieldChange[];
+  readonly note?: string;
+}
+
+export interface ServiceOperation extends Common {
+  readonly kind: 'service';
+  /** Objects that the deploy has yet to create are in it by name alone. */
+  readonly spec: ServiceSpec;
+  readonly existing?: ApiService;
+  /** It only frees ports, or takes routes early. The service's real operation follows. */
+  readonly isInterim?: boolean;
+  /** The service has left the file, and stays. */
+  readonly isStray?: boolean;
+  /** A job that runs again with the same spec. */
+  readonly isRerun?: boolean;
+}
+
+export interface FileOperation extends Common {
+  readonly kind: 'secret' | 'config';
+  readonly spec: SecretSpec;
+  readonly existing?: ApiSecret;
+}
+
+export type Operation =
+  | ServiceOperation
+  | FileOperation
+  | (Common & { readonly kind: 'network'; readonly spec: NetworkSpec });
+
+/** The objects that services refer to. */
+export interface Referenced {
+  readonly networks: readonly ApiNetwork[];
+  readonly secrets: readonly ApiSecret[];
+  readonly configs: readonly ApiSecret[];
+}
+
+export interface Present extends Referenced {
+  /** Those of the stack. */
+  readonly services: readonly ApiService[];
+  /** Ids of the secrets and configs whose content is not the file's. */
+  readonly outdated: readonly string[];
+  /** Ids of the services that have failed for good. */
+  readonly failed: readonly string[];
+  /** Ids of the jobs without a schedule that have succeeded. */
+  readonly succeeded: readonly string[];
+}
+
+/** In the order in which they are applied. */
+export function operationsOf(plan: StackPlan, present: Present, prune: boolean): readonly Operation[] {
+  const wanted = new Set(plan.services.map(({ spec }) => spec.Name));
+  const strays = present.services
+    .filter(({ Spec }) => !wanted.has(Spec.Name))
+    .map((existing): ServiceOperation => {
+      const common = { kind: 'service', name: existing.Spec.Name, spec: existing.Spec, existing, changes: [] } as const;
+      if (prune) return { ...common, action: 'removed' };
+      return { ...common, action: 'unchanged', isStray: true, note: 'not in the file: --prune removes it' };
+    });
+  const services = plan.services.map(({ spec }) => serviceOperation(spec, present));
+  const operations = [
+    ...strays,
+    ...plan.networks.map((network) => networkOperation(network, present)),
+    ...plan.secrets.map((file) => fileOperation('secret', file, present)),
+    ...plan.configs.map((file) => fileOperation('config', file, present)),
+    ...inOrder(services.map((one) => (staysAside(one, services) ? leaveAside(one) : one))),
+  ];
+  refuseTwins(operations.filter((one) => one.kind === 'service'));
+  const hasChanges = operations.some(({ action }) => action !== 'unchanged');
+  return operations.map((one) => (one.kind === 'service' ? withRerun(one, present, hasChanges) : one));
+}
+
+/** Whether it is a migration that a rollback has left unfinished. */
+function isTakenBack({ TsCluster, ServiceStatus, Stopped }: ApiService): boolean {
+  if (Stopped) return ServiceStatus?.IsSetAside === true;
+  return TsCluster?.TakenBack !== undefined && ServiceStatus?.Outcome !== 'succeeded';
+}
+
+/** Whether the deploy brings neither that release again, nor another program for its migration. */
+function staysAside(job: ServiceOperation, services: readonly ServiceOperation[]): boolean {
+  const { name, spec, existing } = job;
+  const record = existing?.TsCluster?.TakenBack;
+  if (existing === undefined || record === undefined || !isTakenBack(existing)) return false;
+  if (!sameProgram(existing.Spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec)) return false;
+  const others = services.filter((one) => one !== job);
+  const dependants = others.filter((one) => isAwaited(name, [one.spec.Labels]));
+  if (dependants.length === 0) return hasUndoneImage(job, others);
+  const isOff = (one: ServiceOperation): boolean =>
+    staysOffRelease(record, one.name, one.spec.TaskTemplate.ContainerSpec);
+  // A later migration of the same release needs this one only if it runs itself.
+  const later = dependants.filter((one) => staysAside(one, others));
+  // A release that has changed no dependant consists of the migration, so each deploy brings it.
+  const isKnown = record.Kept.some(hasChanged) || later.length > 0;
+  return isKnown && dependants.every((one) => later.includes(one) || isOff(one));
+}
+
+/** After a rollback, a deploy without a build gives services the older image, but not a job. */
+function hasUndoneImage(job: ServiceOperation, others: readonly ServiceOperation[]): boolean {
+  const digest = digestIn(imageIn(job.spec));
+  const undone = others.filter(({ existing }) =>
+    existing?.TsCluster?.RolledBackFrom?.some(({ Digest }) => Digest === digest),
+  );
+  return undone.length > 0 && undone.every(({ spec }) => digestIn(imageIn(spec)) !== digest);
+}
+
+/** Any write would run it, so it gets its other changes when a release needs it. */
+function leaveAside(job: ServiceOperation): ServiceOperation {
+  const note = 'it does not run, because its release was taken back';
+  return { ...job, action: 'unchanged', changes: [], spec: job.existing?.Spec ?? job.spec, note };
+}
+
+/** Errors: `conflict` if a renamed service would run beside its old self, on the same files. */
+function refuseTwins(services: readonly ServiceOperation[]): void {
+  const mayRun = ({ spec, existing }: ServiceOperation) =>
+    !existing?.Stopped && spec.Mode.Replicated?.Replicas !== 0 && (!isJobSpec(spec) || hasSchedule(spec.Labels));
+  for (const old of services.filter((one) => one.isStray && mayRun(one))) {
+    for (const { name, spec } of services.filter(({ action }) => action === 'new')) {
+      const volume = twinVolume(spec, old.spec);
+      if (volume === undefined) continue;
+      throw new ClusterError('conflict', refusals.twin(name, old.name, volume));
+    }
+  }
+}
+
+/** As in Docker, a deploy runs the jobs again, unless the stack is known to be unchanged. */
+function withRerun(one: ServiceOperation, { succeeded }: Present, hasChanges: boolean): ServiceOperation {
+  if (one.action !== 'unchanged' || one.isStray || !succeeded.includes(one.existing?.ID ?? '')) return one;
+  if (hasChanges) return { ...one, isRerun: true, note: 'the job runs again' };
+  if (one.spec.TaskTemplate.ContainerSpec.Image.includes('@')) return one;
+  return { ...one, isRerun: true, note: 'the job runs again: its image has no digest, and may have changed' };
+}
+
+function networkOperation({ IPAM, ...plan }: NetworkPlan, { networks }: Present): Operation {
+  const spec = { ...plan, ...(IPAM && { IPAM }), Scope: '', Ingress: false, ConfigOnly: false };
+  const common = { kind: 'network', name: spec.Name, spec, changes: [] } as const;
+  const existing = networks.find(
+    ({ Name, Labels }) => Name === spec.Name && Labels?.[stackLabel] === spec.Labels[stackLabel],
+  );
+  if (existing === undefined) return { ...common, action: 'new' };
+  const note = 'the file has other settings, but a network cannot change: give it another name';
+  return { ...common, action: 'unchanged', ...(!isWithin({ ...plan, IPAM }, existing) && { note }) };
+}
+
+/** Whether `whole` has everything that `part` states. The cluster adds subnets and options. */
+function isWithin(part: unknown, whole: unknown): boolean {
+  if (part === null || part === '') return true;
+  if (typeof part !== 'object') return part === (whole ?? false);
+  if (Array.isArray(part)) return part.every((item) => [whole].flat().some((other) => isWithin(item, other)));
+  return Object.entries(part).every(([key, value]) => isWithin(value, Reflect.get(Object(whole), key)));
+}
+
+export function withData(plan: FilePlan): SecretSpec {
+  return { ...plan, Data: plan.Data ?? '' };
+}
+
+function fileOperation(kind: FileOperation['kind'], plan: FilePlan, present: Present): FileOperation {
+  const common = { kind, name: plan.Name, spec: withData(plan) };
+  const existing = present[`${kind}s`].find(({ Spec }) => Spec.Name === plan.Name);
+  if (existing === undefined) return { ...common, action: 'new', changes: [] };
+  const content = { Field: 'content', Old: `version ${existing.ID.slice(0, 12)}`, New: 'a new version' };
+  const changes = [
+    ...(present.outdated.includes(existing.ID) ? [content] : []),
+    ...diffLabels(existing.Spec.Labels ?? {}, plan.Labels),
+  ];
+  const note = common.spec.Data === '' && { note: 'the file is empty, so the stored content stays' };
+  return { ...common, existing, action: changes.length === 0 ? 'unchanged' : 'changed', changes, ...note };
+}
+
+function serviceOperation(written: ServiceSpec, present: Present): ServiceOperation {
+  const wanted = withIds(written, present, present.outdated);
+  const existing = present.services.find(({ Spec }) => Spec.Name === written.Name);
+  if (existing === undefined) return { kind: 'service', name: wanted.Name, action: 'new', spec: wanted, changes: [] };
+  const operation = changeOf(existing, keeping(wanted, existing.Spec), present.networks);
+  // A change that replaces no task would leave it aside.
+  const isAside = isTakenBack(existing) && sameTaskSpec(existing.Spec.TaskTemplate, operation.spec.TaskTemplate);
+  if (operation.action === 'changed' && !isAside) return operation;
+  const hasFailed = present.failed.includes(existing.ID);
+  if (hasFailed || isAside) {
+    const spec = withForceUpdate(operation.spec, (existing.Spec.TaskTemplate.ForceUpdate ?? 0) + 1);
+    return {
+      ...operation,
+      action: 'changed',
+      spec,
+      note: `it ${hasFailed ? 'has failed' : 'was taken back'}, and runs again`,
+    };
+  }
+  const { Dependency, HasFailed } = existing.ServiceStatus?.Held ?? {};
+  if (HasFailed && Dependency !== undefined)
+    return { ...operation, action: 'changed', note: 'its held update resumes' };
+  const isPaused = existing.UpdateStatus?.State?.endsWith('paused') === true;
+  return isPaused ? { ...operation, action: 'changed', note: 'its paused update resumes' } : operation;
+}
+
+export function changeOf(existing: ApiService, spec: ServiceSpec, networks: readonly ApiNetwork[]): ServiceOperation {
+  const changes = diffSpecs(existing.Spec, spec, networkNames(networks));
+  const action = changes.length === 0 ? 'unchanged' : 'changed';
+  return { kind: 'service', name: spec.Name, action, spec, existing, changes };
+}
+
+export function networkNames(networks: readonly ApiNetwork[]): ReadonlyMap<string, string> {
+  return new Map(networks.map(({ Id, Name }) => [Id, Name]));
+}
+
+/** `wanted` with the parts of the running spec that are not the file's to decide. */
+export function keeping(wanted: ServiceSpec, running: ServiceSpec): ServiceSpec {
+  const restarts = Math.max(wanted.TaskTemplate.ForceUpdate ?? 0, running.TaskTemplate.ForceUpdate ?? 0);
+  return withForceUpdate(keepingReplicas(wanted, running), restarts);
+}
+
+function withForceUpdate(spec: ServiceSpec, ForceUpdate: number): ServiceSpec {
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
+}
+
+/** Files refer to objects by name, stored specs by id. An id that `spec` has already stays. */
+export function withIds(spec: ServiceSpec, known: Referenced, outdated: readonly string[] = []): ServiceSpec {
+  const { ContainerSpec: container, Networks } = spec.TaskTemplate;
+  const { Secrets, Configs } = container;
+  const fileId = (files: readonly ApiSecret[], name: string) =>
+    files.find(({ ID, Spec }) => Spec.Name === name && !outdated.includes(ID))?.ID ?? '';
+  const networkId = (name: string) =>
+    known.networks.find(({ Name, Scope }) => Name === name && Scope === 'swarm')?.Id ?? name;
+  const ContainerSpec = {
+    ...container,
+    ...(Secrets && {
+      Secrets: Secrets.map((use) => ({ ...use, SecretID: use.SecretID || fileId(known.secrets, use.SecretName) })),
+    }),
+    ...(Configs && {
+      Configs: Configs.map((use) => ({ ...use, ConfigID: use.ConfigID || fileId(known.configs, use.ConfigName) })),
+    }),
+  };
+  const networks = Networks && { Networks: Networks.map((use) => ({ ...use, Target: networkId(use.Target) })) };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec, ...networks } };
+}
+
+/** The operations as the leader checks them. */
+export function requestOf(operations: readonly Operation[]): PlanRequest {
+  const writes = operations.filter(({ action }) => action === 'new' || action === 'changed');
+  return {
+    removedServices: operations.filter(({ action }) => action === 'removed').map(({ name }) => name),
+    networks: writes.flatMap((one) => (one.kind === 'network' ? one.spec : [])),
+    secrets: writes.flatMap((one) => (one.kind === 'secret' ? one.spec : [])),
+    configs: writes.flatMap((one) => (one.kind === 'config' ? one.spec : [])),
+    services: writes.flatMap((one) =>
+      one.kind === 'service' ? { ...(one.existing && { id: one.existing.ID }), spec: one.spec } : [],
+    ),
+  };
+}

@@ -1,0 +1,118 @@
+/** The order in which the services of a stack are written. Pure. */
+import { sameService } from '../../model/equal.ts';
+import { proxyPorts } from '../../model/routes/proxy.ts';
+import { formatRoute, type Route, routeAddress, tlsOf } from '../../model/routes/route.ts';
+import { proxyPortOf, routesOf } from '../../model/routes/routing.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { fixedHostPortsOf, portKey } from '../../model/values/ports.ts';
+
+interface Write {
+  readonly spec: ServiceSpec;
+  readonly existing?: { readonly Spec: ServiceSpec };
+  readonly isInterim?: boolean;
+}
+
+/** What a service has to do before another one is written. */
+interface Prerequisite<W> {
+  readonly by: W;
+  readonly interim: (spec: ServiceSpec) => ServiceSpec;
+}
+
+const proxyKeys = Object.values(proxyPorts).map((port) =>
+  keyOf({ Protocol: 'tcp', TargetPort: port, PublishedPort: port }),
+);
+
+/**
+ * A service comes after those that it depends on, so that the managers know of a migration before
+ * its dependants change. It also comes after the service whose port it takes, and after the one
+ * that takes its route. Where that is impossible, as in a swap, an interim write does that first.
+ */
+export function inOrder<W extends Write>(writes: readonly W[]): readonly W[] {
+  const left = new Map(
+    writes.toSorted((a, b) => rankByChoice(a) - rankByChoice(b)).map((write) => [write.spec.Name, write]),
+  );
+  const prerequisites = prerequisitesOf(writes);
+  const awaited = (write: W) =>
+    (prerequisites.get(write) ?? []).filter(({ by }) => by !== write && left.has(by.spec.Name));
+  const isDue = ({ spec }: W) => !ownLabels.dependsOn.read(spec.Labels).some(({ name }) => left.has(name));
+  const ordered: W[] = [];
+  for (;;) {
+    const rest = [...left.values()];
+    const next = rest.find((write) => isDue(write) && awaited(write).length === 0) ?? rest.find(isDue) ?? rest[0];
+    if (next === undefined) return ordered;
+    for (const { by, interim } of awaited(next)) {
+      const old = ordered.findLast(({ spec }) => spec.Name === by.spec.Name)?.spec ?? by.existing?.Spec;
+      if (old !== undefined && !sameService(old, interim(old)))
+        ordered.push({ ...by, isInterim: true, spec: interim(old) });
+    }
+    ordered.push(next);
+    left.delete(next.spec.Name);
+  }
+}
+
+/**
+ * New services that need room on certain nodes go first. The leader does not know what a deploy
+ * writes next, and would give that room to tasks that could run anywhere.
+ */
+function rankByChoice({ spec: { Mode, TaskTemplate, EndpointSpec }, existing }: Write): number {
+  const reserves = Object.values(TaskTemplate.Resources?.Reservations ?? {}).some(Boolean);
+  if (existing !== undefined || (!reserves && fixedHostPortsOf(EndpointSpec).length === 0)) return 2;
+  if (Mode.Global !== undefined) return 0;
+  return TaskTemplate.Placement?.Constraints?.length ? 1 : 2;
+}
+
+function prerequisitesOf<W extends Write>(writes: readonly W[]): ReadonlyMap<W, readonly Prerequisite<W>[]> {
+  const givers = writes.map((by) => ({ by, freed: freedPorts(by) })).filter(({ freed }) => freed.size > 0);
+  const unrouted = writes.filter((write) => oldRoutes(write).length > 0 && routesOf(write.spec).length === 0);
+  const takers = new Map(writes.flatMap((write) => routesOf(write.spec).map((route) => [routeAddress(route), write])));
+  function* of(write: W): Iterable<Prerequisite<W>> {
+    const needed = [...portsOf(write.spec).map(keyOf), ...(routesOf(write.spec).length > 0 ? proxyKeys : [])];
+    for (const { by, freed } of givers)
+      if (needed.some((key) => freed.has(key))) yield { by, interim: (spec) => withoutPorts(spec, freed) };
+    for (const by of proxyPortOf(write.spec) === undefined ? [] : unrouted)
+      yield { by, interim: (spec) => withRoutes(spec, []) };
+    for (const by of new Set(oldRoutes(write).flatMap((route) => takers.get(routeAddress(route)) ?? [])))
+      yield { by, interim: (spec) => withRoutes(spec, joined(routesOf(spec), routesOf(by.spec))) };
+  }
+  return new Map(writes.map((write) => [write, [...of(write)]]));
+}
+
+function oldRoutes({ existing }: Write): readonly Route[] {
+  return existing === undefined ? [] : routesOf(existing.Spec);
+}
+
+/** The new routes, and the old ones that can stand beside them. */
+function joined(old: readonly Route[], next: readonly Route[]): readonly Route[] {
+  const clash = (a: Route, b: Route) => a.host === b.host && (a.path === b.path || tlsOf(a) !== tlsOf(b));
+  return [...old.filter((a) => !next.some((b) => clash(a, b))), ...next];
+}
+
+function withRoutes(spec: ServiceSpec, routes: readonly Route[]): ServiceSpec {
+  return { ...spec, Labels: { ...spec.Labels, [ownLabels.routes.name]: routes.map(formatRoute).join(' ') } };
+}
+
+function withoutPorts(spec: ServiceSpec, keys: ReadonlySet<string>): ServiceSpec {
+  return {
+    ...spec,
+    EndpointSpec: { ...spec.EndpointSpec, Ports: portsOf(spec).filter((port) => !keys.has(keyOf(port))) },
+  };
+}
+
+function freedPorts({ spec, existing }: Write): ReadonlySet<string> {
+  const place = (port: PortConfig) => `${keyOf(port)} ${port.HostIP ?? ''} ${port.PublishMode === 'host'}`;
+  const kept = new Set(portsOf(spec).map(place));
+  return new Set(
+    portsOf(existing?.Spec)
+      .filter((port) => port.PublishedPort && !kept.has(place(port)))
+      .map(keyOf),
+  );
+}
+
+function portsOf(spec: ServiceSpec | undefined): readonly PortConfig[] {
+  return spec?.EndpointSpec?.Ports ?? [];
+}
+
+function keyOf(port: PortConfig): string {
+  return portKey(port, port.PublishedPort ?? 0);
+}

@@ -1,0 +1,171 @@
+/**
+ * The two syntaxes of env files: Compose's, and the raw one of `docker run --env-file`. No message
+ * quotes a value, or a line that may hold one: these files contain passwords.
+ */
+import { garbledAdvice, isGarbled } from '../../lib/decode.ts';
+import { type ClusterError, invalid, messageOf } from '../../lib/errors.ts';
+import { quote } from '../../lib/text.ts';
+import { InterpolationError, interpolate, type LookUp } from './interpolate.ts';
+
+export interface Assignment {
+  readonly line: number;
+  readonly name: string;
+  /** Null: the name stands alone. */
+  readonly value: string | null;
+}
+
+/** `K=V` lines, whose values stay as they are written. Blank lines and comments do not count. */
+export function parseRaw(text: string, file: string): Assignment[] {
+  return text.split('\n').flatMap((row, index) => {
+    const [content, line] = [row.trimStart(), index + 1];
+    if (content === '' || content.startsWith('#')) return [];
+    const at = content.indexOf('=');
+    const name = at < 0 ? content : content.slice(0, at);
+    const wrong = (reason: string) => invalid(`invalid env file (${file}): line ${line} ${reason}`);
+    if (isGarbled(content)) throw wrong(garbledAdvice);
+    if (name === '') throw wrong('has no variable name: write NAME=value');
+    if (/\s/.test(name)) throw wrong('has a name that contains whitespaces: write NAME=value, without "export"');
+    return { line, name, value: at < 0 ? null : content.slice(at + 1) };
+  });
+}
+
+export interface DotenvOptions {
+  readonly file: string;
+  /** For the variables in values. The caller adds each assignment before it takes the next. */
+  readonly lookUp: LookUp;
+  /** `place`: the file and the line, with which the text begins. */
+  warn(text: string, place: string): void;
+}
+
+const blank = String.raw`\t\v\f\r \x85\xa0`;
+const patterns = {
+  gap: /\p{White_Space}*/uy,
+  rest: /[^\n]*/y,
+  exported: new RegExp(String.raw`export(?=[\t\n\f\r ])[${blank}]*`, 'y'),
+  name: new RegExp(String.raw`[\p{L}\p{N}_.[\]${blank}-]*`, 'uy'),
+  separator: new RegExp(`[=:][${blank}]*`, 'y'),
+};
+
+/** Reads `.env` and `env_file` as `docker compose` does. */
+export function* parseDotenv(text: string, { file, lookUp, warn }: DotenvOptions): Generator<Assignment> {
+  const scanner = new Scanner(text);
+  for (scanner.take(patterns.gap); scanner.next !== undefined; scanner.take(patterns.gap)) {
+    if (scanner.next === '#') {
+      scanner.take(patterns.rest);
+      continue;
+    }
+    const { line } = scanner;
+    const wrong = (reason: string) => invalid(`${file}:${line}: ${reason}`);
+    const name = nameAt(scanner, wrong);
+    const say = (advice: string) => warn(`${file}:${line}: ${advice}`, `${file}:${line}`);
+    const value = scanner.take(patterns.separator) === '' ? null : valueAt(scanner, { name, lookUp, wrong, say });
+    if (name === '') say('this line has no effect: write NAME=value');
+    else yield { line, name, value };
+  }
+}
+
+type Wrong = (reason: string) => ClusterError;
+
+function nameAt(scanner: Scanner, wrong: Wrong): string {
+  scanner.take(patterns.exported);
+  const name = scanner.take(patterns.name);
+  const { next = '\n' } = scanner;
+  if (isGarbled(next)) throw wrong(`this line ${garbledAdvice}`);
+  if (!'=:\n'.includes(next)) throw wrong(`a name cannot contain ${quote(next)}: write NAME=value, or # for a comment`);
+  if (trimmed(name).includes(' ')) throw wrong('a name cannot contain a space: write NAME=value, or # for a comment');
+  return trimmed(name);
+}
+
+interface Statement {
+  readonly name: string;
+  readonly lookUp: LookUp;
+  readonly wrong: Wrong;
+  say(advice: string): void;
+}
+
+function valueAt(scanner: Scanner, statement: Statement): string {
+  const { name, wrong } = statement;
+  const mark = scanner.next;
+  const isQuoted = mark === '"' || mark === "'";
+  const written = isQuoted ? scanner.quoted() : trimmed(scanner.take(patterns.rest).split(' #', 1)[0] ?? '');
+  if (written === undefined) throw wrong(`the value of ${name} has an unterminated quote: add the closing ${mark}`);
+  if (isGarbled(written)) throw wrong(`the value of ${name} ${garbledAdvice}`);
+  if (mark === "'") return written.replace(/\\./gs, (pair) => (pair === "\\'" ? "'" : pair));
+  return expanded(isQuoted ? written.replace(/\\(0\d{0,3}|.)/gs, unescaped) : written, statement);
+}
+
+const escapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  '"': '"',
+  '\\': '\\',
+  $: '$$',
+};
+
+/** `\0101` is octal. Compose drops the zero of one that is too short or too large. */
+function unescaped(all: string, code: string): string {
+  if (!code.startsWith('0')) return escapes[code] ?? all;
+  return /^0[0-3][0-7]{2}$/.test(code) ? String.fromCharCode(Number.parseInt(code, 8)) : `\\${code.slice(1)}`;
+}
+
+const dollarAdvice = 'for a plain $, put the value in single quotes';
+
+function expanded(written: string, { name, lookUp, wrong, say }: Statement): string {
+  // What follows a $ without braces may be the rest of a password.
+  const unset = (variable: string, isBraced: boolean) =>
+    say(`${name} uses ${isBraced ? `${variable}, which` : 'a variable that'} is not set: set it, or, ${dollarAdvice}`);
+  try {
+    return interpolate(written, lookUp, [name], { onUnset: unset });
+  } catch (error) {
+    if (!(error instanceof InterpolationError)) throw wrong(messageOf(error));
+    throw wrong(`the value of ${name} has an invalid \${…}: ${dollarAdvice}`);
+  }
+}
+
+/** A pattern for the end of a text would take quadratic time. */
+function trimmed(text: string): string {
+  let end = text.length;
+  while (/\p{White_Space}/u.test(text.charAt(end - 1))) end--;
+  return text.slice(0, end);
+}
+
+class Scanner {
+  readonly #text: string;
+  #at = 0;
+  line = 1;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  get next(): string | undefined {
+    const code = this.#text.codePointAt(this.#at);
+    return code === undefined ? undefined : String.fromCodePoint(code);
+  }
+
+  /** `pattern` is sticky. Empty if it does not match. */
+  take(pattern: RegExp): string {
+    pattern.lastIndex = this.#at;
+    return this.#advance(pattern.exec(this.#text)?.[0].length ?? 0);
+  }
+
+  /** What is between the quote here and the next one that no backslash escapes. */
+  quoted(): string | undefined {
+    const [text, start] = [this.#text, this.#at];
+    for (let at = start + 1; at < text.length; at += text[at] === '\\' ? 2 : 1)
+      if (text[at] === text[start]) return this.#advance(at + 1 - start).slice(1, -1);
+    return undefined;
+  }
+
+  #advance(length: number): string {
+    const taken = this.#text.slice(this.#at, this.#at + length);
+    this.#at += length;
+    this.line += taken.split('\n').length - 1;
+    return taken;
+  }
+}

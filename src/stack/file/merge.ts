@@ -1,0 +1,187 @@
+/**
+ * Merges several files. Later files win for single values, mappings merge, lists append (a few
+ * merge by a key). docs/reference/swarm.md lists where this differs from Compose.
+ */
+
+import { compareStrings } from '../../lib/compare.ts';
+import { asList, isRecord } from '../../lib/record.ts';
+import { sameSpec } from '../../model/equal.ts';
+import { cleanTarget } from '../names.ts';
+import { addressOfEntry } from '../routes.ts';
+import type { Data, ServiceEntry, StackFile } from './document.ts';
+import type { Path, PathTree } from './location.ts';
+
+export interface MergePart {
+  readonly file: StackFile;
+  /** Paths whose values from earlier files are dropped. */
+  readonly cleared: PathTree;
+}
+
+export function mergeFiles(parts: readonly MergePart[]): StackFile {
+  const section = <T>(key: keyof StackFile, merge: (base: T, other: T) => T, clear = without<T>): Record<string, T> => {
+    const entries = new Map<string, T>();
+    for (const { file, cleared } of parts) {
+      const dropped = cleared.get(key);
+      if (dropped?.size === 0) entries.clear();
+      for (const [name, paths] of dropped ?? []) {
+        const entry = entries.get(name);
+        if (entry === undefined || paths.size === 0) entries.delete(name);
+        else entries.set(name, clear(entry, paths));
+      }
+      for (const [name, entry] of Object.entries(file[key] as Readonly<Record<string, T>>)) {
+        const base = entries.get(name);
+        entries.set(name, base === undefined ? entry : merge(base, entry));
+      }
+    }
+    return Object.fromEntries(entries);
+  };
+  const services = Object.entries(section('services', mergeService, clearService));
+  const copied: PathTree = new Map(Object.keys(copiesInDeploy).map((key) => [key, new Map()]));
+  return {
+    services: Object.fromEntries(services.map(([name, entry]) => [name, without(entry, copied)])),
+    networks: section('networks', overlay),
+    volumes: section('volumes', overlay),
+    secrets: section('secrets', overlay),
+    configs: section('configs', overlay),
+  };
+}
+
+/** Where `normalize.ts` has copied the keys of single-host files. Only the copies leave a merge. */
+const copiesInDeploy: Readonly<Record<string, Path>> = {
+  cpus: ['deploy', 'resources', 'limits', 'cpus'],
+  mem_limit: ['deploy', 'resources', 'limits', 'memory'],
+  mem_reservation: ['deploy', 'resources', 'reservations', 'memory'],
+  pids_limit: ['deploy', 'resources', 'limits', 'pids'],
+  scale: ['deploy', 'replicas'],
+};
+
+/** Drops the values at `paths`, with their copies. */
+export function clearService(entry: ServiceEntry, paths: PathTree | undefined): ServiceEntry {
+  return Object.entries(copiesInDeploy)
+    .filter(([key]) => key in entry && paths?.has(key))
+    .map(([, path]) => path.reduceRight<PathTree>((below, key) => new Map([[key, below]]), new Map()))
+    .reduce((rest, copy) => without(rest, copy), without(entry, paths));
+}
+
+/** `value` without the values at `paths`. */
+function without<T>(value: T, paths: PathTree | undefined): T {
+  if (paths === undefined || !isRecord(value)) return value;
+  const kept = Object.entries(value).filter(([key]) => paths.get(key)?.size !== 0);
+  return Object.fromEntries(kept.map(([key, inner]) => [key, without(inner, paths.get(key))])) as T;
+}
+
+function overlay<T extends object>(base: T, other: T): T {
+  return { ...base, ...other };
+}
+
+type Merge = (base: unknown, other: unknown) => unknown;
+
+const replace: Merge = (_base, other) => other;
+
+const byKey =
+  (keyOf: (item: Data) => unknown): Merge =>
+  (base, other) => {
+    const items = new Map<unknown, unknown>();
+    for (const item of [...asList(base), ...asList(other)]) items.set(isRecord(item) ? keyOf(item) : item, item);
+    return [...items.values()];
+  };
+
+/** Drops the items of `base` whose key an item of `other` has, unless `other` repeats them. */
+function withoutReplaced(base: unknown, other: unknown, keyOf: (item: unknown) => unknown): unknown[] {
+  const later = new Set(asList(other));
+  const taken = new Set(asList(other).map(keyOf));
+  return asList(base).filter((item) => later.has(item) || !taken.has(keyOf(item)));
+}
+
+/** Docker's stacks replace a secret or a config by its source, and Compose by its target. */
+const mergeFileUses: Merge = (base, other) => {
+  const all = asList(byKey((use) => use['source'])(base, other));
+  const later = asList(byKey((use) => use['source'])([], other));
+  return withoutReplaced(all, later, (use) => (isRecord(use) ? (use['target'] ?? use['source']) : use));
+};
+
+/** Two lists stay a list, which delays no start. */
+const mergeDependencies: Merge = (base, other) => {
+  const conditions = (value: unknown) =>
+    Array.isArray(value)
+      ? Object.fromEntries(value.map((name) => [name, { condition: 'service_started', required: true }]))
+      : value;
+  return isRecord(base) || isRecord(other) ? mergeValue(conditions(base), conditions(other)) : mergeValue(base, other);
+};
+
+/** Replaces the entries of a mapping whole. A mere name keeps the earlier entry. */
+const byName: Merge = (base, other) => {
+  if (!isRecord(base) || !isRecord(other)) return other;
+  const given = Object.entries(other).filter(([name, entry]) => entry !== null || !Object.hasOwn(base, name));
+  return { ...base, ...Object.fromEntries(given) };
+};
+
+/** Appends, but takes a mapping that both files have only once. */
+const appendNew: Merge = (base, other) =>
+  Array.isArray(base) && Array.isArray(other)
+    ? [...base, ...other.filter((item) => !base.some((known) => sameSpec(known, item)))]
+    : other;
+
+/** For the keys further down. `test` is one command, not a list to append to. */
+const innerRules = new Map([
+  ['test', replace],
+  ['devices', appendNew],
+  ['secrets', appendNew],
+]);
+
+const rules: Readonly<Record<string, Merge>> = {
+  command: replace,
+  entrypoint: replace,
+  depends_on: mergeDependencies,
+  gpus: appendNew,
+  ulimits: byName,
+  tmpfs: (base, other) =>
+    mergeValue(
+      withoutReplaced(base, other, (text) => String(text).split(':')[0]),
+      other,
+    ),
+  ports: byKey(
+    ({ host_ip = '', published, target, protocol = 'tcp' }) =>
+      `${String(host_ip)}:${String(published ?? `target ${String(target)}`)}/${String(protocol)}`,
+  ),
+  volumes: (base, other) => sortBy(byKey(({ target }) => cleanTarget(String(target)))(base, other), 'target'),
+  'x-routes': (base, other) => {
+    const replaced = new Set(asList(other).map(addressOfEntry));
+    return [...asList(base).filter((entry) => !replaced.has(addressOfEntry(entry))), ...asList(other)];
+  },
+  secrets: mergeFileUses,
+  configs: mergeFileUses,
+  networks: byName,
+  logging: (base, other) =>
+    isRecord(base) &&
+    isRecord(other) &&
+    (base['driver'] === other['driver'] || other['driver'] === undefined || base['driver'] === undefined)
+      ? mergeValue(base, other)
+      : other,
+};
+
+export function mergeService(base: ServiceEntry, other: ServiceEntry): ServiceEntry {
+  const result: Record<string, unknown> = { ...base };
+  for (const [key, value] of Object.entries(other)) {
+    result[key] = base[key] === undefined ? value : (rules[key] ?? mergeValue)(base[key], value);
+  }
+  return result;
+}
+
+export function mergeValue(base: unknown, other: unknown): unknown {
+  if (Array.isArray(base) && Array.isArray(other)) {
+    const known = new Set(base);
+    return [...base, ...other.filter((item) => isRecord(item) || !known.has(item))];
+  }
+  if (!isRecord(base) || !isRecord(other)) return other;
+  const result: Record<string, unknown> = { ...base };
+  for (const [key, value] of Object.entries(other)) {
+    result[key] = base[key] === undefined ? value : (innerRules.get(key) ?? mergeValue)(base[key], value);
+  }
+  return result;
+}
+
+function sortBy(value: unknown, key: string): unknown[] {
+  const text = (item: unknown) => (isRecord(item) ? String(item[key]) : '');
+  return [...asList(value)].sort((a, b) => compareStrings(text(a), text(b)));
+}

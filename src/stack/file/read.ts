@@ -1,0 +1,429 @@
+/** The only part of this folder that touches files. */
+
+import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
+import { decodeText } from '../../lib/decode.ts';
+import { nonEmpty } from '../../lib/defined.ts';
+import { ClusterError, detailsOf, invalid, messageOf, toClusterError } from '../../lib/errors.ts';
+import { isRecord } from '../../lib/record.ts';
+import { codeOf, type FileKind, readUserFile } from '../../lib/user-file.ts';
+import { type Build, buildsOf, withoutBuildSecrets } from '../build.ts';
+import { convertStack, type StackPlan } from '../convert.ts';
+import type { Notice } from '../deploy/notices.ts';
+import { ignoredFindings, isOnlyNamed } from '../ignored.ts';
+import { dnsName, scopedName } from '../names.ts';
+import { atRoute } from '../routes.ts';
+import { warnOfMissingDependencies } from '../start-order.ts';
+import { stackWarnings } from '../warnings.ts';
+import { Budget } from './budget.ts';
+import type { ServiceEntry, StackFile, VolumeUse } from './document.ts';
+import { Environments } from './environment.ts';
+import type { LookUp, Variables } from './interpolate.ts';
+import type { Finding, Refuse } from './location.ts';
+import { atOnce, locatedError, type Path, PathError } from './location.ts';
+import { clearService, mergeFiles, mergeService } from './merge.ts';
+import type { Origin } from './parse.ts';
+import { declaredName, type ParsedSource, parseSource } from './parse.ts';
+
+export interface ReadRequest {
+  /** Paths, or `-` for standard input. */
+  readonly files: readonly string[];
+  /** The user has not named `files`, so `COMPOSE_FILE` replaces them. */
+  readonly areDefault?: boolean;
+  /** They replace `COMPOSE_ENV_FILES`. */
+  readonly envFiles?: readonly string[] | undefined;
+  /** They replace `COMPOSE_PROFILES`. */
+  readonly profiles?: readonly string[] | undefined;
+  /** The name that the user has given. */
+  readonly stack?: string | undefined;
+  /** As the releases did: ignores `COMPOSE_FILE` of `.env`, sets no `COMPOSE_PROJECT_NAME`. */
+  readonly asReleased?: boolean;
+  /** Gets the stack files that were read, by name, for a second reading. */
+  readonly texts?: Map<string, string>;
+  readonly refuse?: Refuse;
+  readonly cwd: string;
+  readonly environment: Variables;
+  readStdin(kind: FileKind): Promise<Uint8Array>;
+  /** Does not replace variables. */
+  readonly skipInterpolation?: boolean;
+}
+
+export interface LoadedStack {
+  readonly file: StackFile;
+  readonly notices: readonly Notice[];
+  /** The variables that secrets and configs take their content from. */
+  readonly environment: Variables;
+  /** Of the shell and of `.env`. */
+  readonly variables: LookUp;
+  /** The folder of the first file. */
+  readonly directory: string;
+  readonly files: readonly string[];
+  /** The variables without which `asReleased` would read the same. */
+  readonly newlyRead: readonly string[];
+  readonly origins: ReadonlyMap<VolumeUse, Origin>;
+  /** The paths of each service's `env_file`, whose values are in its `environment` now. */
+  readonly envFiles: ReadonlyMap<string, readonly string[]>;
+  /** The user's, or else `COMPOSE_PROJECT_NAME`, or else `name`. */
+  name(): string | undefined;
+  /** Adds the file and the line to an error. */
+  located(error: unknown): unknown;
+  /** Does that, and passes it to the request's `refuse`. */
+  readonly refuse: Refuse;
+}
+
+export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
+  const reader = new Reader(request);
+  const { environments } = reader;
+  const { project, name, newlyRead } = await findProject(request, reader);
+  const { environment, directory, files } = project;
+  const parts = await reader.project(project);
+  const all = [...reader.bases, ...parts];
+  const located = (error: unknown) => locate(parts, error);
+  const refuse: Refuse = (error) => {
+    // Such as a missing image, whose key was misspelt.
+    const follows =
+      error instanceof PathError &&
+      error.path.length === 2 &&
+      all.some(({ incomplete }) => incomplete.has(error.path[1] ?? ''));
+    if (!follows) (request.refuse ?? atOnce)(toClusterError(located(error)));
+  };
+  const merged = withContexts(mergeFiles(parts), parts);
+  const file =
+    request.skipInterpolation === true
+      ? merged
+      : await settled(withProfiles(merged, request, environment), environments, environment, refuse);
+  const names = [...Object.values(file.secrets), ...Object.values(file.configs)].flatMap(
+    (one) => one.environment ?? [],
+  );
+  const contents = Object.fromEntries(names.map((name) => [name, environment(name)]));
+  const keys = all.flatMap((part) => part.ignored).filter(isOnlyNamed);
+  const ignored = [...new Set(keys.map((key) => key.name))].sort();
+  const notices = [
+    ...(ignored.length > 0 ? [{ kind: 'ignored', text: `Ignoring unsupported options: ${ignored.join(', ')}` }] : []),
+    ...environments.notices,
+    ...all.flatMap((part) => part.notices),
+    ...all.flatMap((part) => part.ignored.flatMap(ignoredFindings).map((one) => noticeOf([part], one))),
+    ...warnOfMissingDependencies(file, merged).map((one) => noticeOf(parts, one)),
+    ...stackWarnings(file).map((one) => noticeOf(parts, one)),
+  ];
+  return {
+    file,
+    notices: [...new Map(notices.map((one) => [one.text, one])).values()],
+    environment: contents,
+    variables: environment,
+    directory,
+    files,
+    newlyRead: [...newlyRead],
+    origins: new Map(all.flatMap((part) => [...part.origins])),
+    envFiles: new Map(Object.entries(merged.services).map(([key, entry]) => [key, listEnvFiles(entry)])),
+    name,
+    located,
+    refuse,
+  };
+}
+
+function listEnvFiles({ env_file: files = [] }: ServiceEntry): readonly string[] {
+  return files.map((file) => resolve(typeof file === 'string' ? file : file.path));
+}
+
+/** The files, the variables and the name, which all depend on each other. */
+async function findProject(request: ReadRequest, reader: Reader) {
+  const { cwd, asReleased, areDefault } = request;
+  const { environments } = reader;
+  const { shell } = environments;
+  const named = request.envFiles ?? (shell('COMPOSE_ENV_FILES') ?? '').split(',').filter((name) => name !== '');
+  const variablesIn = (directory: string, outer: LookUp) =>
+    named.length > 0
+      ? environments.withFiles(
+          outer,
+          named.map((name) => resolve(cwd, name)),
+        )
+      : environments.withDotenv(outer, join(directory, '.env'));
+  const here = areDefault && !asReleased && !shell('COMPOSE_FILE') ? await variablesIn(cwd, shell) : shell;
+  const list = areDefault ? here('COMPOSE_FILE') : undefined;
+  const newlyRead = new Set(list && here !== shell ? ['COMPOSE_FILE'] : []);
+  const files = list ? list.split(here('COMPOSE_PATH_SEPARATOR') || delimiter) : request.files;
+  const [first] = files;
+  if (first === undefined)
+    throw invalid(
+      'Please specify a Compose file (with --compose-file): this folder has no compose.yaml or docker-compose.yml',
+    );
+  const directory = first === '-' ? cwd : dirname(resolve(cwd, first));
+  const given = here !== shell && directory === cwd ? here : await variablesIn(directory, here);
+  const texts: string[] = [];
+  for (const file of files) texts.push(await reader.text(file));
+  let declared: readonly (string | undefined)[] | undefined;
+  const name = () => {
+    const chosen = request.stack ?? (given(projectVariable) || undefined);
+    if (chosen !== undefined) return chosen;
+    declared ??= texts.map((text) => declaredName(text, given));
+    return declared.findLast(Boolean);
+  };
+  const environment: LookUp = (variable) => {
+    const value = given(variable);
+    if (value !== undefined || variable !== projectVariable || asReleased) return value;
+    newlyRead.add(variable);
+    return name();
+  };
+  return { project: { files, directory, environment, trail: [] }, name, newlyRead };
+}
+
+const projectVariable = 'COMPOSE_PROJECT_NAME';
+
+function noticeOf(parts: readonly ParsedSource[], { kind, path, text }: Finding): Notice {
+  const best = placeOf(parts, path);
+  const [section, subject = ''] = path;
+  const located = `${best?.name}:${best?.line}: ${path.slice(0, 2).join('.')}: ${text}`;
+  return { kind, subject, text: located, ...(section === 'services' && { services: [subject] }) };
+}
+
+/** Loads the files that the stack refers to, and converts the stack to API requests. */
+export async function planStack(
+  stack: string,
+  loaded: LoadedStack,
+  builds = false,
+  readFile = readUserFile,
+): Promise<StackPlan> {
+  const { environment, refuse } = loaded;
+  const file = withoutBuildSecrets(loaded.file, builds);
+  const contents = new Map<string, Uint8Array>();
+  const budget = new Budget();
+  for (const [section, kind] of [
+    ['secrets', 'a secret'],
+    ['configs', 'a config'],
+  ] as const) {
+    for (const [key, { file: path, external, environment: name = '' }] of Object.entries(file[section])) {
+      const fail = (error: unknown) => refuse(namedAt([section, key, 'file'], error));
+      const bytes = path === undefined || external === true ? undefined : await readFile(path, kind).catch(fail);
+      budget.spend((bytes ?? environment[name])?.length ?? 0);
+      if (path !== undefined && bytes !== undefined) contents.set(path, bytes);
+    }
+  }
+  return convertStack({ stack, file, contents, environment }, refuse);
+}
+
+/** What `--build` builds. */
+export function planBuilds(stack: string, { file, variables, located }: LoadedStack): readonly Build[] {
+  try {
+    return buildsOf(stack, file, variables);
+  } catch (error) {
+    throw located(error);
+  }
+}
+
+/** A default for each file would replace the context that an earlier file has set. */
+function withContexts(file: StackFile, parts: readonly ParsedSource[]): StackFile {
+  const services = Object.entries(file.services).map(([key, entry]) => {
+    const { build } = entry;
+    if (!isRecord(build) || (build['context'] ?? null) !== null) return [key, entry];
+    const context = parts.find((part) => Object.hasOwn(part.file.services, key))?.directory;
+    return [key, { ...entry, build: { ...build, context } }];
+  });
+  return { ...file, services: Object.fromEntries(services) };
+}
+
+/** Adds the file and line to an error about an object that the managers refuse. */
+export function locatedRefusal(
+  stack: string,
+  { file, located }: LoadedStack,
+  error: unknown,
+  below: Path = [],
+): unknown {
+  const { refused, holder } = detailsOf(error);
+  if (refused === undefined) return error;
+  const { kind, name, reason } = refused;
+  const section = (['services', 'networks', 'secrets', 'configs'] as const).find((one) => one === `${kind}s`);
+  if (section === undefined) return error;
+  const key = Object.keys(file[section]).find(
+    (each) =>
+      name ===
+      (['services', 'networks'].includes(section) ? dnsName : scopedName)(
+        stack,
+        each,
+        section === 'services' ? undefined : file[section][each],
+      ),
+  );
+  const advice = holder?.startsWith(`${stack}_`) ? ': if that has left the file, --prune removes it' : '';
+  return key === undefined ? error : located(new PathError([section, key, ...below], `: ${reason}${advice}`, error));
+}
+
+/** Files that are read with one directory and one set of variables. */
+interface Project {
+  readonly files: readonly string[];
+  readonly directory: string;
+  readonly environment: LookUp;
+  /** The files that include this one. */
+  readonly trail: readonly string[];
+}
+
+const filesMax = 1_000;
+const depthMax = 100;
+
+class Reader {
+  readonly environments: Environments;
+  /** The files that only `extends` names. */
+  readonly bases: ParsedSource[] = [];
+  readonly #request: ReadRequest;
+  readonly #budget = new Budget();
+  readonly #envTexts = new Map<string, string>();
+  readonly #texts: Map<string, string>;
+  #files = 0;
+
+  constructor(request: ReadRequest) {
+    this.#request = request;
+    this.#texts = request.texts ?? new Map();
+    this.environments = new Environments(request.environment, (...file) => this.#envText(...file), this.#budget);
+  }
+
+  /** The files in order. Included files come before the file that includes them. */
+  async project(project: Project): Promise<ParsedSource[]> {
+    const parts: ParsedSource[] = [];
+    const bases = new Map<string, ParsedSource>();
+    for (const name of project.files) {
+      const part = await this.#parse(name, project);
+      for (const include of part.includes) {
+        const [first = ''] = include.path;
+        const path = resolve(project.directory, first);
+        if (project.trail.includes(path)) throw invalid(`${part.name}: ${first} includes itself`);
+        if (project.trail.length >= depthMax)
+          throw invalid(`${part.name}: include may be at most ${depthMax} files deep`);
+        const directory = include.project_directory ?? dirname(path);
+        const environment = await (include.env_file === undefined
+          ? this.environments.withDotenv(project.environment, join(directory, '.env'))
+          : this.environments.withFiles(project.environment, include.env_file));
+        const trail = [...project.trail, path];
+        parts.push(...(await this.project({ files: include.path, directory, environment, trail })));
+      }
+      parts.push(await this.#extended(part, { project, bases, trail: [] }));
+    }
+    return parts;
+  }
+
+  async #envText(path: string, isRequired: boolean): Promise<string | undefined> {
+    try {
+      const text = this.#envTexts.get(path) ?? decodeText(await readUserFile(path, 'an env file'), path);
+      this.#envTexts.set(path, text);
+      this.#budget.spend(text.length);
+      return text;
+    } catch (error) {
+      // Python's virtual environments are often directories named `.env`.
+      if (!isRequired && ['ENOENT', 'EISDIR'].includes(codeOf(error))) return undefined;
+      throw error;
+    }
+  }
+
+  /** Standard input and pipes can be read only once. */
+  async text(name: string): Promise<string> {
+    const { cwd, readStdin } = this.#request;
+    const read = () =>
+      name === '-' ? readStdin('a stack file') : readUserFile(resolve(cwd, name), 'a stack file', name);
+    const text = this.#texts.get(name) ?? decodeText(await read(), shownName(name));
+    this.#texts.set(name, text);
+    return text;
+  }
+
+  async #parse(name: string, { directory, environment }: Project): Promise<ParsedSource> {
+    const { refuse, skipInterpolation } = this.#request;
+    const shown = shownName(name);
+    if (++this.#files > filesMax) throw invalid(`${shown}: a stack may consist of at most ${filesMax} stack files`);
+    const home = this.#request.environment['HOME'] ?? '/root';
+    const paths = (path: string) => {
+      if (path === '~' || path.startsWith('~/')) return resolve(home, path.slice(2));
+      return isAbsolute(path) || /^[A-Za-z]:[\\/]/.test(path) ? path : resolve(directory, path);
+    };
+    const source = { name: shown, text: await this.text(name), budget: this.#budget, refuse };
+    return parseSource(source, skipInterpolation === true ? undefined : environment, paths);
+  }
+
+  /** Resolves `extends`. */
+  async #extended(part: ParsedSource, extension: Extension): Promise<ParsedSource> {
+    const services: Record<string, ServiceEntry> = {};
+    for (const name of Object.keys(part.file.services)) services[name] = await this.#service(part, name, extension);
+    return { ...part, file: { ...part.file, services } };
+  }
+
+  async #service(part: ParsedSource, name: string, extension: Extension): Promise<ServiceEntry> {
+    const { trail } = extension;
+    const id = `${name} of ${part.name}`;
+    const entry = Object.hasOwn(part.file.services, name) ? part.file.services[name] : undefined;
+    if (entry === undefined) throw invalid(`a service extends ${id}, which does not exist`);
+    if (trail.includes(id)) throw invalid(`the service ${id} extends itself`);
+    const { extends: parent, ...own } = entry;
+    if (parent === undefined) return entry;
+    if (trail.length >= depthMax) throw invalid(`the service ${id}: extends may be at most ${depthMax} services deep`);
+    const from = parent.file === undefined ? part : await this.#base(parent.file, extension);
+    const base = await this.#service(from, parent.service, { ...extension, trail: [...trail, id] });
+    this.#budget.spend(JSON.stringify(base).length);
+    return mergeService(clearService(base, part.cleared.get('services')?.get(name)), own);
+  }
+
+  async #base(file: string, { project, bases }: Extension): Promise<ParsedSource> {
+    const known = bases.get(file);
+    if (known !== undefined) return known;
+    const base = await this.#parse(file, { ...project, directory: dirname(file) });
+    bases.set(file, base);
+    this.bases.push(base);
+    return base;
+  }
+}
+
+function shownName(file: string): string {
+  return file === '-' ? 'standard input' : file;
+}
+
+interface Extension {
+  readonly project: Project;
+  /** The files that the project's services extend, each read once. */
+  readonly bases: Map<string, ParsedSource>;
+  /** The services that extend this one. */
+  readonly trail: readonly string[];
+}
+
+/** Drops the services of inactive profiles. */
+function withProfiles(file: StackFile, request: ReadRequest, variables: LookUp): StackFile {
+  const active = new Set(request.profiles ?? (variables('COMPOSE_PROFILES') ?? '').split(','));
+  const services = Object.entries(file.services).filter(
+    ([, { profiles = [] }]) => profiles.length === 0 || active.has('*') || profiles.some((one) => active.has(one)),
+  );
+  return { ...file, services: Object.fromEntries(services) };
+}
+
+/** Resolves environment variables. */
+async function settled(
+  file: StackFile,
+  environments: Environments,
+  variables: LookUp,
+  refuse: Refuse,
+): Promise<StackFile> {
+  const services: Record<string, ServiceEntry> = {};
+  for (const [name, service] of Object.entries(file.services)) {
+    const { profiles: _, env_file: __, label_file: ___, ...entry } = service;
+    const fail = (key: string) => (error: unknown) => refuse(namedAt(['services', name, key], error));
+    const environment = await environments.ofService(service, variables).catch(fail('env_file'));
+    const labels = await environments.labelsOf(service, variables).catch(fail('label_file'));
+    services[name] = { ...entry, ...nonEmpty({ environment, labels }) };
+  }
+  return { ...file, services };
+}
+
+/** For a file that cannot be opened, points to where the stack names it. */
+function namedAt(path: Path, error: unknown): ClusterError {
+  return codeOf(error) === '' ? toClusterError(error) : new PathError(path, `: ${messageOf(error)}`, error);
+}
+
+function locate(parts: readonly ParsedSource[], error: unknown): unknown {
+  if (!(error instanceof PathError)) return error;
+  for (const part of parts.toReversed()) {
+    const exact = atRoute(part.file, error);
+    if (exact !== undefined) return locatedError(exact, { ...part, ...part.locate(exact.path) });
+  }
+  const best = placeOf(parts, error.path);
+  return best === undefined ? error : locatedError(error, best);
+}
+
+/** Finds the last file that contains the longest part of the path. */
+function placeOf(parts: readonly ParsedSource[], path: Path) {
+  return parts
+    .toReversed()
+    .map((part) => ({ name: part.name, unset: part.unset, ...part.locate(path) }))
+    .toSorted((a, b) => b.depth - a.depth)[0];
+}

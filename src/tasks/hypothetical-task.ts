@@ -1,0 +1,50 @@
+/** Tasks that do not exist, to ask what a slot would need. Pure. */
+
+import type { Service, Task } from '../model/objects.ts';
+import { isJobSpec } from '../model/services/job.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isOutdated, isSettled } from './up-to-date.ts';
+
+/** The task that the service would create for this slot now. By default for its first one. */
+export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = isJobSpec(spec) ? 0 : 1): Task {
+  return {
+    id: `${id}-${slot}`,
+    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    serviceId: id,
+    serviceName: spec.Name,
+    serviceLabels: spec.Labels,
+    slot,
+    nodeId: '',
+    spec: spec.TaskTemplate,
+    // An unused version, so that earlier failures do not count against any node.
+    specVersion: 0,
+    endpoint: spec.EndpointSpec ?? {},
+    // It would start once the task before it has stopped, so that one is no obstacle.
+    desired: TaskState.ready,
+    status: { state: TaskState.pending, timestamp: 0, message: '', err: '' },
+    restarts: [],
+  };
+}
+
+/**
+ * Imagines the task that would follow this one if it stopped now. A task outlasts a change of
+ * constraints that its node meets, but its successor gets the new ones.
+ */
+export function imagineSuccessor(view: ClusterView, task: Task, now?: number): Task {
+  const service = view.get('service', task.serviceId);
+  const isCurrent = service && (isSettled(task, service) || !isOutdated(task, service, view.get('node', task.nodeId)));
+  return { ...successorOf(task, now), spec: isCurrent ? service.spec.TaskTemplate : task.spec };
+}
+
+/** The task that would follow this one in its slot, with the same spec. */
+export function successorOf(task: Task, now = task.meta.createdAt): Task {
+  const { handover: _, replaces: __, rebalancesTo: ___, returnsTo: ____, leave: _____, ...kept } = task;
+  return {
+    ...kept,
+    id: `${task.id}-next`,
+    meta: { ...task.meta, createdAt: now },
+    nodeId: '',
+    desired: TaskState.ready,
+  };
+}

@@ -1,0 +1,175 @@
+import type { Clock } from '../../../lib/clock.ts';
+import { defined, nonEmpty } from '../../../lib/defined.ts';
+import type { ContainerStatus, TaskStatus } from '../../../model/objects.ts';
+import type { ExitReason, Listener, RoutedPorts, TaskOutput } from '../../../model/task.ts';
+import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import type { Controller } from '../../executor/port.ts';
+import { advance } from './task-step.ts';
+
+export interface ObservedStatusOptions {
+  readonly initial: TaskStatus;
+  readonly controller: Pick<Controller, 'status' | 'ports' | 'verdict'>;
+  /** What the task wrote last. Called when it has failed, or has ended unasked. */
+  readonly lastOutput: () => Promise<TaskOutput | undefined>;
+  readonly clock: Clock;
+  /** Called with every new status. */
+  readonly observed: (status: TaskStatus) => void;
+}
+
+interface Details {
+  readonly message: string;
+  readonly err?: string;
+  /** When the process exited, ms since the epoch. */
+  readonly at?: number;
+  readonly exitCode?: number;
+  readonly exitReason?: ExitReason;
+  readonly routed?: RoutedPorts | undefined;
+  readonly mayHaveRun?: true;
+  /** It was meant to keep running. A supervisor exits with 0 if its server dies. */
+  readonly isUnasked?: boolean;
+}
+
+/** The observed status of one task. Its state is monotonic, and terminal states are final. */
+export class ObservedStatus {
+  readonly #options: ObservedStatusOptions;
+  #current: TaskStatus;
+  /** When it reached `running`, by the monotonic clock. Undefined: it has not, or nobody knows. */
+  #runningSince: number | undefined;
+
+  constructor(options: ObservedStatusOptions) {
+    this.#options = options;
+    this.#current = options.initial;
+    const { state, err, timestamp } = options.initial;
+    // With an error, the timestamp is that of the error.
+    if (state === TaskState.running && err === '') this.#runningSince = this.#toMonotonic(timestamp);
+  }
+
+  get current(): TaskStatus {
+    return this.#current;
+  }
+
+  get state(): TaskState {
+    return this.#current.state;
+  }
+
+  /** Advances to `state`, keeping the container status. */
+  reach(state: TaskState, message: string): void {
+    const { container, ports } = this.#current;
+    this.#set({
+      ...defined({ container, ports }),
+      state: advance(this.state, state),
+      timestamp: this.#options.clock.now(),
+      message,
+      err: '',
+    });
+  }
+
+  /** Like `reach`, but refreshes the container status from the executor. */
+  async reachWithContainer(state: TaskState, details: Details): Promise<void> {
+    const { message, err = '', at, routed, mayHaveRun, isUnasked = false, ...exit } = details;
+    const known = (await this.#container()) ?? this.#current.container;
+    const container = known && { ...known, ...exit };
+    const hasFailed = state === TaskState.failed || this.#options.controller.verdict?.() !== undefined;
+    const output = hasFailed || isUnasked ? await this.#options.lastOutput() : undefined;
+    const now = this.#options.clock.now();
+    const ports = isTerminal(state) ? [] : this.#options.controller.ports();
+    if (state === TaskState.running && this.state < state) this.#runningSince = this.#options.clock.monotonic();
+    this.#set({
+      state: advance(this.state, state),
+      timestamp: at !== undefined && at > 0 && at < now ? at : now,
+      message,
+      err,
+      ...defined({ container, output, routed, mayHaveRun }),
+      ...this.#describeEnd(at),
+      ...(ports.length === 0 ? {} : { ports }),
+    });
+  }
+
+  /**
+   * Notes that a starting container has a health check, which only its image may tell. Its address
+   * is left out: other nodes route to that, and learn it when the task runs.
+   */
+  async noteCheck(): Promise<void> {
+    const { containerId = '', pid = 0, isChecked } = (await this.#container()) ?? {};
+    if (isChecked === true && this.state === TaskState.starting && this.#current.container === undefined)
+      this.#set({ ...this.#current, container: { containerId, pid, exitCode: 0, isChecked } });
+  }
+
+  /** Notes that the container stopped with its host. The state stays until the next step. */
+  halt(err: string): void {
+    this.#set({
+      ...defined({ container: this.#current.container, routed: this.#current.routed }),
+      state: this.state < TaskState.accepted ? TaskState.accepted : this.state,
+      timestamp: this.#options.clock.now(),
+      message: 'halted',
+      err,
+      halted: true,
+    });
+  }
+
+  /** The timestamp stays, because clients show it as the task's start. */
+  setRouted(routed: RoutedPorts | undefined, listeners: readonly Listener[] = []): void {
+    const { routed: routedBefore, listeners: listenersBefore = [], ...rest } = this.#current;
+    if (JSON.stringify([routed, listeners]) === JSON.stringify([routedBefore, listenersBefore])) return;
+    this.#set({ ...rest, ...defined({ routed }), ...nonEmpty({ listeners }) });
+  }
+
+  /** The timestamp stays here too. */
+  setFailingCheck(failingCheck: string | undefined): void {
+    const { failingCheck: before, ...rest } = this.#current;
+    if (failingCheck !== before && !isTerminal(this.state)) this.#set({ ...rest, ...defined({ failingCheck }) });
+  }
+
+  /**
+   * Takes over the controller's verdict after a probe. One that the controller has lost, as with a
+   * full disk, holds until a probe passes.
+   */
+  noteVerdict({ hasPassed, output }: { readonly hasPassed: boolean; readonly output?: TaskOutput | undefined }): void {
+    const { unhealthy, ranMs: _, output: _earlier, ...rest } = this.#current;
+    const end = this.#describeEnd(undefined);
+    if (end.unhealthy === unhealthy || isTerminal(this.state)) return;
+    if (end.unhealthy === true || hasPassed) this.#set({ ...rest, ...end, ...defined({ output }) });
+  }
+
+  /** Notes an exit whose clean-up goes on. */
+  noteExit(at: number): void {
+    if (this.state === TaskState.running) this.#set({ ...this.#current, exited: true, ...this.#describeEnd(at) });
+  }
+
+  /** Says why the task stays in its state. */
+  explain(err: string): void {
+    if (isTerminal(this.state) || this.#current.err === err) return;
+    this.#set({ ...this.#current, timestamp: this.#options.clock.now(), err });
+  }
+
+  /** Says whether the task has a verdict, and how long it ran until that or its exit. */
+  #describeEnd(exitedAt: number | undefined): Pick<TaskStatus, 'unhealthy' | 'ranMs'> {
+    const verdict = this.#options.controller.verdict?.();
+    if (verdict === undefined) return defined({ ranMs: this.#measureUntil(exitedAt) });
+    return { unhealthy: true, ...defined({ ranMs: this.#current.ranMs ?? this.#measureUntil(verdict.at) }) };
+  }
+
+  #measureUntil(at: number | undefined): number | undefined {
+    if (at === undefined || this.#runningSince === undefined) return undefined;
+    return Math.max(0, Math.round(this.#toMonotonic(at) - this.#runningSince));
+  }
+
+  /** Converts a past time, so that a wall clock that is set while the task runs changes nothing. */
+  #toMonotonic(at: number): number {
+    const { clock } = this.#options;
+    return clock.monotonic() - Math.max(0, clock.now() - at);
+  }
+
+  async #container(): Promise<ContainerStatus | undefined> {
+    try {
+      return await this.#options.controller.status();
+    } catch {
+      return undefined; // the status counts without it
+    }
+  }
+
+  #set(status: TaskStatus): void {
+    this.#current = status;
+    this.#options.observed(status);
+  }
+}

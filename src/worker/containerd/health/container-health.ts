@@ -1,0 +1,95 @@
+/** Runs the health check of one container, until it is unhealthy or has ended. */
+import { join } from 'node:path';
+import { isKind, messageOf } from '../../../lib/errors.ts';
+import { type HealthResult, healthResultsMax } from '../../../model/messages/node-stream.ts';
+import { formatDuration } from '../../../model/values/duration.ts';
+import type { ProbeListener, Verdict } from '../../executor/port.ts';
+import type { ExecutorContext } from '../context.ts';
+import { execute } from '../exec/process.ts';
+import { type HealthPlan, watchHealth } from './health.ts';
+import { captureOutput } from './probe-output.ts';
+
+export interface CheckedContainer {
+  readonly id: string;
+  /** Settles when the process has ended. */
+  readonly ended: () => Promise<unknown>;
+  readonly onUnhealthy: (verdict: Verdict) => void;
+  /** Aborts when monitoring stops. */
+  readonly stopped: AbortSignal;
+}
+
+export class ContainerHealth {
+  listener: ProbeListener | undefined;
+  readonly #context: ExecutorContext;
+  readonly #container: CheckedContainer;
+  #healthy: Promise<void> | undefined;
+  #lastProbe = '';
+  readonly #log = { failingStreak: 0, results: [] as readonly HealthResult[] };
+
+  constructor(context: ExecutorContext, container: CheckedContainer) {
+    this.#context = context;
+    this.#container = container;
+  }
+
+  /** Starts the checks once; resolves when first healthy. */
+  watch(plan: HealthPlan): Promise<void> {
+    this.#healthy ??= this.#check(plan);
+    return this.#healthy;
+  }
+
+  async #probe({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<number> {
+    const { clock, states, pauses } = this.#context;
+    const { id } = this.#container;
+    const outputPipe = join(states.home(id), 'probe');
+    const startedAt = clock.now();
+    // A full disk must not make the container unhealthy.
+    const finish = await captureOutput(clock, outputPipe).catch(() => undefined);
+    let failure: string | undefined;
+    const limit = { timeoutMs, signal, ...(finish && { outputPipe }) };
+    const run = () => execute(this.#context, id, args, limit);
+    const exitCode = await pauses.probe(id, run).catch(async (error: unknown) => {
+      if (isKind(error, 'unavailable')) {
+        await finish?.();
+        throw error;
+      }
+      const tooLong = `Health check exceeded timeout (${formatDuration(timeoutMs * 1e6)})`;
+      failure = isKind(error, 'deadline') ? tooLong : messageOf(error);
+      return -1;
+    });
+    const printed = (await finish?.()) ?? '';
+    // The end of the container has killed it.
+    if (signal.aborted) return exitCode;
+    this.#lastProbe = `${printed.trimEnd()}\n(${failure ?? `exit code ${exitCode}`})`.trimStart();
+    const output = [failure, printed].filter(Boolean).join(': ');
+    const results = [...this.#log.results, { startedAt, endedAt: clock.now(), exitCode, output }];
+    this.#log.results = results.slice(-healthResultsMax);
+    this.listener?.(exitCode === 0 ? undefined : this.#lastProbe);
+    return exitCode;
+  }
+
+  #check(plan: HealthPlan): Promise<void> {
+    const { clock, log, healthLogs } = this.#context;
+    const { id, ended, onUnhealthy, stopped } = this.#container;
+    const until = new AbortController();
+    const stop = () => until.abort();
+    stopped.addEventListener('abort', stop, { once: true });
+    ended().then(stop, stop);
+    // It stays while the task is in the history.
+    if (!stopped.aborted) healthLogs.set(id, this.#log);
+    stopped.addEventListener('abort', () => healthLogs.delete(id), { once: true });
+    return new Promise((resolve) => {
+      const report = (health: string) => {
+        log.info('container health', { task: id, health });
+        if (health === 'healthy') return resolve();
+        onUnhealthy({ at: clock.now(), probe: this.#lastProbe });
+      };
+      const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, signal);
+      const count = (failures: number) => {
+        this.#log.failingStreak = failures;
+      };
+      watchHealth({ clock, plan, probe, count, report }, until.signal).catch((error: unknown) => {
+        if (!until.signal.aborted) log.warn('checking health', { task: id, error: messageOf(error) });
+      });
+    });
+  }
+}
