@@ -61,6 +61,12 @@ test('files stay short enough to read', () => {
   expect(sources.filter((name) => read(name).split('\n').length > 600)).toEqual([]);
 });
 
+test('a folder of src has at most 25 source files, except the shelf of tools in lib', () => {
+  const folders = sources.filter((name) => name.startsWith('src/')).map((name) => dirname(name));
+  const crowded = [...new Set(folders)].filter((folder) => folders.filter((one) => one === folder).length > 25);
+  expect(crowded.filter((folder) => folder !== 'src/lib')).toEqual([]);
+});
+
 test('comments wrap at 100 columns', () => {
   expect(offenders(sources, /^(?=.{101})\s*(\/\/|\/\*|\* )/)).toEqual([]);
 });
