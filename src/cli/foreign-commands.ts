@@ -36,7 +36,7 @@ const advice: Readonly<Record<string, string>> = {
   logout: login,
   build: images,
   prune:
-    'Each kind has its own command: "tscluster image prune", "tscluster volume prune" and "tscluster network prune". Nodes remove old containers by themselves.',
+    'Each kind has its own command: "tscluster image prune", "tscluster volume prune" and "tscluster network prune".\nNodes remove old containers by themselves.',
   pull: images,
   push: images,
   tag: images,
@@ -56,7 +56,10 @@ export function translate(argv: readonly string[], isKnown: (word: string) => bo
   if (isKnown(word)) return argv;
   if (word === 'help') return translate([...before, ...after, '--help'], isKnown);
   if (word === 'container' && ['ls', 'list'].includes(after[0] ?? '')) return [...before, 'ps', ...after.slice(1)];
-  return omittedNouns.includes(word) ? [...before, ...after] : argv;
+  if (!omittedNouns.includes(word)) return argv;
+  const [verb = '-', ...rest] = after;
+  // An unknown verb keeps its noun, so that the error quotes what was typed.
+  return verb.startsWith('-') || isKnown(verb) ? [...before, ...after] : [...before, `${word} ${verb}`, ...rest];
 }
 
 /** The verbs of `backups`, with the words that people try for each after `backup`. */
@@ -81,7 +84,9 @@ export function adviceForFlag(path: string, flag: string): string | undefined {
   return `use ${mount} type=volume,source=NAME,target=PATH, or type=bind for a folder of the host`;
 }
 
-export function adviceFor(word: string): string | undefined {
+export function adviceFor(typed: string): string | undefined {
+  const [noun = '', ...verb] = typed.split(' ');
+  const word = omittedNouns.includes(noun) ? verb.join(' ') : typed;
   if (Object.hasOwn(substitutes, word)) return `Did you mean: tscluster ${substitutes[word]}`;
   return Object.hasOwn(advice, word) ? advice[word] : undefined;
 }

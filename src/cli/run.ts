@@ -217,7 +217,7 @@ function isKnown(word: string): boolean {
 
 function unknownCommand(parent: string, word: string, known: readonly (Verb | Noun)[]): CliError {
   const names = known.map((entry) => entry.name);
-  const near = suggestion(word, names);
+  const near = suggestion(word.split(' ').at(-1) ?? word, names);
   const advice =
     adviceFor([...parent.split(' ').slice(1), word].join(' ')) ?? (near && `Did you mean: ${parent} ${near}`);
   const hint = advice === undefined ? '' : `\n\n${advice}`;
