@@ -159,6 +159,17 @@ test.each([
   expect(shown).toMatch(answer === 'n' ? /lost its images.*Nothing was restored/s : /lost its images.*it began/s);
 });
 
+test('a rehearsal of a partial backup advises no "--all --at", which would fail', async () => {
+  const refusal = { ...fail(412, 'it has lost a volume'), details: { code: 'partial_backup' } };
+  daemon
+    .on('GET', '/_ping', () => ({}))
+    .on('GET', '/info', () => ({ Swarm: {} }))
+    .on('POST', '/tscluster/rehearsal', ({ query }) => (query.whole ? refusal : { BackupID: 'old' }));
+  writeFileSync(join(daemon.dir, 'restic.env'), 'RESTIC_REPOSITORY=/srv/backups\nRESTIC_PASSWORD=p\n');
+  const { stdout } = await daemon.run(['restore', '--from', 'restic.env', '--at', 'old', '--rehearse']);
+  expect(stdout).toMatch(/volume restore --at old VOLUME .*\n.*volume restore --all +#/);
+});
+
 test.each([[['restore']], [['backup', 'verify']]])('%j refuses another file before it asks for a key', async (line) => {
   writeFileSync(join(daemon.dir, 'notes'), 'hello\n');
   const readLine = () => expect.fail('it asked');

@@ -88,15 +88,25 @@ async function readEnv(ctx: Context, file: string, { at }: Options): Promise<Buf
  * Starts the cluster, but first says what a partial backup lacks. On a terminal it then asks, and a
  * script goes on.
  */
-async function startKnowingly<T>(ctx: Context, start: (whole?: true) => Promise<T>): Promise<T> {
+async function startKnowingly<T>(
+  ctx: Context,
+  start: (whole?: true) => Promise<T>,
+): Promise<T & { readonly isPartial: boolean }> {
   try {
-    return await start(true);
+    return { ...(await start(true)), isPartial: false };
   } catch (error) {
     if (detailsOf(error).code !== 'partial_backup') throw error;
     if (isInteractive(ctx)) await confirm(ctx, [messageOf(error)], 'Restore from it?', 'Nothing was restored.');
     else printWarnings(ctx, { Warnings: [messageOf(error)] });
-    return start();
+    return { ...(await start()), isPartial: true };
   }
+}
+
+/** Gives the commands that bring the volumes back. `--all --at` fails on a partial backup. */
+function adviseOnVolumes(backupId: string, isPartial: boolean, { at }: Options): string {
+  if (!isPartial) return `    tscluster volume restore --all${at === undefined ? '' : ` --at ${backupId}`}`;
+  return `    tscluster volume restore --at ${backupId} VOLUME    # for each volume that this partial backup has
+    tscluster volume restore --all    # the other volumes and the images, from newer backups`;
 }
 
 async function startRehearsal(ctx: Context, file: string, options: Options): Promise<void> {
@@ -106,6 +116,7 @@ async function startRehearsal(ctx: Context, file: string, options: Options): Pro
     BackupID,
     CreatedAt,
     Warnings = [],
+    isPartial,
   } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
     startKnowingly(ctx, (whole) => client.swarm.rehearse(env, { ...addressesOf(options), at: options.at, whole })),
   );
@@ -117,7 +128,7 @@ async function startRehearsal(ctx: Context, file: string, options: Options): Pro
     ctx.stdout.write(`
 Its services are stopped, and those with a volume on shared storage cannot start. Restore volumes, and start what you need:
 
-    tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
+${adviseOnVolumes(BackupID, isPartial, options)}
     tscluster service start SERVICE
 
 To end it, run "tscluster leave --force", stop the daemon, and delete its data directory.
@@ -131,7 +142,7 @@ async function fromRepository(ctx: Context, file: string, options: Options): Pro
   const env = await readEnv(ctx, file, options);
   ctx.stderr.write(`${replacesText} use --rehearse.\n`);
   const client = await ctx.client();
-  const { NodeID, BackupID, CreatedAt } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
+  const { NodeID, BackupID, CreatedAt, isPartial } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
     startKnowingly(ctx, (whole) => client.swarm.restoreFrom(env, { ...addressesOf(options), at: options.at, whole })),
   );
   ctx.stdout.write(
@@ -144,7 +155,7 @@ Join the other hosts:
 
 ${await joinCommands(client, NodeID)}Services with volumes wait for their data. When the hosts have joined and have their labels, bring it back:
 
-    tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
+${adviseOnVolumes(BackupID, isPartial, options)}
 
 Then remove the nodes that are lost, with "tscluster node demote" and "tscluster node rm".
 ${heldText}`);

@@ -42,7 +42,11 @@ function describeLosses(run: Run): string {
   const names = [...new Set(run.volumes.map(({ volume }) => volume))].sort();
   return [
     `backup ${run.id} is partial: it has lost ${listed(lost)}, and has only ${listed(["the cluster's state", ...names])}.`,
-    ...(run.hasLostImages ? ['Services with a pushed image wait until you push it again.'] : []),
+    ...(run.hasLostImages
+      ? [
+          'Services with a pushed image wait until "tscluster volume restore --all" finds it in a newer backup, or you push it again.',
+        ]
+      : []),
     ...(count > 0 ? ['"tscluster volume restore --all" without --at takes the newest backup of each volume.'] : []),
     'To get only a volume back, use "tscluster volume restore" in the running cluster',
   ].join(' ');
