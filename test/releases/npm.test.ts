@@ -83,7 +83,7 @@ test('that of a release has the same files, working links, and no scripts', asyn
   await expectAsPacked(join(clone, `dist/tscluster-${versionNumber}.tgz`));
   await ok(dir, `tar -xzf clone/dist/tscluster-${versionNumber}.tgz`);
   expect(findDeadLinksBelow(join(dir, 'package'))).toEqual([]);
-  expect(readFileSync(join(dir, 'package/README.md'), 'utf8')).toContain('[the manual](dist/npm/docs/README.md)');
+  expect(readFileSync(join(dir, 'package/README.md'), 'utf8')).toContain('[The manual](dist/npm/docs/README.md)');
 });
 
 if (isAll)
