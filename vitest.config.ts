@@ -34,21 +34,22 @@ const suites = {
 
 /** What `npm test` runs of the slower suites. A new file there is left to `npm run test:ci`. */
 const quick = {
-  sim: ['test/sim/{backups,disks,kinds,restores,root-rotation,scenarios}.test.ts'],
+  sim: ['test/sim/{disks,kinds,restores,root-rotation,scenarios}.test.ts'],
   contract: [
-    'test/contract/{calls,containerd,doctor-probe,isolation,log-servers,network,programs,protections}.test.ts',
+    'test/contract/{calls,doctor-probe,log-servers,network,programs,protections}.test.ts',
     'test/contract/{restic-input,volume-own-disk,volumes}.test.ts',
   ],
   e2e: ['test/e2e/cluster.test.ts'],
 };
 
-/** The unit tests that `npm test` leaves out: they try thousands of cases, or compile packages. */
+/** The unit tests that `npm test` leaves out: they try thousands of cases, start clusters, or compile packages. */
 const slowUnit = [
   'packages/raft-ts/test/{sim,readme,bench,fuzz}/**/*.test.ts',
   'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
   'src/manager/**/*properties.test.ts',
   'src/legacy/asking.test.ts',
-  'test/integration/{outcomes,hostile-text,merge,scale}.test.ts',
+  'test/integration/{outcomes,hostile-text,merge,scale,doctor-dev,limited-access}.test.ts',
+  'src/scheduler/volumes/own-volume.test.ts',
   'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
   'src/worker/network/dns/names-part.test.ts',
   'test/releases/{package,npm}.test.ts',

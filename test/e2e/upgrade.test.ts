@@ -247,8 +247,8 @@ async function containerIds(): Promise<readonly string[]> {
   return (await hosts.host(1).ok(['inspect', '--type', 'task', '--format', format, ...tasks])).trim().split('\n');
 }
 
-// CI has the last release, and 0.2.0, whose routing rules are replaced under load.
-test.for(isAll ? releases : [releases[3], ...releases.slice(-1)])(
+// CI has the last release. `test:release` has them all.
+test.for(isAll ? releases : releases.slice(-1))(
   'an upgrade of five nodes from %s loses no request and restarts no container',
   async (commit, context) => {
     if (!hasPreviousCommit(commit)) {

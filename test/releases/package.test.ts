@@ -7,7 +7,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { bundles } from '../../scripts/package/bundle.ts';
+import { type Bundle, bundles } from '../../scripts/package/bundle.ts';
 import { writeArchive, writeDeb } from '../../scripts/package/formats.ts';
 import { billOfMaterials } from '../../scripts/package/release.ts';
 import { writeFiles } from '../../scripts/package/tree.ts';
@@ -18,11 +18,12 @@ import { findDeadLinksBelow } from '../support/links.ts';
 
 let dir: string;
 let env: NodeJS.ProcessEnv;
+let bundled: readonly Bundle[];
 let packages: readonly [deb: string, archive: string];
 
-async function build(name: string): Promise<typeof packages> {
+async function build(name: string, programs: readonly Bundle[]): Promise<typeof packages> {
   const runtime = { arch: 'amd64', program: Buffer.from(`#!/bin/sh\nexec "${process.execPath}" "$@"`), licence: '' };
-  const content = { bundles: await bundles(), runtime, epochS: 1_700_000_000 };
+  const content = { bundles: programs, runtime, epochS: 1_700_000_000 };
   const output = { folder: join(dir, name), fast: true };
   mkdirSync(output.folder);
   return [await writeDeb(content, output), await writeArchive(content, output)];
@@ -50,7 +51,8 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), 'package-'));
     env = { PATH: `${dir}/bin:${process.env['PATH']}`, HOME: dir, TMPDIR: dir, NODE_COMPILE_CACHE: `${dir}/cache` };
-    packages = await build('first');
+    bundled = await bundles();
+    packages = await build('first', bundled);
     execFileSync('dpkg-deb', ['-x', packages[0], dir]);
     writeFiles(dir, {
       'bin/tscluster': `#!/bin/sh\nexec "${process.execPath}" -- ${dir}/usr/bin/tscluster "$@"`,
@@ -62,7 +64,8 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     vi.stubEnv('PATH', dir);
     onTestFinished(() => void vi.unstubAllEnvs());
     const umask = process.umask(0o077);
-    const second = await build('second').finally(() => process.umask(umask));
+    onTestFinished(() => void process.umask(umask));
+    const second = await build('second', await bundles());
     for (const at of [0, 1] as const) await ok('cmp', packages[at], second[at]);
   });
 
@@ -73,10 +76,8 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/copyright`, 'utf8')).toMatch(/==== fastify .*\n\nMIT License/);
   });
 
-  test('come with a list of what they bundle, and of nothing else', async () => {
-    const urls = JSON.parse(billOfMaterials(await bundles())).components.map(({ purl }) =>
-      purl.replace(/@[\d.]+$/, ''),
-    );
+  test('come with a list of what they bundle, and of nothing else', () => {
+    const urls = JSON.parse(billOfMaterials(bundled)).components.map(({ purl }) => purl.replace(/@[\d.]+$/, ''));
     expect(urls).toEqual(expect.arrayContaining(['pkg:generic/node', 'pkg:npm/%40grpc/grpc-js', 'pkg:npm/preact']));
     expect(urls).not.toContain('pkg:npm/vitest');
   });
@@ -148,8 +149,8 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(await advice(process.execPath, `${dir}/local/bin/tscluster`)).toContain('Start it with: systemctl');
   });
 
-  test('keep the daemon out of the small bundles, and find their files in one module', async () => {
-    for (const { name, inputs } of await bundles()) {
+  test('keep the daemon out of the small bundles, and find their files in one module', () => {
+    for (const { name, inputs } of bundled) {
       expect(
         inputs.some((path) => path.includes('grpc-js')),
         name,
@@ -161,8 +162,8 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     }
   });
 
-  test('give the daemon a bundle without other commands and unused libraries', async () => {
-    const { inputs = [] } = (await bundles()).find(({ name }) => name === 'daemon') ?? {};
+  test('give the daemon a bundle without other commands and unused libraries', () => {
+    const { inputs = [] } = bundled.find(({ name }) => name === 'daemon') ?? {};
     expect(inputs).toContain('src/node/daemon/daemon.ts');
     expect(inputs.filter((path) => /^src\/(cli\/stack|dashboard|dev)\/|\/protobufjs\//.test(path))).toEqual([]);
   });
@@ -175,8 +176,8 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
       expect(stderr).toMatch(new RegExp(` ${name} \\(\\S+/daemon\\.js:\\d+:\\d{1,3}\\)`));
   });
 
-  test('hold their bundles in ASCII, which V8 keeps in one byte per character', async () => {
-    for (const { name, code } of await bundles()) expect(Buffer.byteLength(code), name).toBe(code.length);
+  test('hold their bundles in ASCII, which V8 keeps in one byte per character', () => {
+    for (const { name, code } of bundled) expect(Buffer.byteLength(code), name).toBe(code.length);
   });
 
   test('run a cluster, its client and the dashboard without node_modules', async () => {

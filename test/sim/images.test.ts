@@ -6,6 +6,7 @@ import { between, seededRandom } from '../../src/lib/random.ts';
 import { ManagerImages } from '../../src/manager/images/index.ts';
 import { pushedImage } from '../../src/tasks/images/cluster-images.ts';
 import { sha256 } from '../../src/worker/registry/manifest.ts';
+import { isAll } from '../support/tier.ts';
 import { createDialer } from './dialer.ts';
 import { ImageWorld } from './images.ts';
 import { holds, imageOf, indexOf, partsOf, push, type TestImage, upload } from './pushes.ts';
@@ -412,7 +413,7 @@ describe('without random faults', () => {
   });
 });
 
-test.each([1, 2, 3, 4, 5, 6])(
+test.each(isAll ? [1, 2, 3, 4, 5, 6] : [1, 2])(
   'under faults a majority keeps each acknowledged push, and no removed one stays (seed %i)',
   async (seed) => {
     world = new ImageWorld(seed);

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
+import { isAll } from '../support/tier.ts';
 import { firstSeeds, play } from './seeds.ts';
 
-test.each(firstSeeds(40, false))('three managers and five agents survive every fault (seed %i)', async (seed) => {
+const seeds = firstSeeds(isAll ? 40 : 15, false);
+
+test.each(seeds)('three managers and five agents survive every fault (seed %i)', async (seed) => {
   expect((await play(seed)).failure).toBeUndefined();
 });
