@@ -369,10 +369,11 @@ export class World {
     if (move !== undefined) return `the move of ${move.volumes.join()} is ${move.phase}`;
     const [hold] = listHolds(view);
     if (hold !== undefined) return `${hold.volume} is held for ${hold.id}`;
-    const next = [...view.list('task')].find(
-      ({ replaces, desired, status }) =>
-        replaces !== undefined && desired <= TaskState.running && status.state < TaskState.running,
-    );
+    // A task that hands over may still resume after a reboot, and run through the monitor period.
+    const next = [...view.list('task')].find(({ replaces, desired, status }) => {
+      if (replaces === undefined || desired > TaskState.running) return false;
+      return status.state < TaskState.running || view.get('task', replaces)?.desired === TaskState.running;
+    });
     const wrong = this.wrongService() ?? (next && `${next.id} has yet to take over`) ?? this.#wrongContainer(view);
     return wrong ?? this.dataPaths.unfinished();
   }
