@@ -43,6 +43,8 @@ export class Bystanders {
   /** By service and slot. */
   readonly #watches = new Map<string, Watch>();
   #version = 0;
+  /** A move may stop a task and be cancelled between two looks. */
+  #lastMoving: readonly string[] = [];
   /** At the last step. A restore may ask a task to leave, and end, within one. */
   #restoring: readonly string[] = [];
 
@@ -68,7 +70,8 @@ export class Bystanders {
     this.#version = view.version;
     const moving = [...view.list('move')].flatMap(({ phase, volumes }) => (hasEnded(phase) ? [] : volumes));
     const commanded = world.files.volumes.filter((volume) => this.#terminal.isAtWorkOn(volume));
-    const volumes = [...new Set([...moving, ...restoring, ...commanded])];
+    const volumes = [...new Set([...moving, ...this.#lastMoving, ...restoring, ...commanded])];
+    this.#lastMoving = moving;
     for (const [key, watch] of this.#watches) if (!this.#goesOn(view, watch, volumes)) this.#watches.delete(key);
     for (const service of view.list('service'))
       for (const task of view.tasksOfService(service.id)) {
