@@ -280,11 +280,11 @@ function keptVolumesOf({ volumes = [], claims = [] }: Node): readonly string[] {
   return [...new Set([...volumes.map(({ name }) => name), ...claims.map(({ volume }) => volume)])];
 }
 
-function secretsOf(service: Service): readonly string[] {
+export function secretsOf(service: Pick<Service, 'spec'>): readonly string[] {
   return service.spec.TaskTemplate.ContainerSpec.Secrets?.map((reference) => reference.SecretID) ?? [];
 }
 
-function configsOf(service: Service): readonly string[] {
+export function configsOf(service: Pick<Service, 'spec'>): readonly string[] {
   return service.spec.TaskTemplate.ContainerSpec.Configs?.map((reference) => reference.ConfigID) ?? [];
 }
 

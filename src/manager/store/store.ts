@@ -23,6 +23,7 @@ import { Batch } from './batch.ts';
 import type { DecodedEntry, Document } from './codec.ts';
 import { decodeEntry, encodeEntry, Interner, malformed } from './codec.ts';
 import { noteNewKinds } from './kinds.ts';
+import { PendingReferences } from './pending-references.ts';
 import type { CommitEvent, Proposer, Store, Transaction } from './port.ts';
 import { capture, deserialise, serialise } from './snapshot.ts';
 import { State } from './state.ts';
@@ -49,6 +50,7 @@ export class MemoryStore implements Store {
   readonly #handlers = new Listeners<[commit: CommitEvent]>();
   /** Serialises the retries of conflicting transactions, so that they do not conflict again. */
   readonly #conflictRetries = new SerialQueue();
+  readonly #pendingReferences = new PendingReferences();
   readonly #now: () => number;
   readonly #defer: MemoryStoreOptions['defer'];
   #proposer: Proposer;
@@ -92,8 +94,20 @@ export class MemoryStore implements Store {
     const built = tx.changes();
     const changes = noteNewKinds(tx, built) ? tx.changes() : built;
     if (changes.length === 0 && origin?.record === undefined) return { applied: true, result };
-    const { applied } = await this.#proposer.propose(changes, now, origin);
+    if (this.#pendingReferences.conflictsWith(changes)) {
+      // Once an empty entry is applied, the next attempt sees what became of all before it.
+      await this.#propose([], now);
+      return { applied: false, result };
+    }
+    const { applied } = await this.#propose(changes, now, origin);
     return { applied, result };
+  }
+
+  async #propose(changes: readonly Change[], now: number, origin?: Origin): ReturnType<Proposer['propose']> {
+    const proposal = this.#pendingReferences.add(changes);
+    const outcome = await this.#proposer.propose(changes, now, origin);
+    this.#pendingReferences.settle(proposal);
+    return outcome;
   }
 
   batch<I>(
@@ -104,7 +118,7 @@ export class MemoryStore implements Store {
     const port = {
       state: this.#state,
       now: this.#now,
-      propose: (changes: readonly Change[], now: number) => this.#proposer.propose(changes, now, origin),
+      propose: (changes: readonly Change[], now: number) => this.#propose(changes, now, origin),
       transact: (alone: (tx: Transaction) => void) => this.transact(alone, origin),
       pause: () => this.#pause(),
     };
