@@ -1,5 +1,7 @@
 /** Something that is wrong with the cluster. `problems/` finds these, and every view shows them. */
 
+import { listed } from '../lib/listed.ts';
+
 export interface Problem {
   /** Its kind, in lower case with hyphens. Programs go by this, and never by the text. */
   readonly code: string;
@@ -89,7 +91,8 @@ export function worstFirst(problems: readonly Problem[]): readonly Problem[] {
 
 /**
  * Makes one problem of those with the same cause, with their worst level and all their commands.
- * A held release says most about it. Programs get the whole list, since they go by the codes.
+ * A held release says most about it, and the text names the other services that are down. Programs
+ * get the whole list, since they go by the codes.
  */
 export function mergeByCause(problems: readonly Problem[]): readonly Problem[] {
   return problems.flatMap((problem) => {
@@ -101,7 +104,11 @@ export function mergeByCause(problems: readonly Problem[]): readonly Problem[] {
     const [shown = worst] = worstFirst(held);
     // To roll the migration itself back would release nothing.
     const steps = (held.length > 0 ? held : all).flatMap(({ remedy }) => remedy);
-    return { ...shown, level: worst.level, remedy: [...new Map(steps.map((step) => [stepText(step), step])).values()] };
+    const remedy = [...new Map(steps.map((step) => [stepText(step), step])).values()];
+    const down = new Set(all.flatMap(({ level, subject }) => (level === 'critical' ? subject.name : [])));
+    const others = [...down].filter((name) => name !== shown.subject.name && name !== problem.cause);
+    const text = others.length === 0 ? shown.text : `${shown.text}; also down: ${listed(others)}`;
+    return { ...shown, level: worst.level, text, remedy };
   });
 }
 
