@@ -35,6 +35,8 @@ export class Restores {
   readonly #lastTexts = new Map<string, string>();
   /** By `restoringLine`: the restores that were begun on a host, and have not arrived there. */
   readonly #unfinished = new Set<string>();
+  /** Those that have arrived after their command's end, and have replaced nothing. */
+  readonly #strays: Arrival[] = [];
 
   constructor(world: World) {
     this.#world = world;
@@ -93,7 +95,14 @@ export class Restores {
     // The leader refuses a second restore, so the oldest that has not ended is the one at work.
     const mayBeLate = this.#unfinished.delete(restoringLine(volume, host));
     const arrival = { volume, host, text, hasReplaced, consent, mayBeLate };
+    if (mayBeLate && consent === undefined && !hasReplaced) this.#strays.push(arrival);
     commands.find(({ endsAt }) => endsAt === Infinity)?.arrivals.push(arrival);
+  }
+
+  /** Whether the host has an untouched copy that a failed restore has left there, as it warned. */
+  hasStray(volume: string, { name, volumes }: AgentHost): boolean {
+    const text = volumes.disk.contents.get(volume);
+    return this.#strays.some((one) => one.volume === volume && one.host === name && one.text === text);
   }
 
   #judge({ volume, host, text, hasReplaced, consent, mayBeLate }: Arrival, { Lines, Failures }: BackupJob): void {

@@ -287,13 +287,14 @@ export class Operator {
   /** Once all runs: moves have left one real folder of each volume, and a backup gets them all. */
   async checkData(): Promise<void> {
     const { view, services } = this.#terminal;
-    const { files, agents } = this.#world;
+    const { files, agents, restores } = this.#world;
     const written = services.flatMap(volumesOf).filter((volume) => files.holdersOf(volume).length > 0);
     for (const volume of written.filter((one) => files.hasOneHistory(one))) {
       const real = view && listCopies(view, volume).flatMap((one) => (hasFiles(view, one) ? one.node.id : []));
       // A task that never started may have left an empty folder.
       const hosts = agents.filter(({ name, volumes }) => real?.includes(name) && volumes.disk.contents.get(volume));
-      if (hosts.length !== 1) this.#world.fail(`"${volume}" has real files on ${hosts.length} nodes`);
+      const strays = hosts.filter((one) => restores.hasStray(volume, one) && !files.holdersOf(volume).includes(one));
+      if (hosts.length - strays.length !== 1) this.#world.fail(`"${volume}" has real files on ${hosts.length} nodes`);
     }
     await this.#outside.endNotifications();
     await this.#backups.check(services.flatMap(volumesOf), (volume) => this.#remedies.mountDisk(volume));
