@@ -1,5 +1,5 @@
 /** The runs of vitest behind each name that `scripts/test.ts` takes. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { installedPath } from '../src/lib/installation.ts';
 import { appsInCi, e2eOutsideCi, type Tier } from '../test/support/tier.ts';
 
@@ -33,17 +33,23 @@ const brief: Run = {
   args: ['integration/dev.test', 'src/cli/run.test', 'src/api/exec/', 'system/gather.test'],
 };
 
-/** These upgrade from earlier releases, and CI runs only some of their cases. */
-const upgrades = [
-  'test/e2e/upgrade.test.ts',
-  'test/e2e/claims-upgrade.test.ts',
-  'test/e2e/older-manager.test.ts',
-  'test/releases/streams.test.ts',
-];
+function listTestFiles(folder: string): readonly string[] {
+  return readdirSync(installedPath(folder))
+    .filter((name) => name.endsWith('.test.ts'))
+    .map((name) => `${folder}/${name}`);
+}
 
-const appsOutsideCi = readdirSync(installedPath('test/apps'))
-  .map((name) => `test/apps/${name}`)
-  .filter((file) => file.endsWith('.test.ts') && !appsInCi.includes(file));
+/** Says whether the file runs an earlier release, and has cases that CI leaves out. */
+function hasUpgradesOutsideCi(file: string): boolean {
+  const text = readFileSync(installedPath(file), 'utf8');
+  return text.includes('/previous-version.ts') && /\bisAll\b/.test(text);
+}
+
+const upgrades = ['test/e2e', 'test/releases']
+  .flatMap(listTestFiles)
+  .filter((file) => hasUpgradesOutsideCi(file) && !e2eOutsideCi.includes(file));
+
+const appsOutsideCi = listTestFiles('test/apps').filter((file) => !appsInCi.includes(file));
 
 export const selections: Readonly<Record<string, readonly Run[]>> = {
   quick: [quick],

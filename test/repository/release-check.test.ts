@@ -60,6 +60,11 @@ test('the parts have every selection of CI, and name only paths and files that e
   expect(paths.filter((path) => !existsSync(installedPath(path)))).toEqual([]);
 });
 
+test('the upgrades include the cases that stand in the file of a feature', () => {
+  const files = ['e2e/upgrade', 'e2e/claims-upgrade', 'e2e/older-manager', 'releases/streams', 'e2e/surroundings'];
+  expect(selections['upgrades'][0].args).toEqual(expect.arrayContaining(files.map((name) => `test/${name}.test.ts`)));
+});
+
 test('a check goes on after a failure, and later runs only what has not passed on these files', () => {
   const runAfter = makeCheck([
     { name: 'a', command: '[ "$CI" = true ]' },
