@@ -1,11 +1,4 @@
-/**
- * `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. `--operator` runs
- * only the seeds that have one. `--jobs` is the number of processes, by default one for each core.
- * With `--strict`, as on CI's fixed seeds, poor advice after a recovery fails instead of being
- * counted. `--overlaps` lists the seeds on which each pair of operations has met.
- * `--new` plays the 1,000 new seeds of the version in package.json.
- * Exit code 1: at least one seed failed.
- */
+/** `npm run sim`: plays seeds of the simulated cluster. Exit code 1: at least one has failed. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -21,8 +14,20 @@ import { optionsOf, play, type Result } from './seeds.ts';
 /** Node.js keeps signals of `AbortSignal.any` that have a listener, and with them each world. */
 const seedsPerProcess = 100;
 
+const usage = `Usage: npm run sim -- [OPTIONS]
+
+  --seed N      replay one seed
+  --seeds A..B  play a range (default 1..100)
+  --new         play the 1,000 new seeds of the version in package.json
+  --operator    play only the seeds that have an operator
+  --jobs N      use this many processes (default one for each core)
+  --trace       print what happens
+  --strict      fail on poor advice after a recovery, as CI does, instead of counting it
+  --overlaps    list the seeds on which each pair of operations has met`;
+
 const { values } = parseArgs({
   options: {
+    help: { type: 'boolean', default: false },
     seed: { type: 'string' },
     seeds: { type: 'string' },
     new: { type: 'boolean', default: false },
@@ -36,7 +41,8 @@ const { values } = parseArgs({
 const print = (line: string) => void process.stdout.write(`${line}\n`);
 const options = { isStrict: values.strict, ...(values.trace && { onTrace: print }) };
 
-if (process.send === undefined) await playAll();
+if (values.help) print(usage);
+else if (process.send === undefined) await playAll();
 else process.on('message', (seed: number) => void play(seed, options).then((result) => process.send?.(result)));
 
 function chooseRange(): string {
