@@ -3,7 +3,8 @@
  *
  * A removal reads the services, and a service's write reads what it names, but they write no common
  * object. While both wait for their commit, neither sees the other and no version refuses one. The
- * leader checks this before it proposes, because replicas of earlier releases would not on applying.
+ * leader checks this before it proposes: a check at apply time would make replicas of different
+ * releases disagree.
  */
 import { networksOf } from '../../model/networks/network.ts';
 import type { TableName } from '../../model/objects.ts';

@@ -1,7 +1,7 @@
 /**
  * What an update or a move waits for: that its new task serves on the ports of the task before it.
- * These may be fewer than its slot once had open, since a port that refuses has nothing to lose.
- * Pure.
+ * A port that the old task refuses is not awaited, even if an earlier task had it open: no request
+ * succeeds there now, so the change cannot make it worse. Pure.
  */
 import type { Service, Task } from '../../model/objects.ts';
 import { isRollback } from '../../model/releases/update.ts';
@@ -15,12 +15,14 @@ import { isOutdated } from '../up-to-date.ts';
 /** Lists the ports that an update will wait for. `kept`: the slot's tasks, oldest first. */
 export function listPortsToAwait(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
   const ran = kept.findLast(({ runningSince }) => runningSince !== undefined);
-  // A release that has failed passes on what it owed, or the next bad one would meet no check.
+  // The ports that a failed release was to open are awaited again. Otherwise a second broken
+  // release would count as working.
   const known = kept
     .filter(({ specVersion, status }) => specVersion === ran?.specVersion || status.state === TaskState.running)
     .flatMap(({ acceptedPorts = [], awaitedPorts = [] }) => [...acceptedPorts, ...awaitedPorts]);
   const ports = listRoutedPorts(service.spec).filter((port) => known.includes(port));
-  // Nothing holds up the way back from a dead release.
+  // A rollback waits only for the ports on which a task that it replaces still serves, so that
+  // the return from a release that serves nothing is never delayed.
   return isRollback(service) ? ports.filter((port) => isOpenOnOutdatedTask(port, service, view)) : ports;
 }
 

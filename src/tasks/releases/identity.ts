@@ -2,7 +2,7 @@
 import { hashOf } from '../../lib/hash.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 
-/** Specs are immutable. */
+/** The hash of each spec that was asked for. It stays right, because a spec never changes. */
 const known = new WeakMap<TaskSpec, string>();
 
 /**
