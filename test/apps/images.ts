@@ -53,7 +53,9 @@ export async function buildImages(stacks: readonly StackName[]): Promise<void> {
     await builder(baseScript);
     // One after the other, so that they share the layers of this stage.
     for (const stack of outdated) await builder(stageScript, folderOf(stack), 'base', `${stack}/base`);
-    await Promise.all(outdated.map(build));
+    await Promise.all(outdated.filter((stack) => stack !== 'updated-postgres').map(build));
+    // Like a user's update, it comes later and finds the first build's layers in the cache.
+    if (outdated.includes('updated-postgres')) await build('updated-postgres');
   });
 }
 
