@@ -14,6 +14,7 @@ const ownQuestions = ['service', 'tasks', 'network'].flatMap((name) =>
   ['txt', 'soa', 'ns', 'srv'].map((type) => `${type} of ${name}`),
 );
 const evenSpread = 'The task that is being replaced does not count for the spread.';
+const lateSignal = 'Swarm waits two seconds before it signals an old task, so later batches may start first.';
 const unhealthyFails = 'An unhealthy task has failed, also if it exits with 0 when it is stopped.';
 
 export const expected: Readonly<Record<string, Difference>> = {
@@ -122,6 +123,7 @@ export const expected: Readonly<Record<string, Difference>> = {
     ours: { oldStopped: 0, oldAlive: 3 },
   },
   'update-fits-nowhere': { reason: 'No old task stops before its successor has a node.', ours: { left: 2 } },
+  'update-global-start-first': { reason: lateSignal, ours: { mostInService: 4 } },
   'update-old-task-crashes-while-paused': {
     reason:
       'While an update is paused, an old task restarts with its own spec, and scaling does not resume the update.',
@@ -131,5 +133,5 @@ export const expected: Readonly<Record<string, Difference>> = {
     reason: 'Scaling during an update keeps the way back. Swarm takes back only the scaling.',
     ours: { update: 'rollback_completed', running: '3×v1', spec: 'V=1', ls: '3/3', missed: '' },
   },
-  'update-start-first': { reason: evenSpread, ours: { spread: '1+1+1' } },
+  'update-start-first': { reason: `${evenSpread} ${lateSignal}`, ours: { spread: '1+1+1', mostInService: 4 } },
 };
