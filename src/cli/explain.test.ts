@@ -84,15 +84,15 @@ describe('explain', () => {
       "web (replicated): 1 of 3 running
         Update paused: of a failure
 
-        web.2 (web2web2web2): pending for about a minute, desired running
-          Waits for: a node: no suitable node (insufficient resources on 1 node)
+        web.2 (web2web2web2): pending for about a minute
+          Reason: no suitable node (insufficient resources on 1 node)
           h1        fits
           h10       the node is drained   → node update h10
 
-        web.3 (web3web3web3): ready on h1 for about a minute, desired ready
+        web.3 (web3web3web3): ready on h1 for about a minute
           Waits for: the end of its restart delay, in 5 seconds
 
-        web.1 (web1web1web1): running on h1 for about a minute, desired running
+        web.1 (web1web1web1): running on h1 for about a minute
           Why there: no other node of 2 fits
 
         and 4 more that run
@@ -126,8 +126,8 @@ describe('explain', () => {
 
   test('task explain, and both as JSON', async () => {
     expect((await daemon.run(['task', 'explain', 't'])).stdout).toMatchInlineSnapshot(`
-      "web.2 (web2web2web2): pending for about a minute, desired running
-        Waits for: a node: no suitable node (insufficient resources on 1 node)
+      "web.2 (web2web2web2): pending for about a minute
+        Reason: no suitable node (insufficient resources on 1 node)
         h1        fits
         h10       the node is drained   → node update h10
       "

@@ -7,7 +7,7 @@ import { pinImage, withDefaultTag } from '../client/images/image.ts';
 import type { ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { asSentence, plural, quote } from '../lib/text.ts';
-import { moveText } from '../model/cluster/rebalancing.ts';
+import { describeSkipped, moveText } from '../model/cluster/rebalancing.ts';
 import { replicasOf } from '../model/defaults.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
 import { findPrevious, followSkip } from '../model/releases/rollback.ts';
@@ -99,7 +99,7 @@ async function rebalance(client: Client): Promise<Action> {
   const { Moves, Skipped } = await client.tasks.rebalance([], { dryRun: true });
   const moves = Moves.length === 0 ? ['Nothing to move.'] : Moves.map((one) => `Moves ${moveText(one)}.`);
   return {
-    effects: [...moves, ...Skipped.map(({ Name, Reason }) => `${Name} stays: ${Reason}.`)],
+    effects: [...moves, ...Skipped.map((one) => `${describeSkipped(one)}.`)],
     isEmpty: Moves.length === 0,
     warnings: [],
     apply: () => client.tasks.rebalance([]),

@@ -10,12 +10,13 @@ import { isServer, routesOf } from '../model/routes/routing.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import { isOneOff } from '../model/services/one-off.ts';
 import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
 import { slotOutcome } from '../tasks/outcome.ts';
 import { hasRun, isMigration } from '../tasks/releases/migration.ts';
 import { crashLoopRestarts } from '../tasks/restarts.ts';
-import { isHealthyOn } from '../tasks/serving.ts';
-import { currentTask } from '../tasks/slot.ts';
+import { isHealthyOn, listRefusedPorts } from '../tasks/serving.ts';
+import { currentTask, slotOf, tasksInSlot } from '../tasks/slot.ts';
 import { endedByItself, isWanted } from '../tasks/task.ts';
 import { hasEndedBeforeOpening } from './clean-exits.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
@@ -64,22 +65,40 @@ function whyDown(facts: ServiceFacts): Cause | undefined {
     return { text: 'its command ends with 0, but a server has to keep running in the foreground', verb: 'logs' };
   const tasks = listLastingSlots(facts).flatMap((slot) => slot.tasks);
   const running = tasks.filter((task) => isHealthyOn(task, view.get('node', task.nodeId)));
-  if (running.length > 0) return findClosedRoute(facts, running);
+  if (running.length > 0) {
+    const mayBeStarting = running.every(({ meta, lastStepAt = meta.updatedAt }) => now - lastStepAt <= listenMs);
+    const text = mayBeStarting ? undefined : describeClosedRoute(facts, running);
+    return text === undefined ? undefined : { text, verb: 'logs' };
+  }
   if (now - downSince(service, tasks) <= patienceMs) return undefined;
   return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain' };
 }
 
-/** A task whose node cannot check the port may be serving it. */
-function findClosedRoute({ service: { spec }, slots, now }: ServiceFacts, running: readonly Task[]): Cause | undefined {
-  if (running.every(({ meta, lastStepAt = meta.updatedAt }) => now - lastStepAt <= listenMs)) return undefined;
+/**
+ * Names a route whose port all running tasks refuse, without the patience of `site-down`. No task
+ * waits for a port that its slot has never had open, so nothing else would name that port.
+ */
+export function describeNewClosedRoute(view: ClusterView, service: Service, now: number): readonly string[] {
+  const running = [...view.tasksOfService(service.id)].filter((task) =>
+    isHealthyOn(task, view.get('node', task.nodeId)),
+  );
+  if (running.every((task) => listRefusedPorts(task).length > 0)) return [];
+  return [describeClosedRoute({ view, service, now }, running) ?? []].flat();
+}
+
+/** Names a route that all of `running` refuse. A task whose node cannot check the port may serve. */
+function describeClosedRoute(
+  { view, service: { id, spec }, now }: Pick<ServiceFacts, 'view' | 'service' | 'now'>,
+  running: readonly Task[],
+): string | undefined {
   const route = routesOf(spec).find(({ port = 0 }) =>
     running.every(({ status }) => status.routed?.closed.includes(port)),
   );
   if (route?.port === undefined) return undefined;
   const { port } = route;
-  const hasEnded = slots.some(({ running: task, tasks }) => task && hasEndedBeforeOpening(task, tasks, port, now));
+  const hasEnded = running.some((task) => hasEndedBeforeOpening(task, tasksInSlot(view, id, slotOf(task)), port, now));
   const cause = hasEnded ? 'its command ends with 0 before it listens' : describeClosedPort(port, running[0]);
-  return { text: `no task accepts ${routeAddress(route)}, because ${cause}`, verb: 'logs' };
+  return `no task accepts ${routeAddress(route)}, because ${cause}`;
 }
 
 /** It may be running at this moment. */

@@ -51,7 +51,7 @@ function whyTied(view: ClusterView, task: Task, { UpdateConfig }: ServiceSpec): 
   const written = (task.spec.ContainerSpec.Mounts ?? []).filter(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
   const isLocal = written.some(({ Type, Source }) => Type !== 'volume' || !Source || Source.includes('.Node'));
   if (isLocal || listLocalVolumes(view, task).length > 0 || task.status.container?.anonymousVolumes !== undefined)
-    return 'it has data on its nodes';
+    return 'its data is stored on the nodes where it runs';
   const mayOverlap = written.length === 0 || safeUpdateConfig(task.spec, UpdateConfig).order === 'start-first';
   return mayOverlap ? undefined : 'it writes to a volume, and its update order is stop-first';
 }

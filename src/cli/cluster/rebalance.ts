@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { plural, printable } from '../../lib/text.ts';
-import { isUnderWay, movesMax, moveText, type Rebalancing } from '../../model/cluster/rebalancing.ts';
+import { describeSkipped, isUnderWay, movesMax, moveText, type Rebalancing } from '../../model/cluster/rebalancing.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { ClosedPorts, noteMovingSlots } from '../service/wait/closed-ports.ts';
@@ -32,7 +32,7 @@ async function rebalance(ctx: Context, services: readonly string[], options: Opt
   const earlier = await client.tasks.rebalancing();
   if (isUnderWay(earlier) && !dryRun) await follow(ctx, client, earlier, limit);
   const { Moves, Skipped, Number: number } = await client.tasks.rebalance(services, { dryRun });
-  for (const { Name, Reason } of Skipped) say(ctx, `${Name} stays: ${Reason}`);
+  for (const skipped of Skipped) say(ctx, describeSkipped(skipped));
   if (Moves.length === 0) say(ctx, 'Nothing to move.');
   else if (number === undefined) for (const move of Moves) say(ctx, `Would move ${moveText(move)}`);
   else await follow(ctx, client, { Number: number, Moves, Done: 0 }, limit);

@@ -5,7 +5,7 @@ import type { ServiceExplanation } from '../../model/messages/explain.ts';
 import type { Problem, Way } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { serviceText } from '../output/explain.ts';
+import { omitLastExit, serviceText } from '../output/explain.ts';
 import { fetchProblems, renderProblem } from '../output/problems.ts';
 import { getWidth } from '../output/screen.ts';
 
@@ -28,7 +28,8 @@ export function define(command: Command, ctx: Context): void {
       );
       for (const problem of problems.values()) {
         const remedy = problem.remedy.filter(({ run }) => run !== `tscluster service explain ${explanation.Name}`);
-        ctx.stdout.write(`\n${renderProblem(ctx, ctx.stdout, { ...problem, remedy })}`);
+        const text = omitLastExit(explanation, problem.text);
+        ctx.stdout.write(`\n${renderProblem(ctx, ctx.stdout, { ...problem, text, remedy })}`);
       }
     });
 }

@@ -41,6 +41,10 @@ export function runAfter(last: Rebalancing | undefined, moves: readonly Rebalanc
   return { Number: (last?.Number ?? 0) + 1, Moves: moves, Done: 0 };
 }
 
+export function describeSkipped({ Name, Reason }: RebalancePlan['Skipped'][number]): string {
+  return `${Name} is not moved, because ${Reason}`;
+}
+
 export function moveText({ Name, From, To }: RebalanceMove): string {
   return `${Name} from ${From} to ${To}`;
 }

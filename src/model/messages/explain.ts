@@ -26,6 +26,9 @@ export interface ApiTaskOutput {
   readonly HealthCheck?: string;
 }
 
+/** Begins the wait of each task that the scheduler has not placed. The reason follows it. */
+export const unplacedPrefix = 'a node: ';
+
 export interface TaskExplanation {
   readonly ID: string;
   /** `web.1`; of a global service `web.HOST`. */
@@ -67,6 +70,8 @@ export interface ServiceExplanation {
   readonly More: number;
   /** The task that failed last, unless `Tasks` has it. */
   readonly LastFailure?: TaskExplanation;
+  /** The task that failed last, here or in `Tasks`, with the error that findings may quote. */
+  readonly LastError?: { readonly TaskID: string; readonly Err: string };
   /** Nodes without a task of a global service, with the reason. Absent: there are none. */
   readonly Nodes?: readonly NodeFit[];
   /** Nodes that the list leaves out. */

@@ -3,6 +3,7 @@
 import { groupBy } from '../../../lib/group-by.ts';
 import type { TaskExplanation } from '../../../model/messages/explain.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
+import { readPendingReason } from '../../../presentation/explain.ts';
 import { binarySize, percent } from '../../../presentation/figures.ts';
 import { taskStatus } from '../../../presentation/health.ts';
 import { sortedByName, taskName } from '../../../presentation/select.ts';
@@ -63,14 +64,16 @@ export function Waiting({ tasks, withAdvice = false }: { tasks: readonly TaskExp
   if (task === undefined) return null;
   const refusing = (task.Nodes ?? []).filter(({ Filter }) => Filter !== '');
   const reasons = [...groupBy(refusing, ({ Filter }) => Filter).values()];
+  const wait = task.Outline?.summary ?? task.WaitsFor;
+  const reason = readPendingReason(wait);
+  const [more, verb] = tasks.length > 1 ? [` and ${tasks.length - 1} more`, 'wait'] : ['', 'waits'];
   return (
     <div class="card prose">
       <p>
         <a class="name" href={linkTo('task', task.ID)}>
           {task.Name}
         </a>
-        {tasks.length > 1 ? ` and ${tasks.length - 1} more wait` : ' waits'} for{' '}
-        {task.Outline?.summary ?? task.WaitsFor}
+        {more} {reason === undefined ? `${verb} for ${wait}` : `cannot start yet: ${reason}`}
         {task.Until !== undefined && `, until ${timeText(task.Until)}`}.
       </p>
       {withAdvice && task.Outline?.ways.map(drawWay)}
