@@ -171,7 +171,7 @@ export class PostgresSite {
         .replaceAll(/\bhost(\d)/g, (_, number) => cast[number - 1].name)
         .replaceAll(/192\.0\.2\.(\d)/g, (_, number) => cast[number - 1].address);
       const run = () =>
-        command.host === 'laptop' ? this.onLaptop(line) : this.#onHost(cast[Number(command.host.at(-1)) - 1], line);
+        command.host === undefined ? this.onLaptop(line) : this.#onHost(cast[Number(command.host.at(-1)) - 1], line);
       // A demotion takes a moment.
       if (line.startsWith('tscluster node rm')) output += await until(line, run);
       else if (shown === undefined) output += await run();

@@ -28,7 +28,7 @@ function stepsOf(page: string): readonly Block[] {
       .filter(({ text }) => !text.includes('old1'));
   if (page !== 'maintenance') return blocksIn(file);
   // Only two managers are left, and neither may be switched off.
-  const demotion = { kind: 'sh', text: 'host1# tscluster node demote host2' };
+  const demotion = { kind: 'sh', text: 'tscluster node demote host2' };
   // This cluster has no database for the dry run to show, and the next page still needs host2.
   return [...blocksIn(file, 'Reboots'), demotion, ...blocksIn(file, 'Draining a node').slice(-1)];
 }

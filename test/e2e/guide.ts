@@ -1,6 +1,6 @@
 /**
- * Follows pages of the documentation on real hosts: each command with a prompt runs in a shell on
- * that host, and the last one of a block must print the text block that follows it.
+ * Follows pages of the documentation on real hosts: each command runs in a shell on the host that
+ * the page names, or else on the laptop, and the last one of a block must print the text block that follows it.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,7 +14,7 @@ const repeatable =
   /^curl|^tscluster (exec|\w+ ls|stack services|service logs|access create|node (rm|readmit)|recover +#)/;
 
 export interface GuideOptions {
-  /** Runs the lines with its prompt or without one. Otherwise the fourth host is the laptop. */
+  /** Runs the lines for which the page names no host. Otherwise the fourth host is the laptop. */
   readonly laptop?: Laptop;
   /** The path of a host's `tscluster`; by default that of this clone. */
   readonly command?: (host: Host) => string;
@@ -63,13 +63,10 @@ export class Guide {
   }
 
   /** One line, which must print `shown`, and exit with 0 or as its comment `# exits with N` says. */
-  async run(prompt: string | undefined, line: string, shown = ''): Promise<void> {
-    if (prompt === undefined) {
-      // Test hosts have no package manager, journal or firewall.
-      if (/^(apt-get|journalctl|ufw|firewall-cmd) /.test(line)) return;
-      if (this.#options.laptop === undefined) throw new Error(`no prompt says where this runs: ${line}`);
-    }
-    const name = prompt ?? 'laptop';
+  async run(named: string | undefined, line: string, shown = ''): Promise<void> {
+    // Test hosts have no package manager, journal or firewall.
+    if (named === undefined && /^(apt-get|journalctl|ufw|firewall-cmd) /.test(line)) return;
+    const name = named ?? 'laptop';
     const host = this.#hostNamed(name);
     if (line === 'systemctl restart tscluster') return this.#restart(host);
     if (line.startsWith('apt-get ')) {

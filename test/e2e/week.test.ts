@@ -30,8 +30,7 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   for (const id of goodTasks)
     expect(await manager.ok(['exec', id, 'cat', '/run/secrets/api_key'])).toBe('second-key\n');
 
-  await guide.follow(blocksIn('docs/remote-access.md', 'With a certificate').slice(0, 2));
-  await day('Deploy a bad release, as CI would');
+  await day('Deploy a bad release');
   await eventually(webTasks).toEqual(goodTasks);
   expect(await page()).toBe('Open\n');
 
@@ -64,7 +63,7 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   const [prepare, upgrade] = blocksIn('docs/upgrade.md', 'By hand');
   await guide.follow([prepare]);
   for (const name of ['host2', 'host3', 'host1']) {
-    await guide.follow([{ ...upgrade, text: upgrade.text.replace('host2', name) }]);
+    await guide.follow([{ ...upgrade, hosts: [name] }]);
     expect(await page()).toBe('Open\n');
   }
   await eventually(() => manager.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(3));

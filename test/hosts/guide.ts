@@ -8,7 +8,7 @@ import { bePatient } from './checks.ts';
 import { type Content, eventually, type Firewall, type Guest } from './guest.ts';
 
 export interface Step {
-  /** Undefined for a step on each machine. */
+  /** Undefined for a step on the laptop, or on each machine. */
   readonly host: string | undefined;
   /** A command, or `power on` or `power off`. */
   readonly line: string;
@@ -80,7 +80,7 @@ export class Reader {
 
   async follow(steps: readonly Step[]): Promise<void> {
     for (const step of steps) {
-      const guest = this.#guests.find(({ name, isOn }) => (step.host === 'laptop' ? isOn : name === step.host));
+      const guest = this.#guests.find(({ name, isOn }) => (step.host === undefined ? isOn : name === step.host));
       if (guest === undefined) throw new Error(`there is no ${step.host}`);
       if (step.line === 'power off') await guest.cutPower();
       else if (step.line === 'power on') await guest.powerOn();

@@ -4,10 +4,12 @@ export interface Block {
   /** The language of a fenced block, or `test` for a comment `<!-- test: TEXT -->`. */
   readonly kind: string;
   readonly text: string;
+  /** The hosts that the paragraph before the block names, as in "as root on `host2` and `host3`". */
+  readonly hosts?: readonly string[];
 }
 
 export interface ShownCommand {
-  /** The machine that its prompt names; undefined without a prompt. */
+  /** The host that its prompt or its block's paragraph names; undefined for the laptop. */
   readonly host: string | undefined;
   readonly line: string;
 }
@@ -15,7 +17,23 @@ export interface ShownCommand {
 const blockPattern = /^ *```(\w*)\n(.*?)^ *```$|^<!-- test: (.*?) -->$/gms;
 
 export function blocksOf(page: string): readonly Block[] {
-  return [...page.matchAll(blockPattern)].map(([, kind = 'test', text, step = '']) => ({ kind, text: text ?? step }));
+  return [...page.matchAll(blockPattern)].map(({ 1: kind = 'test', 2: text, 3: step = '', index }) => ({
+    kind,
+    text: text ?? step,
+    hosts: listNamedHosts(page.slice(0, index)),
+  }));
+}
+
+/** Lists the hosts on which the last paragraph of `text` tells the reader to be root. */
+function listNamedHosts(text: string): readonly string[] {
+  const paragraph =
+    text
+      .replace(/<!--.*?-->/g, '')
+      .trimEnd()
+      .split('\n\n')
+      .at(-1) ?? '';
+  const [phrase = ''] = /as\sroot\son\s`host\d`(?:\sand\s`host\d`)*/i.exec(paragraph) ?? [];
+  return phrase.match(/host\d/g) ?? [];
 }
 
 /** The text from this heading to the next. A single `#` starts the title or a file's comment. */
@@ -29,10 +47,12 @@ export function proseOf(page: string): string {
   return page.replace(blockPattern, '');
 }
 
-export function commandsOf({ kind, text }: Block): readonly ShownCommand[] {
+export function commandsOf({ kind, text, hosts = [] }: Block): readonly ShownCommand[] {
   if (kind !== 'sh') return [];
-  const lines = text.replaceAll('\\\n', ' ').matchAll(/^ *(?:(\w+)[#$] )?(\S.*)$/gm);
-  return [...lines].map(([, host, line = '']) => ({ host, line }));
+  const lines = [...text.replaceAll('\\\n', ' ').matchAll(/^ *(?:(\w+)[#$] )?(\S.*)$/gm)];
+  return (hosts.length > 0 ? hosts : [undefined]).flatMap((named) =>
+    lines.map(([, prompt, line = '']) => ({ host: prompt ?? named, line })),
+  );
 }
 
 /**
