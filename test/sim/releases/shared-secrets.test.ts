@@ -1,0 +1,107 @@
+/** What a rollback does with a secret that several services share, and what writing its present content does. */
+import { describe, expect, test } from 'vitest';
+import { describeScheduledJob } from './migrated-stack.ts';
+import { describeServer, healthy, Rig } from './rig.ts';
+
+const updatePassword = 'secret update shop_pw -';
+const usesPassword = { secrets: ['pw'] };
+
+function openWebAndWorker(update: object = {}): Promise<Rig> {
+  const [web, worker] = ['web:1', 'worker:1'].map((image) => describeServer(image, usesPassword, update));
+  return Rig.open({ web, worker });
+}
+
+function openReplicas(replicas: number): Promise<Rig> {
+  const web = describeServer('web:1', usesPassword);
+  return Rig.open({ web: { ...web, deploy: { ...web.deploy, replicas } } });
+}
+
+describe('a rollback of code keeps the password with which the service has served', () => {
+  test.each(['rollback', 'pause'])('although another service crashes with it (failure action %s)', async (action) => {
+    const rig = await openWebAndWorker({ failure_action: action });
+    await rig.deploy({ web: 'web:2' });
+    rig.refuse('second', 'worker');
+    await rig.run(updatePassword, 'second');
+    await rig.world.pass(60_000);
+    expect(rig.listServing('web')).toEqual(['web:2 second']);
+    // The old password is revoked.
+    rig.refuse('first', 'web', 'worker');
+    const { code, text } = await rig.run('stack rollback shop');
+    expect([code, rig.listServing('web')], text).toEqual([0, ['web:1 second']]);
+  });
+
+  test('although another service has crashed once by chance, and was rolled back', async () => {
+    const rig = await openWebAndWorker({ failure_action: 'rollback' });
+    await rig.deploy({ web: 'web:2' });
+    rig.refuse('second', 'worker');
+    await rig.run(updatePassword, 'second');
+    rig.refused.clear();
+    await rig.world.pass(60_000);
+    await rig.run('stack rollback shop');
+    expect(rig.listServing('web')).toEqual(['web:1 second']);
+  });
+});
+
+describe('a rollback of code takes a mistyped password', () => {
+  test('from a worker that got it while it was scaled to 0', async () => {
+    const rig = await openWebAndWorker();
+    await rig.deploy({ web: 'web:2', worker: 'worker:2' });
+    await rig.run('service scale shop_worker=0');
+    rig.refuse('typo', 'web', 'worker');
+    await rig.run(updatePassword, 'typo');
+    await rig.run('service scale shop_worker=1');
+    const { code, text } = await rig.run('stack rollback shop');
+    expect([code, rig.listServing('worker')], text).toEqual([0, ['worker:1 first']]);
+  });
+
+  test('from a scheduled job that has failed with it', async () => {
+    const rig = await Rig.open({
+      web: describeServer('web:1', usesPassword),
+      cron: describeScheduledJob(usesPassword),
+    });
+    await rig.deploy({ web: 'web:2', cron: 'once:102' });
+    rig.refuse('typo', 'web', 'cron');
+    await rig.run(updatePassword, 'typo');
+    await rig.world.pass(130_000);
+    await rig.run('stack rollback shop');
+    expect(rig.readParts(rig.getService('cron').spec.TaskTemplate)).toEqual(['once:101', 'first']);
+  });
+});
+
+describe('writing the present content of a secret', () => {
+  test.each([false, true])('does not resume a paused release (restarted since: %s)', async (isRestarted) => {
+    const rig = await openReplicas(3);
+    rig.refuse('web:2', 'web');
+    expect((await rig.deploy({ web: 'web:2' })).code).toBe(1);
+    if (isRestarted) await rig.run('service restart shop_web');
+    rig.refused.clear();
+    await rig.world.pass(60_000);
+    const { text } = await rig.run(updatePassword, 'first');
+    await rig.settle(3_000);
+    expect(rig.listRunning('web'), text).toEqual(['web:1', 'web:1', 'web:2']);
+  });
+
+  test('does not release the held code of a dependant', async () => {
+    const rig = await Rig.open({
+      api: describeServer('api:1', usesPassword, { order: 'start-first' }),
+      web: describeServer('web:1', { depends_on: { api: healthy } }, { order: 'start-first' }),
+    });
+    rig.refuse('api:2', 'api');
+    expect((await rig.deploy({ api: 'api:2', web: 'web:2' })).code).toBe(1);
+    rig.refused.clear();
+    await rig.world.pass(60_000);
+    const { text } = await rig.run(updatePassword, 'first');
+    await rig.settle(5_000);
+    expect(rig.listRunning(), text).toEqual(['api:1', 'web:1']);
+  });
+
+  test('retries a paused deploy that has brought only that content', async () => {
+    const rig = await openReplicas(2);
+    rig.refuse('second', 'web');
+    rig.writeFile('pw', 'second');
+    await rig.deploy();
+    rig.refused.clear();
+    const { code, text } = await rig.run(updatePassword, 'second');
+    expect([code, rig.listServing('web')], text).toEqual([0, ['web:1 second', 'web:1 second']]);
+  });
+});
