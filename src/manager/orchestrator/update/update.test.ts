@@ -1000,7 +1000,8 @@ describe('an update that fits no node, and is taken back', () => {
     const { world, old, takeBack } = await withStuckUpdate();
     await world.stop();
     await takeBack();
-    new UpdateLoop({ store: world.store, clock: world.clock, random: seededRandom(0), log: silentLog }).start();
+    const { store, clock } = world;
+    new UpdateLoop({ store, clock, random: seededRandom(0), log: silentLog, tenure: { since: 0 } }).start();
     await world.advance(1_000);
     await world.store.transact((tx) => tx.update('task', { ...old, desired: TaskState.shutdown }));
     await world.advance(1_000);

@@ -1,0 +1,43 @@
+/** Services that run once: when an exit with 0 is their success, and what their run waits for. */
+import { expect, test } from 'vitest';
+import { describeMigratedStack } from './migrated-stack.ts';
+import { describeServer, healthy, Rig } from './rig.ts';
+
+test.each([
+  ['awaited with service_started', 'no', { db: healthy, setup: { condition: 'service_started' } }],
+  ['named in a list of dependencies', 'no', ['db', 'setup']],
+  ['that nothing awaits', 'no', { db: healthy }],
+  ['that is restarted on failure', 'on-failure', { db: healthy }],
+])('the update of a one-time service %s succeeds if the service exits with 0', async (_, restart, depends_on) => {
+  const rig = await Rig.open({
+    db: describeServer('pg:1'),
+    setup: { image: 'once:1', restart, depends_on: { db: healthy } },
+    web: describeServer('web:1', { depends_on }),
+  });
+  const { code, text } = await rig.deploy({ setup: 'once:2', web: 'web:2' });
+  expect([code, rig.listRunning('web')], text).toEqual([0, ['web:2']]);
+});
+
+test('a server that is never restarted is rolled back if its release exits with 0', async () => {
+  const api = describeServer('api:1', { restart: 'no' }, { failure_action: 'rollback' });
+  const rig = await Rig.open({ api, web: describeServer('web:1', { depends_on: { api: healthy } }) });
+  const { code, text } = await rig.deploy({ api: 'once:2' });
+  expect([code, rig.listRunning('api')], text).toEqual([1, ['api:1']]);
+});
+
+test('a migration waits for a database that is just restarting', async () => {
+  const services = describeMigratedStack();
+  services.db.deploy.restart_policy = { delay: '8s' };
+  const rig = await Rig.open(services);
+  const databasesAtStart: string[][] = [];
+  rig.observer = {
+    noteStart: (key) => void (key === 'migrate' && databasesAtStart.push(rig.listRunning('db'))),
+    noteCompletion: () => {},
+  };
+  for (const { executor, programs } of rig.world.agents)
+    for (const id of executor.running())
+      if (programs.starts.get(id).task.serviceName === 'shop_db') executor.exit(id, 137);
+  await rig.world.pass(500);
+  const { code, text } = await rig.deploy({ migrate: 'once:2', web: 'web:2', worker: 'worker:2' });
+  expect([code, databasesAtStart], text).toEqual([0, [['pg:1']]]);
+});
