@@ -28,6 +28,7 @@ export const releases = [
   '09dd4e6610dee40ee6dbb4ab4ff43e533f6bc64e',
   'aaf33e88fd7b518ffce4f81af77e44ddf6cc5f67',
   '64d2bf37576baaeb52d966acb0177729fac2f931',
+  'd6652cbe84152c5c056832ad1b379296a855d432',
 ] as const;
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';

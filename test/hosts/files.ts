@@ -25,6 +25,7 @@ export const oldDebs = {
   '09dd4e66': join(cache, '09dd4e66/tscluster.deb'),
   aaf33e88: join(cache, 'aaf33e88/tscluster.deb'),
   '64d2bf37': join(cache, '64d2bf37/tscluster.deb'),
+  d6652cbe: join(cache, 'd6652cbe/tscluster.deb'),
 };
 export type Release = keyof typeof oldDebs;
 export const debName = (arch: string) => `tscluster_${versionNumber}_${arch}.deb`;

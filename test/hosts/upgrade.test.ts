@@ -1,4 +1,4 @@
-/** `install` upgrades managers of d540bd71 and 0.6.0 under load, and their worker of 3f7fa91. */
+/** `install` upgrades managers of d540bd71 and 0.7.0 under load, and their worker of 3f7fa91. */
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
@@ -20,7 +20,7 @@ describe.skipIf(!Object.values(oldDebs).every(existsSync))('after an upgrade fro
   }
 
   beforeAll(async () => {
-    const releases = ['d540bd71', '64d2bf37', '3f7fa91'];
+    const releases = ['d540bd71', 'd6652cbe', '3f7fa91'];
     await Promise.all(guests.map((one, at) => setUp(one, 'ufw', releases[at], 'plain')));
     await guest.ok(['init', '--advertise-addr', guest.address]);
     await guest.ok(bePatient);
