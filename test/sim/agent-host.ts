@@ -142,6 +142,7 @@ export class AgentHost {
         ...guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
         ...(this.checksPorts && {
           checkPort: (address, port) => clock.outside(async () => this.programs.check(address, port)),
+          readListeners: (pid) => this.programs.listListeners(pid),
         }),
       },
       db: this.#disk.open(clock),

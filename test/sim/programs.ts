@@ -1,6 +1,7 @@
 /** What the programs of one host have really done. The image says whether and when one listens. */
 import type { Clock } from '../../src/lib/clock.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
+import type { Listener } from '../../src/model/task.ts';
 import type { MemoryExecutor } from '../../src/worker/executor/memory.ts';
 import type { PortState } from '../../src/worker/network/network-driver.ts';
 
@@ -14,6 +15,8 @@ export const habitLabel = 'habit';
 /** A `slow-stop` takes this long, and the other habits end a program after this time. */
 const habitMs = 8_000;
 
+const isOnLoopback = ({ spec }: AssignedTask) => spec.ContainerSpec.Image.startsWith('loopback');
+
 export class Programs {
   readonly #clock: Clock;
   readonly #executor: MemoryExecutor;
@@ -23,6 +26,8 @@ export class Programs {
   readonly answered = new Set<string>();
   /** The host's firewall drops its own connections to containers. */
   isFiltered = false;
+  /** The host shows where its programs listen. Otherwise it cannot tell, as under gVisor. */
+  showsListeners = false;
   /** Until this monotonic time, a habit may still end a program. */
   calmAt = 0;
   /** The services and variables with which a program has had its one end here. */
@@ -62,11 +67,21 @@ export class Programs {
     return running.flatMap(({ task, listensAt }) => (listensAt > this.#clock.monotonic() ? task : []));
   }
 
+  async listListeners(pid: number): Promise<readonly Listener[]> {
+    for (const id of this.showsListeners ? this.#executor.running() : []) {
+      const start = this.starts.get(id);
+      if ((await this.#executor.processes(id))[0].pid === pid && start?.listensAt <= this.#clock.monotonic())
+        return [{ address: isOnLoopback(start.task) ? '127.0.0.1' : '0.0.0.0', port: listenPort }];
+    }
+    return [];
+  }
+
   check(address: string, port: number): PortState {
     if (this.isFiltered) return 'unknown';
     const id = this.#executor.running().find((one) => this.#executor.networks?.gatewayOf(one) === address);
     const start = this.starts.get(id ?? '');
     if (start === undefined || port !== listenPort || start.listensAt > this.#clock.monotonic()) return 'closed';
+    if (isOnLoopback(start.task)) return 'closed';
     this.answered.add(start.task.id);
     return 'open';
   }

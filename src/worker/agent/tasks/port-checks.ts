@@ -72,12 +72,9 @@ export class PortChecks {
     }
   }
 
-  /** Lists those on a closed port first, because a report has room for few. */
   async #findListeners({ current }: ObservedStatus, closed: readonly number[]): Promise<readonly Listener[]> {
     if (closed.length === 0 || current.container === undefined) return [];
-    const all = (await this.#options.readListeners?.(current.container.pid)) ?? [];
-    const rank = ({ port }: Listener): number => (closed.includes(port) ? 0 : port);
-    return all.toSorted((one, other) => rank(one) - rank(other)).slice(0, listenersMax);
+    return pickListeners((await this.#options.readListeners?.(current.container.pid)) ?? [], closed);
   }
 
   async #checkAll(address: string, ports: readonly number[], before: Findings): Promise<Findings> {
@@ -87,6 +84,12 @@ export class PortChecks {
     ];
     return new Map(await Promise.all(ports.map(check)));
   }
+}
+
+/** Picks the listeners for a report, which has room for few. Those on a closed port come first. */
+export function pickListeners(all: readonly Listener[], closed: readonly number[]): readonly Listener[] {
+  const rank = ({ port }: Listener): number => (closed.includes(port) ? 0 : port);
+  return all.toSorted((one, other) => rank(one) - rank(other)).slice(0, listenersMax);
 }
 
 type Findings = ReadonlyMap<number, Finding>;
