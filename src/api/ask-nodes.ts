@@ -8,7 +8,7 @@ import { hostnameOf } from '../tasks/name.ts';
 import { answer } from './containers/node.ts';
 import { type ApiContext, manager } from './context.ts';
 
-const askedMax = 32;
+export const askedNodesMax = 32;
 
 export async function askNodes<K extends FromNode['kind']>(
   context: ApiContext,
@@ -17,7 +17,7 @@ export async function askNodes<K extends FromNode['kind']>(
   kind: K,
   limitMs = 3_000,
 ) {
-  const turns = new Semaphore(askedMax);
+  const turns = new Semaphore(askedNodesMax);
   const replies = new Map<Node, Extract<FromNode, { kind: K }>>();
   const unreported: Record<string, string> = {};
   const add = async (node: Node) => {

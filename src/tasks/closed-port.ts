@@ -4,8 +4,15 @@ import type { Task } from '../model/objects.ts';
 import type { Listener } from '../model/task.ts';
 import { withoutPrefix } from '../model/values/ip.ts';
 
-/** Gives the cause of a closed port and its remedy, or the usual causes if the task shows none. */
-export function describeClosedPort(port: number, task?: Pick<Task, 'status' | 'attachments'>): string {
+/**
+ * Gives the cause of a closed port and its remedy, or the usual causes if the task shows none.
+ * `setting` names what the user can change in place of the program's port.
+ */
+export function describeClosedPort(
+  port: number,
+  task?: Pick<Task, 'status' | 'attachments'>,
+  setting = 'that of the route',
+): string {
   const listeners = task?.status.listeners ?? [];
   const need = `has to listen on 0.0.0.0:${port}`;
   if (listeners.length === 0)
@@ -15,9 +22,7 @@ export function describeClosedPort(port: number, task?: Pick<Task, 'status' | 'a
   const cause = `port ${port} is closed: the program listens on ${listed(shown.map(formatListener))}, but ${need}`;
   const ofHostname = (task?.attachments ?? []).flatMap(({ addresses }) => addresses.map(withoutPrefix));
   const remedies = [
-    ...(onPort.length === 0
-      ? ['unless its log shows that it is still starting, change its port or that of the route']
-      : []),
+    ...(onPort.length === 0 ? [`unless its log shows that it is still starting, change its port or ${setting}`] : []),
     ...(shown.some(({ address }) => ofHostname.includes(address))
       ? ['it uses the address of its hostname, so write environment: { HOSTNAME: 0.0.0.0 }']
       : []),

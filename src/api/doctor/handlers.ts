@@ -5,8 +5,10 @@ import type { DoctorReport } from '../../model/messages/doctor.ts';
 import type { ClusterFacts } from '../../problems/facts.ts';
 import { factsOf } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
-import { type ApiContext, manager } from '../context.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
+import { param } from '../query.ts';
 import { examine } from './examine.ts';
+import { adviseOnPorts } from './ports.ts';
 import { reportOf } from './report.ts';
 
 export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -14,6 +16,12 @@ export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
   let running: Promise<DoctorReport> | undefined;
 
   app.get('/tscluster/problems', (_request, reply) => context.respond.json(reply, problemsOf(currentFacts(context))));
+
+  app.get('/tscluster/problems/ports', async (request, reply) => {
+    const view = freshView(context);
+    const services = [...new Set(param(request, 'services').split(','))].flatMap((id) => view.get('service', id) ?? []);
+    return context.respond.json(reply, await adviseOnPorts(context, services));
+  });
 
   app.get('/tscluster/doctor', async (_request, reply) => {
     running ??= diagnose(context).finally(() => {
