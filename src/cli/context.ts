@@ -9,6 +9,8 @@ export interface Output {
   readonly isTTY?: boolean | undefined;
   /** The width of a terminal. */
   readonly columns?: number | undefined;
+  /** The height of a terminal. */
+  readonly rows?: number | undefined;
 }
 
 /** The local terminal, for interactive commands. */
@@ -65,6 +67,8 @@ export interface Context extends World {
   getAccessFile?(): string | undefined;
   /** Counts the client's own lines on stderr. Each has moved what a command has drawn. */
   countNotices?(): number;
+  /** Sets the one function that is called before the client or its ssh writes to stderr. */
+  beforeNotice?(makeRoom: () => void): void;
   /** Sets the exit code of a command that failed in part. The errors are already on stderr. */
   fail(code: number): void;
 }

@@ -42,6 +42,7 @@ class Session {
   /** Follows the errors of a command that has not reached its only address. */
   #advice: string | undefined;
   #notices = 0;
+  #beforeNotice: (() => void) | undefined;
   exitCode = 0;
 
   constructor(world: World) {
@@ -175,6 +176,9 @@ class Session {
       },
       getAccessFile: () => this.#accessFile,
       countNotices: () => this.#notices,
+      beforeNotice(makeRoom) {
+        session.#beforeNotice = makeRoom;
+      },
       fail(code) {
         session.exitCode = code;
       },
@@ -184,10 +188,10 @@ class Session {
   async #connect(endpoint: Endpoint, verb: string): Promise<Client> {
     const client = await this.#world.createClient({
       ...endpoint,
-      onLoginOutput: (text) => this.#world.stderr.write(text),
+      onLoginOutput: (text) => this.#writeNotice(text),
       onNotice: (text) => {
         this.#notices++;
-        this.#world.stderr.write(`${text}\n`);
+        this.#writeNotice(`${text}\n`);
       },
       onContact: (isReached) => {
         this.#advice = isReached || isAboutOneHost(verb) ? undefined : adviseOtherManagers(endpoint);
@@ -202,6 +206,11 @@ class Session {
       );
     }
     return client;
+  }
+
+  #writeNotice(text: string): void {
+    this.#beforeNotice?.();
+    this.#world.stderr.write(text);
   }
 
   #reportUsage(error: CommanderError): ExitCode {

@@ -56,6 +56,7 @@ export interface Wait {
   /** The command that shows how the work goes on. */
   readonly see: string;
   readonly limit?: TimeLimit;
+  /** It ends with the wait. */
   readonly display?: Display;
   /** An event of this type brings the next look forward. */
   readonly wakesOn?: 'service' | 'cluster';
@@ -73,6 +74,7 @@ export async function waitUntil<T>(ctx: Context, wait: Wait, look: () => Promise
   const ended = new AbortController();
   const due = new Signal();
   const forget = ctx.onInterrupt(() => {
+    display.end();
     display.say(`Operation continuing in background.\nUse \`${see}\` to check progress.`);
     ended.abort(new WaitEnded('interrupt', ''));
   });
@@ -102,6 +104,7 @@ export async function waitUntil<T>(ctx: Context, wait: Wait, look: () => Promise
     }
   } finally {
     forget();
+    display.end();
     ended.abort();
   }
 }

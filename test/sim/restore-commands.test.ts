@@ -95,7 +95,7 @@ test('a restore waits for the replica that it has restored, and for no other', a
     scene.world.restores.begin({ kind: 'restore', of: { volume }, force: true });
     return scene.shell.run(`volume restore --force --timeout 20s ${volume}`);
   };
-  expect(await restore('d-2')).toMatchObject({ code: 0, stderr: expect.stringContaining('2/3: running') });
+  expect(await restore('d-2')).toMatchObject({ code: 0, stderr: expect.stringContaining('converged') });
   expect(running(2)).toHaveLength(1);
   expect(await restore('d-3')).toMatchObject({ code: 1, stdout: expect.stringContaining('restored d-3') });
 });

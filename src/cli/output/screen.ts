@@ -23,6 +23,20 @@ export function countChars(text: string): number {
   return [...text].length;
 }
 
+const wideChars = /[\p{Script=Han}\p{Script=Hangul}\p{Emoji_Presentation}\u3000-\u30ff\uff01-\uff60]/gu;
+
+/** Counts the columns that a terminal gives a text. East Asian characters and emoji take two. */
+export function countColumns(text: string): number {
+  return countChars(text) + (text.match(wideChars)?.length ?? 0);
+}
+
+/** Cuts a text to so many columns, and marks the cut. */
+export function cutToColumns(text: string, width: number): string {
+  if (countColumns(text) <= width) return text;
+  let left = width - 1;
+  return `${[...text].filter((char) => (left -= countColumns(char)) >= 0).join('')}…`;
+}
+
 /** Makes a text printable, and breaks it into lines between its words. */
 export function wrapText(text: string, width: number): readonly string[] {
   return wrapWords(printable(text).match(/\S+/g) ?? [], width);

@@ -65,9 +65,9 @@ describe('progress', () => {
   });
 
   test('a slot says its error rather than its state', () => {
-    expect(look({ Replicated: { Replicas: 1 } }, ['1 pending running  no_suitable_node']).slots).toEqual([
-      { label: '1/1', text: 'no suitable node' },
-    ]);
+    expect(look({ Replicated: { Replicas: 1 } }, ['1 pending running  no_suitable_node']).slowest).toEqual({
+      text: 'no suitable node',
+    });
   });
 
   test('global services wait for a task on every node they chose', () => {

@@ -1,0 +1,35 @@
+/** The one line that shows the present state of a service while a command waits for it. Pure. */
+
+import type { StateLine } from '../../output/display.ts';
+import { isUpdating, type Outcome } from './outcome.ts';
+
+export interface LineStyle {
+  /** The line begins with the name of its service. */
+  readonly named: boolean;
+  /** The line replaces the one before, so it may repeat what a log has already been told. */
+  readonly isLive: boolean;
+  /** Some service is still awaited, so the failures are not printed yet. */
+  readonly goesOn: boolean;
+}
+
+/** Returns the service's line. A log gets the notice of a rollback before it, as a line that never changes. */
+export function renderStateLines(outcome: Outcome, style: LineStyle): StateLine[] {
+  const { name, verdict, rollbackNotice } = outcome;
+  const render = (key: string, text: string | undefined): StateLine[] =>
+    text === undefined ? [] : [[key, style.named ? `${name}: ${text}` : text, verdict === 'done']];
+  const notice = style.isLive ? [] : render(`${name} rollback`, rollbackNotice);
+  return [...notice, ...render(name, describeState(outcome, style))];
+}
+
+/** Undefined: it has not been looked at, or the report of its failure follows now. */
+function describeState({ verdict, stage, progress, service }: Outcome, style: LineStyle): string | undefined {
+  if (typeof verdict === 'object')
+    return style.goesOn ? 'failed; the cause follows when the others are done' : undefined;
+  if (stage !== undefined || progress === undefined || service === undefined) return stage;
+  const { header, slowest } = progress;
+  // The report of the task has its error, beside its output.
+  const isReported = slowest?.failure === 'failed' || isUpdating(service);
+  const behind = service.ServiceStatus?.Held?.Message ?? ((isReported && slowest?.failure) || slowest?.text);
+  const action = style.isLive && service.UpdateStatus?.State === 'rollback_started' ? 'rolling back: ' : '';
+  return `${action}${header}${behind === undefined ? '' : ` (${behind})`}`;
+}
