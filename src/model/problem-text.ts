@@ -42,8 +42,41 @@ export function offerCommand(purpose: string, command: string, cost?: string): A
   return { text: `${purpose}: ${command}${aside}`, ways: [makeWay(purpose + aside, command)] };
 }
 
-/** Adds each piece of advice once, in the given order. */
+/** Makes a way as {@link makeWay} does, and records that following it may cost data. */
+export function makeLossyWay(text: string, ...commands: readonly string[]): Way {
+  return { ...makeWay(text, ...commands), losesData: true };
+}
+
+/** Records that following the advice may cost data. */
+export function markLossy(advice: Advice): Advice {
+  const { text, ways } = expandAdvice(advice);
+  return { text, ways: ways.map((way) => ({ ...way, losesData: true })) };
+}
+
+/** Adds each piece of advice once, in the given order, except that what keeps all data comes first. */
 export function addAdvice(summary: string, advice: readonly Advice[]): Advised {
-  const byText = new Map(advice.map((one) => (typeof one === 'string' ? [one, [makeWay(one)]] : [one.text, one.ways])));
-  return { text: [summary, ...byText.keys()].join('; '), outline: { summary, ways: [...byText.values()].flat() } };
+  const distinct = [...new Map(advice.map(expandAdvice).map((piece) => [piece.text, piece])).values()];
+  const pieces = putSafeFirst(distinct, ({ ways }) => ways[0]);
+  const ways = pieces.flatMap((piece) => piece.ways);
+  return {
+    text: [summary, ...pieces.map(({ text }) => text)].join('; '),
+    outline: { summary, ways: putSafeFirst(ways, (way) => way) },
+  };
+}
+
+function expandAdvice(advice: Advice): Exclude<Advice, string> {
+  return typeof advice === 'string' ? { text: advice, ways: [makeWay(advice)] } : advice;
+}
+
+/** Whether the way has commands, and these keep all data. */
+export function isSafeWay({ steps, losesData }: Way): boolean {
+  return steps.length > 0 && losesData !== true;
+}
+
+/** Moves the safe ways before the first way that loses data. A remark stays behind the way that it follows. */
+function putSafeFirst<Item>(items: readonly Item[], getWay: (item: Item) => Way | undefined): readonly Item[] {
+  const ways = items.map(getWay);
+  const firstLoss = ways.findIndex((way) => way?.losesData);
+  const isEarly = ways.map((way, at) => firstLoss < 0 || at < firstLoss || (way !== undefined && isSafeWay(way)));
+  return [...items.filter((_, at) => isEarly[at]), ...items.filter((_, at) => !isEarly[at])];
 }

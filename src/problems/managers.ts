@@ -6,6 +6,7 @@ import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
 import { makeWay } from '../model/problem-text.ts';
 import { nodeReference } from '../tasks/name.ts';
+import { startDaemon } from '../tasks/node-removal.ts';
 import {
   about,
   type ClusterFacts,
@@ -15,7 +16,6 @@ import {
   isSilent,
   nodeSubject,
   on,
-  start,
   syncLimitMs,
 } from './facts.ts';
 
@@ -33,7 +33,7 @@ export function noLeader({ nodes, members, manager }: ClusterFacts): Found {
     .filter((name) => name !== manager);
   const summary = `${manager} knows no leader, so nothing can be changed: ${Math.floor(members.length / 2) + 1} of the ${members.length} managers have to run and reach each other`;
   const ways = [
-    { text: 'start the others', steps: others.flatMap((name) => on(name, start)) },
+    { text: 'start the others', steps: others.flatMap((name) => on(name, startDaemon)) },
     { text: 'if they are lost for good, this shows the way on', steps: on(manager, 'tscluster recover') },
   ];
   return {

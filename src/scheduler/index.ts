@@ -31,6 +31,7 @@ export {
   waitForHold,
   warnOfDataLeftBehind,
 } from './volumes/affinity.ts';
+export { adviseOnAbsentHosts } from './volumes/loss-advice.ts';
 export type { MoveContext } from './volumes/move-plan.ts';
 export {
   canTakeData,

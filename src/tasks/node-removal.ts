@@ -1,10 +1,17 @@
-/** How a user removes a node that is down. Pure. */
+/** How a user brings back a node that is down, or removes it. Pure. */
 
 import type { Node } from '../model/objects.ts';
 import type { Way } from '../model/problem.ts';
-import { type Advice, makeWay } from '../model/problem-text.ts';
+import { type Advice, makeLossyWay } from '../model/problem-text.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, nodeReference } from './name.ts';
+
+export const startDaemon = 'systemctl start tscluster';
+
+/** Offers to start the node's daemon. `text` says why. */
+export function offerStart(node: Node, text: string): Way {
+  return { text, steps: [{ on: hostnameOf(node), run: startDaemon }] };
+}
 
 /** Whether `node rm` refuses the node until it is demoted. */
 export function needsDemotion({ manager, role }: Node): boolean {
@@ -21,7 +28,7 @@ export function describeRemoval(view: ClusterView, node: Node): string {
 export function offerRemoval(view: ClusterView, node: Node, effect = ''): Way {
   const verbs = needsDemotion(node) ? ['demote', 'rm'] : ['rm'];
   const commands = verbs.map((verb) => `tscluster node ${verb} ${nodeReference(view, node)}`);
-  return makeWay(`if ${hostnameOf(node)} is gone for good, remove it${effect}`, ...commands);
+  return makeLossyWay(`if ${hostnameOf(node)} is gone for good, remove it${effect}`, ...commands);
 }
 
 /** Says what to do about the first of these nodes that is down. The others may yet answer. */
@@ -30,5 +37,35 @@ export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): 
   if (node === undefined) return [];
   const start = `start node ${hostnameOf(node)}`;
   const text = `${start}, or if it is gone for good, ${describeRemoval(view, node)}`;
-  return [{ text, ways: [makeWay(start), offerRemoval(view, node)] }];
+  return [{ text, ways: [offerStart(node, start), offerRemoval(view, node)] }];
+}
+
+/** Says how a node that is down comes back with its data. */
+export function adviseOnReturn(node: Node): readonly Advice[] {
+  const text = `to keep all data, start node ${hostnameOf(node)}`;
+  return [{ text, ways: [offerStart(node, text)] }];
+}
+
+/** Says how the host of a removed node joins again, unless a host of that name is a member by now. */
+export function adviseAfterRemoval(view: ClusterView, hostname: string): readonly Advice[] {
+  // On such a host, `leave` would end a good membership.
+  return hasLivingNode(view, hostname) ? [] : [offerRejoining(hostname)];
+}
+
+function hasLivingNode(view: ClusterView, hostname: string): boolean {
+  return [...view.list('node')].some((node) => node.status.state !== 'down' && hostnameOf(node) === hostname);
+}
+
+/**
+ * Offers to join a host again, which first has to give up the identity of its removed node. The
+ * advice holds no token, because chats and read-only users get it too.
+ */
+export function offerRejoining(hostname: string): Advice {
+  const [showToken, leave] = ['tscluster join-token worker', 'tscluster leave --force'];
+  const purpose = `if host ${hostname} still exists, join it again to keep all data`;
+  const onHost = [leave, 'tscluster join --token TOKEN ADDRESS'].map((run) => ({ on: hostname, run }));
+  return {
+    text: `${purpose}: run "${leave}" there, and then the command that "${showToken}" prints`,
+    ways: [{ text: `${purpose} (the first command prints the last)`, steps: [{ run: showToken }, ...onHost] }],
+  };
 }

@@ -7,12 +7,12 @@ import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Node } from '../model/objects.ts';
 import type { Outline } from '../model/problem.ts';
-import { type Advice, addAdvice, makeWay } from '../model/problem-text.ts';
+import { type Advice, addAdvice } from '../model/problem-text.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Move } from '../model/volumes/move.ts';
 import { listHeldNodeIds, type VolumeHold } from '../model/volumes/volume-hold.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
-import { describeRemoval, offerRemoval } from '../tasks/node-removal.ts';
+import { describeRemoval, offerRemoval, offerStart } from '../tasks/node-removal.ts';
 import { describeMove, listActiveMoves, locateFiles } from './moves.ts';
 
 /** A move or a hold, in the one form that callers need. */
@@ -108,7 +108,7 @@ function adviseOnDeadNode(view: ClusterView, { from, to, isRecovered }: Move, de
   const effect = keepsAll ? `, and node ${getHostname(view, from)} keeps all data` : '';
   const start = `node ${hostnameOf(dead)} is down: start it`;
   const text = `${start}, or ${describeRemoval(view, dead)}${effect}`;
-  return { text, ways: [makeWay(start), offerRemoval(view, dead, effect)] };
+  return { text, ways: [offerStart(dead, start), offerRemoval(view, dead, effect)] };
 }
 
 /** Whether a living node may have files that the move can still deliver. */

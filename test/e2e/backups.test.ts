@@ -358,10 +358,14 @@ function restores() {
       await save();
       await host(4).powerOff();
       const { stderr } = await cli('node rm --force n4');
-      expect(stderr).toMatch(/pair\.1 loses its volume "first" with node n4, and waits; to restore its backup/);
+      expect(stderr).toMatch(
+        /pair\.1 loses its volume "first" with node n4, and waits; if host n4 .*; to restore its backup/,
+      );
       await ok('service update -d --constraint-rm node.hostname==n4 scratch');
       for (const service of ['pair', 'scratch'])
-        await eventually(() => waitOf(service)).toMatch(/which no node has; to restore its backup from .* ago/);
+        await eventually(() => waitOf(service)).toMatch(
+          /which no node has; if host n4 .*; to restore its backup from .* ago/,
+        );
       await ok('task move --without-data scratch.1');
       const output = await ok('volume restore --all');
       // Skipped volumes come in no order. Of the others, the one that was saved last is first.

@@ -50,7 +50,7 @@ test('it waits for a stalled daemon, says so, and goes on in the same container'
   onTestFinished(() => void process.kill(pid, 'SIGCONT'));
   await manager.ok(beQuick);
   process.kill(pid, 'SIGSTOP');
-  const wait = `waiting for node ${home.name}, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1`;
+  const wait = `waiting for node ${home.name}, which has its volume "data" (it is down); to keep all data, start node ${home.name}; to start it empty instead: tscluster task move --without-data db.1`;
   await eventually(() => ok('service ps --no-trunc db')).toContain(wait);
   await manager.ok(beCalm);
   const warning = `WARNING: db.1 is ${wait}; see "${home.name}# systemctl start tscluster"\n`;
@@ -142,7 +142,7 @@ test('removing its node names the data, and ends the wait', async () => {
   await eventually(warnings).toContain('(it is down)');
   await manager.ok(beCalm);
   expect(await warnings(`node rm ${home.name}`)).toContain(
-    `db.1 loses its volume "data" with node ${home.name}, and starts empty on another node.`,
+    `db.1 loses its volume "data" with node ${home.name}, and starts empty on another node; if host ${home.name} still exists, join it again`,
   );
   expect(await rowsOn(other)).toBe('');
 });

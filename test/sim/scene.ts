@@ -116,10 +116,14 @@ export class Scene extends BackupRun {
     for (const host of [...this.world.managers, ...this.world.agents]) this.world.setClock(host, aheadMs);
   }
 
-  found(code: string): Problem | undefined {
+  listProblems(): readonly Problem[] {
     const { name, process } = this.shell.host;
     const facts = factsOf(process.manager.backend, { nodeId: name, hostname: name }, process.clock.now());
-    return problemsOf(this.amend(facts)).find((problem) => problem.code === code);
+    return problemsOf(this.amend(facts));
+  }
+
+  found(code: string): Problem | undefined {
+    return this.listProblems().find((problem) => problem.code === code);
   }
 
   /** It looks twice a second, because the list is too costly for each step. */

@@ -21,11 +21,12 @@ import { ClusterIndex } from '../cluster-index.ts';
 import { adviseOnShortage } from '../room/advice.ts';
 import { refusalAt } from '../schedule.ts';
 import { decidePlacement } from './affinity.ts';
-import { adviseOnLosses } from './loss-advice.ts';
+import { adviseOnAbsentHosts, adviseOnLosses } from './loss-advice.ts';
 import { isTiedToOtherStack, type MoveContext, needsOtherNode } from './move-plan.ts';
 import {
   advise,
   adviseActivation,
+  adviseLoss,
   offerDeletion,
   offerFewerConstraints,
   offerTaskMove,
@@ -60,11 +61,13 @@ export function explainError(context: MoveContext, task: Task): string {
 /** Returns the same as {@link explainError}, and its outline. */
 export function adviseOnError(context: MoveContext, task: Task): Advised {
   const { view } = context;
-  if (waitOf(task)?.code !== 'volume' || hasHiddenSharer(view, task)) return addAdvice(task.status.err, []);
+  if (waitOf(task)?.code !== 'volume') return addAdvice(task.status.err, []);
+  const returns = adviseOnAbsentHosts(view, getConsumer(view, task));
+  if (hasHiddenSharer(view, task)) return addAdvice(task.status.err, returns);
   const { wait } = decidePlacement(task, { ...context, spec: view.get('service', task.serviceId)?.spec });
   return wait?.waitsFor.code === 'volume'
-    ? addAdvice(wait.err, adviseOnWait(context, task, wait))
-    : addAdvice(task.status.err, []);
+    ? addAdvice(wait.err, [...returns, ...adviseOnWait(context, task, wait)])
+    : addAdvice(task.status.err, returns);
 }
 
 /** Whether a service that the view hides shares a volume. Only the leader's reason is true then. */
@@ -80,7 +83,8 @@ function hasHiddenSharer(view: ClusterView, task: Task): boolean {
 /** Returns the text of the slot's wait, with advice. */
 export function explainDataWait(context: MoveContext, consumer: VolumeConsumer, { text }: DataNote): Advised {
   const task = context.view.get('task', consumer.task.id);
-  return task && waitOf(task) ? adviseOnError(context, task) : addAdvice(text, adviseOnLosses(context, consumer));
+  if (task && waitOf(task)) return adviseOnError(context, task);
+  return addAdvice(text, [...adviseOnAbsentHosts(context.view, consumer), ...adviseOnLosses(context, consumer)]);
 }
 
 /** Lists the ways to end the wait, the best first. */
@@ -94,7 +98,7 @@ export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor
     reports: () => adviseOnSilentNodes(view, [node]),
     refusal: () => adviseOnRefusal(context, consumer, copy),
     split: () => adviseOnSplit(context, consumer, copy),
-    leftover: () => advise('if you need none of its files, delete it', offerDeletion(view, copy)),
+    leftover: () => adviseLoss('if you need none of its files, delete it', offerDeletion(view, copy)),
   }[cause]();
 }
 
@@ -148,7 +152,7 @@ function adviseReunion(
     listOwners(view, copy).some((one) => isWritingOwner(one, copy.volume)),
   );
   if (rankCopies(view, written)[0] !== other) return [];
-  return advise(
+  return adviseLoss(
     `to use the files of "${other.volume}" on node ${hostnameOf(other.node)} instead`,
     offerSwitch(context, consumer, home, other),
   );
@@ -169,7 +173,7 @@ function offerSwitch(
 function adviseDeletion(view: ClusterView, copy: VolumeCopy, name: string): readonly Advice[] {
   const replacement = findReplacement(view, copy);
   if (replacement === undefined || compareCopies(replacement, copy) !== 'later') return [];
-  return advise(`if you are sure that you need none of ${name}`, offerDeletion(view, copy));
+  return adviseLoss(`if you are sure that you need none of ${name}`, offerDeletion(view, copy));
 }
 
 /** Returns the text about a further copy, with the choices that its owner has. */
@@ -184,15 +188,11 @@ export function explainOtherCopy(
   if (node.status.state === 'down' || hostnameOf(node) === hostnameOf(home.node)) return addAdvice(text, []);
   if (listOwners(view, other).length > 0) return addAdvice(text, adviseReunion(context, consumer, home, other));
   const look = `tscluster volume export --node ${nodeReference(view, node)} ${volume} | tar -tv`;
-  const back = advise('to return to that copy', offerSwitch(context, consumer, home, other));
+  const back = adviseLoss('to return to that copy', offerSwitch(context, consumer, home, other));
   const listing = advise('to see what it holds', look);
   // While the home is out of reach, this copy may be all that is left.
   const deletion = isOutOfReach(view, home) ? [] : adviseDeletion(view, other, 'it');
-  // Pipes get the text in the order that it has always had.
-  return {
-    text: addAdvice(text, [...back, ...listing, ...deletion]).text,
-    outline: addAdvice(text, [...listing, ...back, ...deletion]).outline,
-  };
+  return addAdvice(text, [...listing, ...back, ...deletion]);
 }
 
 /** Returns the text about slots that share a node, with the move that parts them. */

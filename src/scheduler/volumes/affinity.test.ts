@@ -76,10 +76,13 @@ describe('a service of one replica with a local volume', () => {
     await world.spec('db', { TaskTemplate: db(), Labels: patient });
     expect(why(world)).toMatchObject({
       WaitsFor:
-        'a node: waiting for node n2, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1',
+        'a node: waiting for node n2, which has its volume "data" (it is down); to keep all data, start node n2; to start it empty instead: tscluster task move --without-data db.1',
       Outline: {
         summary: 'a node: waiting for node n2, which has its volume "data" (it is down)',
-        ways: [{ text: 'to start it empty instead', steps: [{ run: 'tscluster task move --without-data db.1' }] }],
+        ways: [
+          { text: 'to keep all data, start node n2', steps: [{ on: 'n2', run: 'systemctl start tscluster' }] },
+          { steps: [{ run: 'tscluster task move --without-data db.1' }], losesData: true },
+        ],
       },
       Until: world.clock.time + 600_000,
     });

@@ -421,15 +421,20 @@ function computeWaitEnd(task: Task, node: Node, refusal: FilterName, delayMs: nu
 }
 
 /** Returns the warning for a task that gets this node although its data is, or was, on another. */
-export function warnOfDataLeftBehind(view: ClusterView, consumer: VolumeConsumer, node: Node): string | undefined {
+export function warnOfDataLeftBehind(
+  view: ClusterView,
+  consumer: VolumeConsumer,
+  node: Node,
+): Pick<Task, 'dataWarning' | 'removedHost'> {
   for (const volume of consumer.claimable) {
     const last = consumer.own.includes(volume)
       ? findHome(view, consumer, volume)
       : findRecordedCopy(view, consumer, volume);
     const text = `moved without its data: volume "${volume}" was last used on`;
-    if (last !== undefined && last.node.id !== node.id) return `${text} node ${hostnameOf(last.node)}`;
+    if (last !== undefined && last.node.id !== node.id) return { dataWarning: `${text} node ${hostnameOf(last.node)}` };
     const lost = findLostClaim(view, consumer, volume);
-    if (lost !== undefined && !matchesClaim(lost, findReported(node, volume))) return `${text} a removed node`;
+    if (lost !== undefined && !matchesClaim(lost, findReported(node, volume)))
+      return { dataWarning: `${text} a removed node`, removedHost: lost.hostname };
   }
-  return undefined;
+  return {};
 }

@@ -1,17 +1,18 @@
 /**
- * Advises a slot whose files are out of reach. The latest files come first, and an empty start
- * last: never while a living node has a copy, and not for a job that shares with a service. Pure.
+ * Advises a slot whose files are out of reach. The return of their host comes first, then the latest
+ * files that are left, and an empty start last: never while a living node has a copy, and not for a
+ * job that shares with a service. Pure.
  */
 
 import { sortByPreference } from '../../lib/compare.ts';
 import { listed } from '../../lib/listed.ts';
 import type { BackupRecord } from '../../model/backups/backup.ts';
 import type { Node } from '../../model/objects.ts';
-import { type Advice, offerCommand } from '../../model/problem-text.ts';
+import { type Advice, markLossy, offerCommand } from '../../model/problem-text.ts';
 import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { adviseOnSilentNodes } from '../../tasks/node-removal.ts';
+import { adviseAfterRemoval, adviseOnReturn, adviseOnSilentNodes } from '../../tasks/node-removal.ts';
 import {
   findBackupRecord,
   findUsableCopy,
@@ -20,7 +21,7 @@ import {
   predatesBackup,
 } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
-import { getCopy, getStamp, isOutOfReach, listCopies, listOwners } from '../../volumes/claims.ts';
+import { findLostClaim, getCopy, getStamp, isOutOfReach, listCopies, listOwners } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { isWritingOwner, listSharers, mayLiveOn } from '../../volumes/consumers.ts';
 import { findDataWait, listOwningSlots } from '../../volumes/data-notes.ts';
@@ -31,8 +32,8 @@ import { compareCopies, isWhole, listLatest } from '../../volumes/order.ts';
 import { isReady } from '../node-info.ts';
 import type { MoveContext } from './move-plan.ts';
 import {
-  advise,
   adviseActivation,
+  adviseLoss,
   adviseOnRoom,
   mayRestore,
   offerDeletion,
@@ -54,7 +55,18 @@ interface Loss {
   readonly survivors: readonly VolumeCopy[];
 }
 
-/** Lists the ways on, the best first. */
+/** Says how to bring back each host that has a volume of the slot, and is down or no member. */
+export function adviseOnAbsentHosts(view: ClusterView, consumer: VolumeConsumer | undefined): readonly Advice[] {
+  if (consumer === undefined) return [];
+  const lost = consumer.own.flatMap((volume) => findLostClaim(view, consumer, volume) ?? []);
+  const down = findHomes(view, consumer).filter(({ node }) => node.status.state === 'down');
+  return [
+    ...lost.flatMap(({ hostname }) => adviseAfterRemoval(view, hostname)),
+    ...down.flatMap(({ node }) => adviseOnReturn(node)),
+  ];
+}
+
+/** Lists the ways to go on without the files that are out of reach, the best first. */
 export function adviseOnLosses(context: MoveContext, consumer: VolumeConsumer): readonly Advice[] {
   const { view } = context;
   const losses = listLosses(view, consumer);
@@ -65,7 +77,7 @@ export function adviseOnLosses(context: MoveContext, consumer: VolumeConsumer): 
   const stays = `it stays with the files of ${listed([...new Set(leaders.map(({ slot }) => slot))])}`;
   // A leader that waits too has the further ways in its own problem.
   if (leaders.some((one) => findDataWait(view, one) !== undefined)) return [...ways, stays];
-  const wake = advise(`only ${leader.slot} can choose other files, so give it a task`, offerTask(view, leader));
+  const wake = adviseLoss(`only ${leader.slot} can choose other files, so give it a task`, offerTask(view, leader));
   return [...ways, stays, ...(wake.length > 0 ? wake : adviseLeader(context, leader))];
 }
 
@@ -116,7 +128,7 @@ function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly 
     .flatMap(({ volume }) => listCopies(view, volume))
     .filter((copy) => !isOutOfReach(view, copy));
   const adviseJoining = (copy: VolumeCopy) =>
-    advise(
+    adviseLoss(
       `to use the other files of "${copy.volume}" on node ${hostnameOf(copy.node)}`,
       offerCopy(context, consumer, copy),
     );
@@ -171,9 +183,11 @@ function adviseOnSurvivors(
     const which = `copy on node ${hostnameOf(node)}, which ${isLeft(copy) || isEarlier(copy) ? 'lacks what was written since' : 'may be the latest'}`;
     if (listOperations(view, volume, node.id).length > 0) return adviseOnStuckMove(view, volume);
     if (reported?.mark !== undefined)
-      return `to use the old ${which}, delete worker/volumes/${volume}/mark.json in that node's data directory, and make the node notice with "tscluster volume ls"`;
+      return markLossy(
+        `to use the old ${which}, delete worker/volumes/${volume}/mark.json in that node's data directory, and make the node notice with "tscluster volume ls"`,
+      );
     const command = offerCopy(context, consumer, copy);
-    if (command !== undefined) return advise(`to use the ${which}`, command);
+    if (command !== undefined) return adviseLoss(`to use the ${which}`, command);
     // Once its home is removed, the slot adopts the copy, which can then move.
     return [
       `"${volume}" has a ${which}`,
@@ -209,7 +223,7 @@ function adviseEmptyStart(context: MoveContext, consumer: VolumeConsumer): reado
   );
   const names = listed([...new Set(others.map(({ slot }) => slot))]);
   const cost = others.length === 0 ? undefined : `then ${names} will start empty, too`;
-  return [offerCommand('to start it empty instead', offer.command, cost)];
+  return [markLossy(offerCommand('to start it empty instead', offer.command, cost))];
 }
 
 /** Chooses the living node that is closest to taking the slot. */
@@ -219,15 +233,15 @@ function chooseRefuge(view: ClusterView, consumer: VolumeConsumer): Node | undef
   return kept?.node ?? sortByPreference(nodes, [(node) => mayLiveOn(consumer, node), isReady])[0];
 }
 
-/** Says how to clear what keeps the slot from continuing on this node. */
+/** Says how to clear what keeps the slot from continuing on this node, without its latest files. */
 function adviseOnObstacles(view: ClusterView, consumer: VolumeConsumer, node: Node | undefined): readonly Advice[] {
   if (node === undefined) return [];
   const partial = consumer.own
     .map((volume) => getCopy(view, node, volume))
     .find((copy) => copy.reported && !isWhole(copy));
   return [
-    ...adviseActivation(view, node),
-    ...advise('as a first step, to allow it on another node', offerFewerConstraints(consumer, node)),
-    ...advise('if you need none of the partial copy that is in its way', partial && offerDeletion(view, partial)),
+    ...adviseActivation(view, node).map(markLossy),
+    ...adviseLoss('as a first step, to allow it on another node', offerFewerConstraints(consumer, node)),
+    ...adviseLoss('if you need none of the partial copy that is in its way', partial && offerDeletion(view, partial)),
   ];
 }

@@ -7,7 +7,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { BackupRecord } from '../../model/backups/backup.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Node } from '../../model/objects.ts';
-import { type Advice, offerCommand } from '../../model/problem-text.ts';
+import { type Advice, markLossy, offerCommand } from '../../model/problem-text.ts';
 import { listUnmetConstraints, quoteConstraint } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
@@ -101,4 +101,9 @@ export function adviseActivation(view: ClusterView, node: Node): readonly Advice
 /** Returns one piece of advice, or none if there is no command for it. */
 export function advise(purpose: string, command: string | undefined): readonly Advice[] {
   return command === undefined ? [] : [offerCommand(purpose, command)];
+}
+
+/** Returns the same as {@link advise}, for a command that may cost data. */
+export function adviseLoss(purpose: string, command: string | undefined): readonly Advice[] {
+  return advise(purpose, command).map(markLossy);
 }

@@ -81,7 +81,7 @@ describe('a task with its own volume', () => {
     await world.node('n1', { state: 'down' });
     await world.advance(3 * day);
     const wait =
-      'db.1 is waiting for node n1, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1';
+      'db.1 is waiting for node n1, which has its volume "data" (it is down); to keep all data, start node n1; to start it empty instead: tscluster task move --without-data db.1';
     expect(explainService(world.store.view, world.get('db') ?? expect.fail(), 0).Findings).toContain(wait);
     await world.node('n1');
     expect(world.tasks('db').filter(({ nodeId }) => nodeId !== '')).toEqual([task]);
@@ -482,7 +482,9 @@ describe('the users of one volume', () => {
     await world.spec('worker', mounts(writes));
     await world.node('n1', { state: 'down' });
     expect(dataNotes(world.store.view, world.get('web')).waits).toEqual([
-      expect.stringMatching(/\(it is down\); it stays with the files of db.1 and worker.1$/),
+      expect.stringMatching(
+        /\(it is down\); to keep all data, start node n1; it stays with the files of db.1 and worker.1$/,
+      ),
     ]);
     await expect(move(world, { withoutData: true }, 'web.1')).rejects.toThrow('has to stay');
     expect(notes(world).waits).toEqual([expect.stringContaining('then worker.1 will start empty, too')]);
@@ -530,7 +532,9 @@ describe('the users of one volume', () => {
     await world.node('n2');
     await world.node('n1', { state: 'down' });
     expect(dataNotes(world.store.view, world.get('scan')).waits).toEqual([
-      expect.stringMatching(/"shard-0" \(it is down\); to start it empty instead: .* scan.0$/),
+      expect.stringMatching(
+        /"shard-0" \(it is down\); to keep all data, start node n\d; to start it empty instead: .* scan.0$/,
+      ),
     ]);
   });
 
@@ -634,7 +638,7 @@ describe('task move', () => {
     await world.spec('db', { TaskTemplate: db('data', {}, 'db:2') });
     await world.advance(day);
     expect(notes(world).copies).toEqual([
-      'db.1 uses its volume "data" on node n2, and node n1 has another copy; to return to that copy: tscluster task move --node n1 db.1; to see what it holds: tscluster volume export --node n1 data | tar -tv',
+      'db.1 uses its volume "data" on node n2, and node n1 has another copy; to see what it holds: tscluster volume export --node n1 data | tar -tv; to return to that copy: tscluster task move --node n1 db.1',
     ]);
     world.agent = (task) => (task.nodeId === 'n1' ? undefined : obedient(task));
     await move(world, { node: 'n1' });
@@ -725,7 +729,7 @@ describe('the preview of a node', () => {
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([
-      'db.1 loses its volume "data" with node n1, and starts empty on another node.',
+      'db.1 loses its volume "data" with node n1, and starts empty on another node; if host n1 still exists, join it again to keep all data: run "tscluster leave --force" there, and then the command that "tscluster join-token worker" prints',
       'The files of these volumes stay on the disk of n1: data.',
     ]);
     await keeps(world, 'n2');

@@ -2,7 +2,7 @@
 
 import { shellArgument } from '../../lib/text.ts';
 import type { Way } from '../../model/problem.ts';
-import { makeWay } from '../../model/problem-text.ts';
+import { makeLossyWay } from '../../model/problem-text.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { danglingImages, usersByDigest } from './cluster-images.ts';
 
@@ -28,5 +28,5 @@ export function offerImageRemoval(view: ClusterView, now: number): Way | undefin
   if (all.length === 0) return undefined;
   const more = all.length > namesMax ? ` (and ${all.length - namesMax} newer ones)` : '';
   const command = `tscluster image rm ${all.slice(0, namesMax).map(shellArgument).join(' ')}`;
-  return makeWay(`No service needs these pushed images${more}, but the cluster may have their only copy`, command);
+  return makeLossyWay(`No service needs these pushed images${more}, but the cluster may have their only copy`, command);
 }
