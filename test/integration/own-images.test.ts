@@ -131,6 +131,16 @@ describe('stack deploy', () => {
     expect([await imageOf('kept_web'), await ok('stack ps -q kept')]).toEqual([image, tasks]);
   });
 
+  test('without --build, a stack that was removed starts on its last build, unless that is gone too', async () => {
+    const image = await build('again', 'first');
+    await ok('stack rm --detach=false again');
+    expect(await ok('stack deploy --detach=false again')).toContain('again_web takes the last build of again/web');
+    expect(await imageOf('again_web')).toBe(image);
+    await ok('stack rm --detach=false again');
+    await ok('image rm again/web');
+    expect(await cli('stack deploy again')).toMatchObject(failure(/has no image yet/));
+  });
+
   test('--build joins the platforms of the eligible nodes, and a foreign one mentions emulation', async () => {
     const mixed = {
       async createClient(endpoint) {
