@@ -117,7 +117,11 @@ export interface Calls {
   doctor: { params: { not: string }; result: { readonly at: number; readonly problems: readonly Problem[] } };
   list: { params: { kind: ListKind }; result: Listing };
   /** Newest first. It is not among the lists, so that a search does not open the repository. */
-  backups: { params: Record<string, never>; result: readonly BackupRun[] };
+  backups: {
+    params: Record<string, never>;
+    /** `ofOthers` tells of the backups that other clusters have in the repository. */
+    result: { readonly runs: readonly BackupRun[]; readonly ofOthers: string | undefined };
+  };
   /** Of all routes, newest first. */
   requests: {
     params: { readonly status: string };

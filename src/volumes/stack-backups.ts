@@ -1,16 +1,19 @@
 /**
- * A backup pauses one task at a time, so the volumes of a stack are not of one moment. Their order
- * limits the harm, and a restore tells of it. Pure.
+ * A backup pauses one task at a time, so the volumes of a running stack are not of one moment.
+ * Their order limits the harm, and a restore tells of it. Pure.
  */
 
 import { compareStrings } from '../lib/compare.ts';
+import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
 import type { SavedClaim } from '../model/backups/backup.ts';
-import type { Node } from '../model/objects.ts';
+import type { Node, Service } from '../model/objects.ts';
 import { imageIn } from '../model/releases/image-pin.ts';
 import { stackLabel } from '../model/services/labels.ts';
+import { isStopped } from '../model/services/stopped.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataFolderOf, findImageFolder } from '../model/volumes/data-folders.ts';
+import { isOnNode } from '../tasks/task.ts';
 import { listGroupsToSave, listRestoredOwners } from './backups.ts';
 import { listClaimedCopies, listOwners } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
@@ -39,13 +42,47 @@ export function orderGroupsToSave(view: ClusterView): readonly SaveGroup[] {
 }
 
 /**
- * Says that the restored files may not match those of the stack's other services. `restored` names
- * all volumes of the command, and those of one stack get the same text.
+ * Notes the stacks that are stopped now, and returns a function that lists those which have stayed
+ * so. What a run saves of such a stack in between is of one moment.
+ */
+export function watchStoppedStacks(view: ClusterView): () => readonly string[] {
+  const before = readStoppedStacks(view);
+  return () => [...readStoppedStacks(view)].flatMap(([stack, specs]) => (before.get(stack) === specs ? stack : []));
+}
+
+/** Maps each stack in which nothing runs to a text that changes with any start of its services. */
+function readStoppedStacks(view: ClusterView): ReadonlyMap<string, string> {
+  const rests = (service: Service) => isStopped(service) && ![...view.tasksOfService(service.id)].some(isOnNode);
+  const listVersions = (services: readonly Service[]) => services.map(({ id, specVersion }) => `${id} ${specVersion}`);
+  return new Map(
+    [...groupBy([...view.list('service')], ({ spec }) => spec.Labels[stackLabel] ?? '')]
+      .filter(([stack, services]) => stack !== '' && services.every(rests))
+      .map(([stack, services]) => [stack, listVersions(services).sort().join()]),
+  );
+}
+
+/** What one command restores. */
+interface RestoredVolumes {
+  /** The backup of the volume in question. */
+  readonly run: {
+    readonly id: string;
+    readonly stoppedStacks: readonly string[];
+    readonly volumes: readonly SavedClaim[];
+  };
+  /** The volumes that the command takes from that backup. */
+  readonly along: readonly string[];
+  /** The volumes that the command takes from any backup. */
+  readonly restored: readonly string[];
+}
+
+/**
+ * Says that the restored files may not match those of the stack's other services. The volumes of
+ * one stack and backup get the same text.
  */
 export function describeMixedMoments(
   view: ClusterView,
   saved: SavedClaim,
-  restored: readonly string[],
+  { run, along, restored }: RestoredVolumes,
 ): string | undefined {
   const owners = listRestoredOwners(view, saved);
   const stack = findStack(owners);
@@ -56,9 +93,15 @@ export function describeMixedMoments(
   const isApart = ({ spec, own }: VolumeConsumer): boolean =>
     owners.every((owner) => owner.spec.Name !== spec.Name && !owner.own.some((name) => own.includes(name)));
   if (!records.some((record) => listRestoredOwners(view, record).some(isApart))) return undefined;
-  const left = [...new Set(records.map(({ volume }) => volume))].filter((name) => !restored.includes(name)).sort();
+  const names = [...new Set(records.map(({ volume }) => volume))].sort();
+  if (run.stoppedStacks.includes(stack) && names.every((name) => run.volumes.some(({ volume }) => volume === name))) {
+    const others = names.filter((name) => !along.includes(name));
+    if (others.length === 0) return undefined;
+    return `stack ${stack} was stopped during this backup, so its volumes match if all of them come from it: unless you have done so, also restore ${listed(others)} with --at ${run.id}`;
+  }
+  const left = names.filter((name) => !restored.includes(name));
   const rest = left.length === 0 ? '' : `, and this command does not restore ${listed(left)}`;
-  return `the volumes of stack ${stack} are not of one moment, since a backup saves its services one after another${rest}: check afterwards that their data still agrees, such as a database and the files that it lists`;
+  return `the volumes of stack ${stack} may not be of one moment, since a backup saves its services one after another${rest}: check afterwards that their data still agrees, such as a database and the files that it lists`;
 }
 
 function findStack(owners: readonly VolumeConsumer[]): string | undefined {

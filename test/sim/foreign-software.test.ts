@@ -129,7 +129,7 @@ test("a backup saves a stack's volumes in a row, databases first, and a restore 
   const shell = new Shell(run.world);
   const saved = new Set((await shell.ok('backups run')).match(/\b(git|iot|wiki)_\w+/g));
   expect([...saved]).toEqual(['git_db', 'git_files', 'iot_flows', 'wiki_db', 'wiki_files']);
-  const mixed = /stack git are not of one moment.* does not restore git_files:/;
+  const mixed = /stack git may not be of one moment.* does not restore git_files:/;
   expect((await run.restore('git_db')).Refusal).toMatch(mixed);
   expect((await run.restore('iot_flows')).Refusal).not.toContain('moment');
   await shell.ok('stack stop git');

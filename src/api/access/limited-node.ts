@@ -67,12 +67,17 @@ function limitManager(whole: ManagerBackend, accessId: string): ManagerBackend {
   };
 }
 
-/** Lists the backups of its own volumes, of which a deploy warns before one starts empty. */
+/**
+ * Lists the backups of the access's volumes, of which a deploy warns before one starts empty. The
+ * access learns nothing of other clusters.
+ */
 async function listBackups(whole: ManagerBackend, sees: (volume: string) => boolean): Promise<readonly BackupRun[]> {
   const runs = await whole.backups.list().catch((cause: unknown) => {
     throw new ClusterError('failed_precondition', 'the backups cannot be listed: full access shows why', { cause });
   });
-  return runs.map((run) => ({ ...run, Volumes: run.Volumes.filter(({ Name }) => sees(Name)) }));
+  return runs
+    .filter(({ OtherCluster }) => OtherCluster === undefined)
+    .map((run) => ({ ...run, Volumes: run.Volumes.filter(({ Name }) => sees(Name)) }));
 }
 
 /** Allows pushes and no pulls: a blob belongs to no name, and may have passwords built in. */

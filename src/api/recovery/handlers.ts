@@ -7,6 +7,7 @@ import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
+import { otherBackupsPage } from '../../model/backups/settings.ts';
 import type { AddressRequest, RecoveryReport } from '../../model/messages/control.ts';
 import { time } from '../common.ts';
 import { type ApiContext, manager } from '../context.ts';
@@ -15,6 +16,12 @@ import { refuseMember } from '../swarm/member.ts';
 
 /** Ample: the state fits in a manager's memory, and backups are compressed. */
 const backupBytesMax = 1 << 30;
+
+/** For a node that is in a cluster already. */
+const waysOn = {
+  restore: `A restore of the whole cluster needs a host that is in none. To get only a volume back, use "tscluster volume restore". If you have founded this cluster in place of a lost one, see ${otherBackupsPage}.`,
+  rehearsal: 'A rehearsal needs a spare host that is in no cluster.',
+};
 
 export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, node } = context;
@@ -38,12 +45,12 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
   });
 
   // A rehearsal has its own path, because an older daemon would ignore a parameter and restore.
-  for (const [path, method] of [
-    ['/tscluster/restore/repository', 'restoreFrom'],
-    ['/tscluster/rehearsal', 'rehearse'],
+  for (const [path, method, wayOn] of [
+    ['/tscluster/restore/repository', 'restoreFrom', waysOn.restore],
+    ['/tscluster/rehearsal', 'rehearse', waysOn.rehearsal],
   ] as const)
     app.post(path, async (request, reply) => {
-      refuseMember(context);
+      refuseMember(context, wayOn);
       if (!Buffer.isBuffer(request.body)) throw invalid("restic's variables are missing");
       const asked = { text: request.body.toString(), at: param(request, 'at'), ...addressesOf(request) };
       const {

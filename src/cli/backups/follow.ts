@@ -5,30 +5,33 @@ import { humanSize, printable } from '../../lib/text.ts';
 import type { BackupJob } from '../../model/messages/backups.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { printWarnings } from '../output/warnings.ts';
+import { createWarner } from '../output/warnings.ts';
 import { hasEndedBy, waitUntil } from '../waiting.ts';
 
 /** Between two lines of progress in a log. A terminal gets one line that is redrawn. */
 const loggedEveryMs = 5_000;
 
-/**
- * Returns the job with all its lines. `ifCutOff`: what the user has to know if the leader is lost.
- * Errors: a `CliError` with its failures.
- */
-export async function followJob(ctx: Context, { ID }: BackupJob, ifCutOff?: string): Promise<BackupJob> {
+interface FollowOptions {
+  /** What the user has to know if the leader is lost. */
+  readonly ifCutOff?: string;
+  /** A `createWarner`, which the jobs of one command share so that no warning comes twice. */
+  readonly warn?: (text: string) => void;
+}
+
+/** Returns the job with all its lines. Errors: a `CliError` with its failures. */
+export async function followJob(ctx: Context, { ID }: BackupJob, options: FollowOptions = {}): Promise<BackupJob> {
+  const { ifCutOff, warn = createWarner(ctx) } = options;
   const { backups } = await ctx.client();
   const redraws = ctx.stderr.isTTY === true;
   const erase = () => redraws && ctx.stderr.write(Buffer.from('\r\u001B[K'));
   const lines: string[] = [];
-  let warningCount = 0;
   let shownAt = ctx.clock.monotonic();
   const job = await waitUntil(ctx, { see: 'tscluster backups ls' }, async () => {
     const next = await backups.job(ID, lines.length);
     erase();
     for (const line of next.Lines) ctx.stdout.write(`${printable(line)}\n`);
     lines.push(...next.Lines);
-    printWarnings(ctx, { Warnings: next.Warnings.slice(warningCount) });
-    warningCount = next.Warnings.length;
+    for (const text of next.Warnings) warn(text);
     if (next.Step !== undefined && (redraws || ctx.clock.monotonic() - shownAt >= loggedEveryMs)) {
       const text = formatStep(next.Step);
       ctx.stderr.write(redraws ? text.slice(0, (ctx.terminal.size()?.width || 80) - 1) : `${text}\n`);

@@ -39,11 +39,13 @@ export function define(command: Command, ctx: Context): void {
       const problems = all?.filter(({ check }) => check === 'backups') ?? [];
       if (format === undefined) warnOfProblems(ctx, problems);
       else printWarnings(ctx, { Warnings: problems.map(problemLine) });
-      const runs = (await client.backups.list()).toReversed();
+      const { Runs, Others } = await client.backups.listWithOthers();
+      printWarnings(ctx, { Warnings: [Others?.Summary ?? [], Others?.Advice ?? []].flat() });
+      const runs = Runs.toReversed();
       const rows = runs.flatMap((run) => toRows(run, volume));
       const names = listNames(runs);
       if (volume !== undefined && rows.length === 0)
-        throw new CliError([`Error: no backup has a volume "${volume}"`, ...names].join('\n'));
+        throw new CliError([`Error: no backup of this cluster has a volume "${volume}"`, ...names].join('\n'));
       printList(ctx, columns(ctx.clock.now(), volume !== undefined), rows, { format: format ?? (quiet && '{{.ID}}') });
       printWarnings(ctx, { Warnings: describeChangedFiles(volume === undefined ? rows.slice(0, 1) : rows) });
       // Scripts read the table, so the names stay out of it.

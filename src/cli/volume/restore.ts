@@ -5,6 +5,7 @@ import { followJob } from '../backups/follow.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { createWarner } from '../output/warnings.ts';
 import { isStalled, type Target } from '../service/wait/outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from '../service/wait/progress.ts';
 
@@ -24,7 +25,7 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] VOLUME\n        tscluster volume restore [OPTIONS] --all')
     .argument('[volume]')
-    .option('-a, --all', 'Restore every volume that has a backup and that no node has')
+    .option('-a, --all', 'Restore every lost volume that has a backup, but none that was removed')
     .option('--at <id>', 'Use this backup instead of the newest (see "tscluster backups ls")')
     .option('-d, --detach', 'Do not wait for the services to run on the restored files')
     .option('-f, --force', 'Do not ask before replacing files that a node has; they stay as an old copy')
@@ -34,17 +35,18 @@ export function define(command: Command, ctx: Context): void {
 
 async function restore(ctx: Context, volume: string | undefined, options: Options): Promise<void> {
   const { all, at, node, force } = options;
-  if (!volume === !all) throw new CliError('Error: name one volume, or use --all for those that no node has');
+  if (!volume === !all) throw new CliError('Error: name one volume, or use --all for those that are lost');
   if (all && force) throw new CliError('Error: --all replaces no files, so it takes no --force: name the volume');
   if (at === '' || node === '') throw new CliError(`Error: ${at === '' ? '--at' : '--node'} is empty`);
   const { backups } = await ctx.client();
   const asked = { ...(volume ? { volume } : { all: true as const }), at, node };
-  let job = await followJob(ctx, await backups.restore({ ...asked, force }), ifCutOff);
+  const following = { ifCutOff, warn: createWarner(ctx) };
+  let job = await followJob(ctx, await backups.restore({ ...asked, force }), following);
   if (job.Refusal !== undefined) {
     if (all || !isInteractive(ctx))
       throw new CliError(`Error: ${job.Refusal} ${all ? 'Run the command again' : 'To do that, add --force'}.`);
     await confirm(ctx, [job.Refusal], `Restore ${volume}?`, 'Nothing was restored.');
-    job = await followJob(ctx, await backups.restore({ ...asked, force: true }), ifCutOff);
+    job = await followJob(ctx, await backups.restore({ ...asked, force: true }), following);
   }
   if (job.Lines.length === 0 && all) ctx.stdout.write('No volume is left to restore.\n');
   if (options.detach === true) return;

@@ -1,21 +1,23 @@
 /** What any manager does with the repository itself, whether it leads or not. */
 
-import { defined } from '../../lib/defined.ts';
+import { type Clock, deadline } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf, refused } from '../../lib/errors.ts';
 import { adviseOnResticEnv } from '../../model/backups/restic-advice.ts';
 import { getLocalFolder, parseResticEnv, type ResticEnv, readResticEnv } from '../../model/backups/restic-env.ts';
 import { newRepositoryText } from '../../model/backups/settings.ts';
-import type { BackupRun, ClusterBackups } from '../../model/messages/backups.ts';
+import { type BackupRun, type ClusterBackups, openLimitMs } from '../../model/messages/backups.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Dialer } from '../../rpc/port.ts';
 import { getHostname } from '../../tasks/name.ts';
+import { warnOfOtherBackups } from '../../volumes/other-backups.ts';
 import type { Consensus } from '../consensus.ts';
-import { countRemovedVolumes, filterOwnSnapshots, parseRuns, type Run } from './catalogue.ts';
+import { listRunDocuments } from './documents.ts';
 import type { Repository } from './repository.ts';
 
 export interface AccessOptions {
   readonly nodeId: string;
   readonly view: ClusterView;
+  readonly clock: Clock;
   readonly consensus: Pick<Consensus, 'members'>;
   readonly dialer: Dialer;
   readonly repositoryOf: (env: ResticEnv) => Repository;
@@ -36,9 +38,12 @@ export class RepositoryAccess implements ClusterBackups {
   }
 
   async list(): Promise<readonly BackupRun[]> {
+    return this.#listRuns(readResticEnv(this.#options.view), this.#stopped.signal);
+  }
+
+  async #listRuns(env: ResticEnv, signal: AbortSignal): Promise<readonly BackupRun[]> {
     const { view, repositoryOf } = this.#options;
-    const snapshots = await repositoryOf(readResticEnv(view)).snapshots(this.#stopped.signal);
-    return parseRuns(filterOwnSnapshots(snapshots, view.cluster()?.id ?? '')).map(toDocument);
+    return listRunDocuments(await repositoryOf(env).snapshots(signal), view.cluster()?.id ?? '');
   }
 
   /** Opens a repository for another manager's `prepare`, and returns its id. */
@@ -49,9 +54,27 @@ export class RepositoryAccess implements ClusterBackups {
   async prepare(text: string, what: string): Promise<readonly string[]> {
     const env = parseResticEnv(text, what);
     const { id, isNew } = await this.#openOrCreate(env);
-    await this.#openOnOthers(text, env, id);
     const made = `${newRepositoryText} ${what}, so a new, empty one was made. If you expected earlier backups there, correct RESTIC_REPOSITORY`;
-    return [...(isNew ? [made] : []), ...adviseOnResticEnv(text, env)];
+    const [ofContent] = await Promise.all([
+      isNew ? [made] : this.#warnOfOtherBackups(env),
+      this.#openOnOthers(text, env, id),
+    ]);
+    return [...ofContent, ...adviseOnResticEnv(text, env)];
+  }
+
+  /** Warns of other clusters' backups. A listing that fails or is slow refuses no repository. */
+  async #warnOfOtherBackups(env: ResticEnv): Promise<readonly string[]> {
+    const { view, clock } = this.#options;
+    const ended = new AbortController();
+    const listing = this.#listRuns(env, AbortSignal.any([this.#stopped.signal, ended.signal]));
+    const makeLateError = () => new ClusterError('deadline', `no answer within ${openLimitMs / 1000} s`);
+    try {
+      return warnOfOtherBackups(view, await deadline(clock, openLimitMs, listing, makeLateError), clock.now());
+    } catch (error) {
+      return [`cannot tell which backups the repository holds (${messageOf(error)}): see "tscluster backups ls"`];
+    } finally {
+      ended.abort();
+    }
   }
 
   async #openOnOthers(text: string, env: ResticEnv, id: string): Promise<void> {
@@ -97,23 +120,4 @@ export class RepositoryAccess implements ClusterBackups {
     if (failure === undefined) this.#madeId = id;
     return { id, isNew: failure === undefined || (id === this.#madeId && (await repository.ids(signal)).length === 0) };
   }
-}
-
-function toDocument(run: Run): BackupRun {
-  const { id, at, failed, removed, hasLostImages, images, volumes } = run;
-  return {
-    ID: id,
-    CreatedAt: new Date(at).toISOString(),
-    Size: volumes.reduce((sum, { bytes }) => sum + bytes, images?.bytes ?? 0),
-    Failed: failed,
-    ...(removed > 0 && { Removed: { Volumes: countRemovedVolumes(run), Images: hasLostImages } }),
-    Volumes: volumes.map(({ volume, hostname, slots, bytes, pausedMs, changedFiles }) => ({
-      Name: volume,
-      Node: hostname,
-      Slots: slots,
-      Size: bytes,
-      PausedMs: pausedMs,
-      ...defined({ ChangedFiles: changedFiles }),
-    })),
-  };
 }

@@ -59,6 +59,8 @@ export interface Run extends RunMark {
   readonly hasLostImages: boolean;
   /** Whether its manifest has the tag `images`. Releases up to 0.6.0 wrote none. */
   readonly mayLoseImages: boolean;
+  /** The stacks that were stopped while it saved the volumes. Releases up to 0.7.0 name none. */
+  readonly stoppedStacks: readonly string[];
   /** The manifest. */
   readonly state: Snapshot;
   readonly images: Part | undefined;
@@ -91,12 +93,18 @@ export class RunWriter {
   }
 
   /** `imagesPart`: the part that has the pushed images, if any. */
-  manifest(parts: readonly PartNote[], failed: number, imagesPart: number | undefined): Header {
+  manifest(
+    parts: readonly PartNote[],
+    failed: number,
+    imagesPart: number | undefined,
+    stoppedStacks: readonly string[] = [],
+  ): Header {
     const contents = parts.map(({ part, bytes, pausedMs, changedFiles }) =>
       [part, bytes, pausedMs, changedFiles ?? []].flat().join(':'),
     );
     const images = imagesPart ?? noImages;
-    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, images, holds: contents });
+    const tags = { number: this.#number, at: this.#run.at, failed, images, holds: contents };
+    return this.#header(statePath, { ...tags, stopped: stoppedStacks });
   }
 
   #header(path: string, own: Tags): Header {
@@ -143,7 +151,9 @@ function parseRun(snapshots: readonly Snapshot[]): Run | undefined {
   const mayLoseImages = imagesPart !== '';
   const hasLostImages = mayLoseImages && imagesPart !== noImages && images === undefined;
   const clusterId = state.host.slice(hostPrefix.length);
-  return { ...run, clusterId, number, failed, removed, hasLostImages, mayLoseImages, state, images, volumes };
+  const stoppedStacks = readTagValues(state, 'stopped');
+  const content = { state, images, volumes };
+  return { ...run, clusterId, number, failed, removed, hasLostImages, mayLoseImages, stoppedStacks, ...content };
 }
 
 function parseVolumeNote(snapshot: Snapshot): VolumeNote {

@@ -21,6 +21,7 @@ import {
   findBackupRecord,
   findPresentCopy,
   findUsableCopy,
+  formatAge,
   listAwaitedBackups,
   listBackupRecords,
   listRestoredOwners,
@@ -43,13 +44,15 @@ export interface RestorePlan {
 }
 
 /**
- * Chooses the newest backup of each lost volume. It goes by the store's records, so that a volume
- * which a user has deleted stays deleted.
+ * Chooses the newest backup of each lost volume, and names each other volume that has one. It goes
+ * by the store's records, so that a volume which a user has deleted stays deleted.
  */
-export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string): RestorePlan {
+export function chooseAll(view: ClusterView, runs: readonly Run[], now: number, at?: string): RestorePlan {
   const lacks = at === undefined ? 'no complete backup has it' : `backup ${at} does not have it: leave out --at`;
   const newest = listNewestBackups(runs);
   const plan = { volumes: [] as SavedVolume[], skipped: [] as string[], failures: [] as string[] };
+  const skip = (volume: string, why: string, saved: SavedVolume | undefined) =>
+    plan.skipped.push(`skipped ${volume}: ${why}${saved === undefined ? '' : offerSkipped(view, saved, now)}`);
   for (const record of [...view.list('backup')].flatMap(({ folders }) => folders)) {
     const { volume, lineage } = record;
     const usable = findUsableCopy(view, record);
@@ -58,24 +61,61 @@ export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string):
     const [operation] = listBlockingOperations(view, volume);
     if (operation?.deadNode !== undefined)
       plan.failures.push(`cannot restore ${volume}: the cluster is ${operation.text}`);
-    else if (operation !== undefined) plan.skipped.push(`skipped ${volume}: the cluster is ${operation.text}`);
-    else if (usable !== undefined) plan.skipped.push(describeSkipped(view, record, usable));
+    else if (operation !== undefined) skip(volume, `the cluster is ${operation.text}`, saved);
+    else if (usable !== undefined) skip(volume, describeUsable(view, record, usable), saved);
     else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: ${lacks}`);
     else plan.volumes.push({ ...saved, ...record });
   }
-  const unsaved = [...view.list('node')]
-    .flatMap((node) => listClaimedCopies(view, node))
-    .filter((copy) => isOutOfReach(view, copy) && listOwners(view, copy).length > 0 && !findBackupRecord(view, copy))
-    .filter(({ volume }) => listBlockingOperations(view, volume).length === 0);
+  const unrecorded = listUnrecordedBackups(view, runs);
+  const unsaved = listUnsavedLostCopies(view);
   for (const { volume, node } of unsaved)
-    plan.skipped.push(`skipped ${volume}: it has no backup, and its tasks wait for node ${hostnameOf(node)}`);
+    skip(
+      volume,
+      `its latest files have no backup, and its tasks wait for node ${hostnameOf(node)}`,
+      unrecorded.get(volume),
+    );
+  for (const [volume, saved] of unrecorded)
+    if (!unsaved.some((copy) => copy.volume === volume)) skip(volume, describeUnrecorded(view, saved), saved);
   return { ...plan, volumes: sortNewestFirst(plan.volumes, runs) };
 }
 
-function describeSkipped(view: ClusterView, saved: SavedClaim, { node }: VolumeCopy): string {
-  const text = `skipped ${saved.volume}: node ${hostnameOf(node)} has it`;
+/** Lists by name the newest backup of each volume that the store does not record as saved. */
+function listUnrecordedBackups(view: ClusterView, runs: readonly Run[]): ReadonlyMap<string, SavedVolume> {
+  const all = runs
+    .flatMap(({ volumes }) => volumes)
+    .filter(({ volume }) => listBackupRecords(view, volume).length === 0);
+  return new Map(all.map((saved) => [saved.volume, saved]));
+}
+
+/** Lists the copies that tasks wait for, and that no backup can replace. */
+function listUnsavedLostCopies(view: ClusterView): readonly VolumeCopy[] {
+  return [...view.list('node')]
+    .flatMap((node) => listClaimedCopies(view, node))
+    .filter((copy) => isOutOfReach(view, copy) && listOwners(view, copy).length > 0 && !findBackupRecord(view, copy))
+    .filter(({ volume }) => listBlockingOperations(view, volume).length === 0);
+}
+
+function describeUsable(view: ClusterView, saved: SavedClaim, { node }: VolumeCopy): string {
+  const text = `node ${hostnameOf(node)} has it`;
   const isInUse = findPresentCopy(view, saved)?.node.id === node.id;
   return isInUse ? text : `${text}, but its tasks wait for another copy: see "tscluster service ls"`;
+}
+
+function describeUnrecorded(view: ClusterView, saved: SavedClaim): string {
+  const node = findUsableCopy(view, saved)?.node;
+  if (node !== undefined) return `node ${hostnameOf(node)} has a volume of this name`;
+  return 'the cluster does not count it as lost, as after "volume rm" or "stack rm --volumes"';
+}
+
+/** Gives the command that restores a volume which `--all` leaves out. It ends the line. */
+function offerSkipped(view: ClusterView, saved: SavedVolume, now: number): string {
+  const { volume, run, hostname } = saved;
+  const home = findUsableCopy(view, saved)?.node;
+  const isAmbiguous = listBackupRecords(view, volume).length > 1;
+  const node = isAmbiguous ? ` --node ${home === undefined ? hostname : hostnameOf(home)}` : '';
+  const backup = `its backup from ${formatAge(run.at, now)}`;
+  const purpose = home === undefined ? `restore ${backup}` : `replace its files by ${backup} (a script needs --force)`;
+  return `; to ${purpose}: tscluster volume restore ${volume} --at ${run.id}${node}`;
 }
 
 /**
@@ -100,7 +140,7 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
     .filter((saved) => saved.volume === volume)
     .map((saved) => ({ ...saved, ...known.find(({ lineage }) => lineage === saved.lineage) }));
   if (all.length === 0) {
-    const where = runs.length === 1 ? `backup ${runs[0]?.id} does not have` : 'no backup has';
+    const where = runs.length === 1 ? `backup ${runs[0]?.id} does not have` : 'no backup of this cluster has';
     throw new ClusterError('not_found', `${where} a volume "${volume}"${suggestSavedNames(view, runs, volume)}`);
   }
   if (isRemote(findDefinition(view, volume)))

@@ -44,6 +44,26 @@ export interface BackupRun {
   /** What it has saved and no longer has. Absent: nothing, or a manager up to 0.6.0 answers. */
   readonly Removed?: { readonly Volumes: number; readonly Images: boolean };
   readonly Volumes: readonly BackupOfVolume[];
+  /** The id of the cluster that has made the run, unless that is this one. */
+  readonly OtherCluster?: string;
+}
+
+/** What the repository holds. */
+export interface BackupListing {
+  /** This cluster's, oldest first. */
+  readonly Runs: readonly BackupRun[];
+  /** Absent: no other cluster has a backup there, the access is limited, or 0.7.0 answers. */
+  readonly Others?: OtherBackups;
+}
+
+/** The backups that other clusters have made in the repository. */
+export interface OtherBackups {
+  /** One line with their number, the time of the newest, and the manual's page. */
+  readonly Summary: string;
+  /** The commands that bring such a cluster back. Absent: this one has a backup of its own. */
+  readonly Advice?: string;
+  /** Those of each cluster oldest first. Absent: this cluster has a backup of its own. */
+  readonly Runs?: readonly BackupRun[];
 }
 
 export interface BackupOfVolume {
@@ -58,7 +78,7 @@ export interface BackupOfVolume {
 
 /** One manager's access to the repository. */
 export interface ClusterBackups {
-  /** Oldest first. */
+  /** Lists the runs of all clusters, those of each oldest first. */
   list(): Promise<readonly BackupRun[]>;
   /**
    * Creates the repository of this `restic.env` if there is none, and has every manager open it.

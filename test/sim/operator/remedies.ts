@@ -239,7 +239,7 @@ export class Remedies {
     const isInDoubt = this.#terminal.view?.get('backup', volume)?.folders.some(({ last }) => last === undefined);
     const job = await this.#commands.backups.work({ kind: 'restore', of: { volume } });
     this.#answers.set(id, job?.Failures.join('\n') ?? '');
-    if (isInDoubt && job?.Failures.some((line) => /(no backup has|does not have) a volume/i.test(line)))
+    if (isInDoubt && job?.Failures.some((line) => /(no backup of this cluster has|does not have) a volume/i.test(line)))
       this.#unsaved.add(volume);
     if (job?.Lines.some((line) => line.toLowerCase().startsWith(`restored ${volume} `))) judge();
   }

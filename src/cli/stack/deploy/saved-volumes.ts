@@ -5,13 +5,14 @@
 
 import type { Client } from '../../../client/index.ts';
 import { deadline } from '../../../lib/clock.ts';
+import { compareStrings } from '../../../lib/compare.ts';
 import { messageOf } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/group-by.ts';
 import { listed } from '../../../lib/listed.ts';
 import { humanSize } from '../../../lib/text.ts';
-import { backupSettings } from '../../../model/backups/settings.ts';
+import { backupSettings, otherBackupsPage } from '../../../model/backups/settings.ts';
 import { replicasOf } from '../../../model/defaults.ts';
-import type { BackupRun } from '../../../model/messages/backups.ts';
+import type { BackupListing } from '../../../model/messages/backups.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { imaginedTask } from '../../../tasks/hypothetical-task.ts';
 import { parseSlot } from '../../../tasks/name.ts';
@@ -40,15 +41,15 @@ export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<Re
   const client = await ctx.client();
   const absent = await limitWait(ctx, filterAbsent(client, added)).catch(() => []);
   if (absent.length === 0) return new Map();
-  const runs = await limitWait(ctx, client.backups.list()).catch((error: unknown) => {
+  const listing = await limitWait(ctx, client.backups.listWithOthers()).catch((error: unknown) => {
     const names = listed(absent.map(({ name }) => name));
     ctx.stderr.write(
       `WARNING: cannot tell whether the new volume ${names} has a backup (${messageOf(error)}): see "tscluster backups ls"\n`,
     );
-    return [];
+    return { Runs: [] };
   });
   const warningsOf = (volumes: readonly AddedVolume[]) =>
-    volumes.flatMap((one) => warnOfEmptyStart(one, runs, ctx.clock.now()));
+    volumes.flatMap((one) => warnOfEmptyStart(one, listing, ctx.clock.now()));
   return new Map([...groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]));
 }
 
@@ -103,12 +104,18 @@ async function filterAbsent(client: Client, added: readonly AddedVolume[]): Prom
  * Warns of an empty start. It names the backup, because the next run saves the empty volume as the
  * newest.
  */
-function warnOfEmptyStart({ name, starts }: AddedVolume, runs: readonly BackupRun[], now: number): readonly string[] {
+function warnOfEmptyStart(volume: AddedVolume, { Runs, Others }: BackupListing, now: number): readonly string[] {
+  const { name, starts } = volume;
+  const runs = Others?.Runs?.toSorted((one, other) => compareStrings(one.CreatedAt, other.CreatedAt)) ?? Runs;
   const run = runs.findLast(({ Volumes }) => Volumes.some(({ Name }) => Name === name));
   const saved = run?.Volumes.find(({ Name }) => Name === name);
   if (run === undefined || saved === undefined) return [];
   const backup = `a backup of it from ${ago(run.CreatedAt, now).toLowerCase()} (${humanSize(saved.Size)})`;
-  return [
-    `volume "${name}" ${starts ? 'starts empty' : 'is on no node'}, although the repository has ${backup}. To restore that: tscluster volume restore ${name} --at ${run.ID}`,
-  ];
+  const text = `volume "${name}" ${starts ? 'starts empty' : 'is on no node'}, although the repository has ${backup}`;
+  if (run.OtherCluster !== undefined)
+    return [
+      `${text} that another cluster made. To get that back, run "tscluster backups ls", or see ${otherBackupsPage}`,
+    ];
+  const command = `tscluster volume restore ${name} --at ${run.ID}`;
+  return [`${text}. To restore that (once the empty volume exists, a script needs --force): ${command}`];
 }

@@ -54,13 +54,23 @@ function Setup() {
 
 function Repository() {
   // Each call starts restic on a manager.
-  const { data: runs, error } = useCall('backups', {}, useTick(60_000));
+  const { data, error } = useCall('backups', {}, useTick(60_000));
   if (error !== undefined) return <Problem text={`The repository could not be read: ${error}`} />;
-  if (runs === undefined) return <Empty>Reading the repository…</Empty>;
+  if (data === undefined) return <Empty>Reading the repository…</Empty>;
+  return (
+    <>
+      <Problem text={data.ofOthers} />
+      <Runs runs={data.runs} />
+    </>
+  );
+}
+
+/** Shows this cluster's backups. `runs` come newest first. */
+function Runs({ runs }: { runs: readonly BackupRun[] }) {
   if (runs.length === 0)
     return (
       <Empty>
-        No backup yet. Make the first with <code>tscluster backups run</code>
+        This cluster has no backup yet. Make the first with <code>tscluster backups run</code>
       </Empty>
     );
   return (
