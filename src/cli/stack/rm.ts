@@ -1,13 +1,16 @@
 import type { Command } from 'commander';
-import type { ApiService, Client } from '../../client/index.ts';
+import type { ApiService, ApiVolume, Client } from '../../client/index.ts';
+import { listed } from '../../lib/listed.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { isLost } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { readNode, readTask } from '../read-task.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
+import { keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -42,7 +45,8 @@ interface Removal {
 async function removeStack(ctx: Context, stack: string, { detach, timeout, volumes = false }: Options): Promise<void> {
   const client = await ctx.client();
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
-  const removals = [...(await find(client, stack, services)), ...(volumes ? await findVolumes(client, stack) : [])];
+  const { own, kept } = volumes ? await findVolumes(client, stack, services) : { own: [], kept: [] };
+  const removals = [...(await find(client, stack, services)), ...own];
   if (removals.length === 0) {
     ctx.stderr.write(`Nothing found in stack: ${stack}\n`);
     ctx.fail(1);
@@ -64,6 +68,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
       ctx.fail(1);
     }
   }
+  printWarnings(ctx, { Warnings: kept });
   if (detach !== false) return;
   await waitUntil(ctx, { ...wait, pollMs }, async () => {
     if (!(await mayRun(client, services))) return true;
@@ -108,13 +113,38 @@ async function find(client: Client, stack: string, services: readonly ApiService
   ];
 }
 
-async function findVolumes(client: Client, stack: string): Promise<Removal[]> {
-  const { Volumes } = await client.volumes.list({ label: [`${stackLabel}=${stack}`] });
-  return (Volumes ?? []).map(({ Name: name }) => ({
-    kind: 'volume',
-    name,
-    remove: () => client.volumes.remove(name, {}),
-  }));
+/**
+ * Finds the volumes that have the stack's label, and describes the others that its services mount. An import or
+ * another stack has made those, so they stay, and the next stack of this name would start on their files.
+ */
+async function findVolumes(
+  client: Client,
+  stack: string,
+  services: readonly ApiService[],
+): Promise<{ own: readonly Removal[]; kept: readonly string[] }> {
+  const [labelled, all, everyService] = await Promise.all([
+    client.volumes.list({ label: [`${stackLabel}=${stack}`] }),
+    client.volumes.list(),
+    client.services.list(),
+  ]);
+  const names = (labelled.Volumes ?? []).map(({ Name }) => Name);
+  const others = everyService.filter(({ Spec }) => Spec.Labels[stackLabel] !== stack);
+  const kept = (all.Volumes ?? [])
+    .filter((volume) => !names.includes(volume.Name) && listUsers(volume, services).length > 0)
+    .map((volume) => {
+      const users = listUsers(volume, others);
+      const when = users.length === 0 ? '' : ` once it is no longer used by ${listed(users)}`;
+      return `volume ${volume.Name} stays, because the stack has not created it. To delete it with its files${when}, run "tscluster volume rm ${volume.Name}"`;
+    });
+  return { own: names.map((name) => ({ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) })), kept };
+}
+
+/** Lists the names of those services that mount the volume, in any of their slots. */
+function listUsers({ Name, Status }: ApiVolume, services: readonly ApiService[]): readonly string[] {
+  const slots = (Status?.Nodes ?? []).flatMap(({ Claim }) => Claim?.Slots ?? []);
+  return services
+    .filter((service) => mountsVolume(service, Name) || keepMountingSlots(slots, Name, [service]).length > 0)
+    .map(({ Spec }) => Spec.Name);
 }
 
 /**

@@ -1,0 +1,26 @@
+/** Which services mount a volume, as a client can tell from the lists of services and volumes. */
+
+import type { ApiService } from '../../client/index.ts';
+import { imaginedTask } from '../../tasks/hypothetical-task.ts';
+import { parseSlot } from '../../tasks/name.ts';
+import { listMounts } from '../../tasks/volumes/volumes.ts';
+
+/**
+ * Keeps those slots of a volume's claim, such as `db.1`, whose service is among `services` and still mounts the volume.
+ * A claim outlives both its service and that service's mount, for the next one of that name.
+ */
+export function keepMountingSlots(
+  slots: readonly string[],
+  volume: string,
+  services: readonly ApiService[],
+): readonly string[] {
+  return slots.filter((slot) => {
+    const { service: name, number } = parseSlot(slot);
+    return services.some((service) => service.Spec.Name === name && mountsVolume(service, volume, number));
+  });
+}
+
+/** Whether a slot of the service mounts the volume, by default its first slot. */
+export function mountsVolume({ ID, Spec }: ApiService, volume: string, slot?: number): boolean {
+  return listMounts(imaginedTask({ id: ID, spec: Spec }, slot), volume).length > 0;
+}
