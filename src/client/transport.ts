@@ -10,7 +10,7 @@ import { abortable } from '../lib/abortable.ts';
 import type { Cancel } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { decodeDetails, detailsHeader } from '../lib/error-details.ts';
-import { messageOf } from '../lib/errors.ts';
+import { ClusterError, messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
 import { realClock } from '../lib/real.ts';
 import { defaultSocket, socketGroup } from '../model/api-socket.ts';
@@ -77,7 +77,7 @@ export abstract class Transport {
    * The answer as a stream of chunks, for logs and events. Ends quietly when `call.signal` fires.
    */
   async *stream(method: Method, path: string, call: Call = {}): AsyncGenerator<Buffer> {
-    const response = await this.open(method, path, call);
+    const response = await this.open(method, refuseEmptyName(path), call);
     const { address } = this;
     try {
       call.onOpen?.();
@@ -95,22 +95,28 @@ export abstract class Transport {
 
   /** An endpoint of the versioned API. Its answer is JSON, or empty. */
   async json<T>(method: Method, path: string, call: Call = {}): Promise<T> {
-    const { text } = await this.send(method, `/v${apiVersion}${path}`, call);
+    const { text } = await this.send(method, `/v${apiVersion}${refuseEmptyName(path)}`, call);
     return JSON.parse(text.trim() === '' ? '{}' : text) as T;
   }
 
   /** The headers of an answer. */
   async head(path: string, call: Call): Promise<IncomingHttpHeaders> {
-    return (await this.send('HEAD', `/v${apiVersion}${path}`, call)).headers;
+    return (await this.send('HEAD', `/v${apiVersion}${refuseEmptyName(path)}`, call)).headers;
   }
 
   /** Upgrades to a raw bidirectional connection, as Docker's client does. */
   async hijack(path: string, body: unknown): Promise<Socket> {
     const call = { body, headers: { Connection: 'Upgrade', Upgrade: 'tcp' } };
-    const response = await this.open('POST', `/v${apiVersion}${path}`, call);
+    const response = await this.open('POST', `/v${apiVersion}${refuseEmptyName(path)}`, call);
     if (response.statusCode === 101) return response.socket;
     throw daemonError(response, await readAll(response, this.address), path);
   }
+}
+
+/** Returns the path, unless an empty name has left a gap in it: it would lead to another endpoint. */
+function refuseEmptyName(path: string): string {
+  if (!/^[^?]*\/(\/|$)/.test(path)) return path;
+  throw new ClusterError('not_found', 'the name or ID is empty: in a script, check that its variable is set');
 }
 
 export type Observer = Pick<Endpoint, 'onNotice' | 'onContact'>;
