@@ -14,6 +14,7 @@ import type { LeftBehind } from '../../../stack/mounts/advice.ts';
 import type { Content } from '../../../stack/mounts/choose.ts';
 import { contains } from '../../../stack/mounts/sources.ts';
 import { refusals } from '../../../stack/refusals.ts';
+import { isWindowsScript } from '../../../stack/windows-scripts.ts';
 import type { World } from '../../context.ts';
 import { checkoutOf, gitFiles } from '../build/git.ts';
 
@@ -26,6 +27,8 @@ interface Packed extends LeftBehind {
   readonly archive: Buffer;
   /** The paths in it that other users cannot read. That of the whole is empty. */
   readonly unreadable: readonly string[];
+  /** Likewise, the scripts whose `#!` line ends with a carriage return. */
+  readonly windowsScripts: readonly string[];
 }
 
 export class ProjectFiles {
@@ -69,6 +72,7 @@ export class ProjectFiles {
     const linksOut: string[] = [];
     const ignored: string[] = [];
     const unreadable: string[] = [];
+    const windowsScripts: string[] = [];
     let size = 0;
     const add = async (file: string, name: string): Promise<void> => {
       const entry = await entryOf(file, name);
@@ -78,7 +82,11 @@ export class ProjectFiles {
       if (size > packedBytesMax) throw tooLarge();
       parts.push(header);
       if (!isOpenToOthers(entry)) unreadable.push(relative(top, file));
-      if (entry.type === 'file') parts.push(await readWhole(file, entry.size), padding(entry.size));
+      if (entry.type === 'file') {
+        const bytes = await readWhole(file, entry.size);
+        parts.push(bytes, padding(entry.size));
+        if (isWindowsScript(bytes)) windowsScripts.push(relative(top, file));
+      }
       if (entry.type === 'link' && !contains(root, resolve(dirname(file), await readlink(file))))
         linksOut.push(relative(top, file));
       if (entry.type !== 'folder') return;
@@ -92,7 +100,7 @@ export class ProjectFiles {
     await add(top, packedRoot);
     if (size === 0)
       throw invalid('is neither a file nor a folder, so it cannot be uploaded: mount a path of the nodes');
-    return { archive: Buffer.concat(parts), ignored, linksOut, unreadable };
+    return { archive: Buffer.concat(parts), ignored, linksOut, unreadable, windowsScripts };
   }
 
   /** Those at or below a folder that are not checked out. */
