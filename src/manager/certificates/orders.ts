@@ -110,12 +110,12 @@ export class Orders {
 
   async #checkAndOrder(site: Site, retryAt: number): Promise<number> {
     const { internet, clock } = this.#options;
-    const reason = await this.#limited(checkLimitMs, (signal) =>
+    const miss = await this.#limited(checkLimitMs, (signal) =>
       whyUnreached(internet, site.host, site.account.thumbprint, signal),
     );
     const now = clock.now();
     const since = Math.min(site.record.unreached?.since ?? now, now);
-    const unreached = reason === undefined ? undefined : { since, ...(now - since < startingMs ? {} : { reason }) };
+    const unreached = miss && { since, ...(miss.hasAddress && now - since < startingMs ? {} : { reason: miss.reason }) };
     await this.#write(site, { unreached });
     if (unreached !== undefined && now < Math.max(since + unreachedDelayMs, retryAt)) return pollMs(now - since);
     return this.#attempt(site, () => this.#order(site));

@@ -7,6 +7,12 @@ import type { Internet } from '../internet.ts';
 
 const shownMax = 8;
 
+export interface Miss {
+  readonly reason: string;
+  /** DNS has an address for the host, so the cause may be a proxy that is still starting. */
+  readonly hasAddress: boolean;
+}
+
 /**
  * Asks the host for a trial challenge, and says what was found in place of this cluster. Undefined:
  * one of its proxies answered.
@@ -16,7 +22,7 @@ export async function whyUnreached(
   host: string,
   thumbprint: string,
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<Miss | undefined> {
   const addresses = await abortable(internet.addresses(host), signal).catch(() => []);
   let found: string;
   // Behind an HTTP proxy, a name may work that this host cannot resolve.
@@ -29,6 +35,8 @@ export async function whyUnreached(
   } catch (error) {
     found = `port 80 does not answer (${/\bE[A-Z]{4,}\b/.exec(messageOf(error))?.[0] ?? messageOf(error).slice(0, 200)})`;
   }
-  if (addresses.length === 0) return `${host} has no A or AAAA record: point it to a proxy node`;
-  return `${host} points to ${addresses.toSorted().slice(0, shownMax).join(', ')}, where ${found}: point it to a proxy node, and open port 80`;
+  if (addresses.length === 0) 
+    return { reason: `${host} has no A or AAAA record: point it to a proxy node`, hasAddress: false };
+  const reason = `${host} points to ${addresses.toSorted().slice(0, shownMax).join(', ')}, where ${found}: point it to a proxy node, and open port 80`;
+  return { reason, hasAddress: true };
 }
