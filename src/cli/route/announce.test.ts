@@ -42,3 +42,23 @@ test.each([
   await Promise.all([announceRoutes(ctx, [spec], {}, async () => true), clock.advance(100_000)]);
   expect(lines.at(-1)).toBe(`${line}\n`);
 });
+
+test('a wait for a certificate names a missing DNS record and the proxies when it begins, and only then', async () => {
+  const clock = new VirtualClock();
+  const Problem = 'no certificate for git.test: git.test has no A or AAAA record: point it to a proxy node';
+  const route = { Service: 'git', URL: 'https://git.test', TLS: 'auto', RunningTasks: 1, Pending: true, Problem };
+  const list = async () => ({ Routes: [route], Warnings: [], Proxies: [{ Name: 'host1', Addr: '192.0.2.1' }] });
+  const lines = [];
+  const stderr = { write: (text) => lines.push(text) };
+  const ctx = { clock, stderr, client: async () => ({ routes: { list } }), onInterrupt: () => () => {} };
+  const spec = { Name: 'git', Labels: { [ownLabels.routes.name]: 'git.test:80' } };
+  const announced = announceRoutes(ctx, [spec], {}, async () => true);
+  await clock.advance(100);
+  expect(lines.splice(0)).toEqual([
+    'Waiting for certificates\n',
+    `WARNING: ${Problem}\n`,
+    'The proxy nodes are host1 (192.0.2.1)\n',
+  ]);
+  await Promise.all([announced, clock.advance(100_000)]);
+  expect(lines).toEqual(['git: https://git.test (no certificate yet: see "tscluster route ls")\n']);
+});

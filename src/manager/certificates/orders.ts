@@ -115,7 +115,10 @@ export class Orders {
     );
     const now = clock.now();
     const since = Math.min(site.record.unreached?.since ?? now, now);
-    const unreached = miss && { since, ...(miss.hasAddress && now - since < startingMs ? {} : { reason: miss.reason }) };
+    const unreached = miss && {
+      since,
+      ...(miss.hasAddress && now - since < startingMs ? {} : { reason: miss.reason }),
+    };
     await this.#write(site, { unreached });
     if (unreached !== undefined && now < Math.max(since + unreachedDelayMs, retryAt)) return pollMs(now - since);
     return this.#attempt(site, () => this.#order(site));

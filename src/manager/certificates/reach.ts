@@ -35,7 +35,7 @@ export async function whyUnreached(
   } catch (error) {
     found = `port 80 does not answer (${/\bE[A-Z]{4,}\b/.exec(messageOf(error))?.[0] ?? messageOf(error).slice(0, 200)})`;
   }
-  if (addresses.length === 0) 
+  if (addresses.length === 0)
     return { reason: `${host} has no A or AAAA record: point it to a proxy node`, hasAddress: false };
   const reason = `${host} points to ${addresses.toSorted().slice(0, shownMax).join(', ')}, where ${found}: point it to a proxy node, and open port 80`;
   return { reason, hasAddress: true };
