@@ -21,6 +21,7 @@ import { warnOfManyImages } from './images.ts';
 import { managerProblems, noLeader } from './managers.ts';
 import { measuredProblems } from './measured.ts';
 import { nodeProblems, ownProblems } from './nodes.ts';
+import { findWrongPorts } from './published-ports.ts';
 import { proxyProblems } from './routes.ts';
 import { serviceProblems } from './services.ts';
 
@@ -52,5 +53,7 @@ export function problemsOf(
   ];
   // Test packets that a dead tunnel loses would blame its port.
   const measured = measuredProblems(facts).filter(({ check }) => dead === undefined || check !== 'overlay');
-  return withMeasured(stored, measured);
+  const { portFindings } = facts;
+  const ports = portFindings ? services.flatMap((service) => findWrongPorts(view, service, portFindings)) : [];
+  return withMeasured(stored, [...measured, ...ports]);
 }

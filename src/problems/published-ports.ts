@@ -12,10 +12,11 @@ import type { PortConfig } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
 import { isHealthyOn } from '../tasks/serving.ts';
+import type { ProblemCode } from './codes.ts';
 import { serviceCommands } from './facts.ts';
 import { isSite } from './outage.ts';
 
-const code = 'port-closed';
+const code: ProblemCode = 'port-closed';
 
 /**
  * Lists what to ask the nodes about a service. Replicas listen alike, so two stand for all: the

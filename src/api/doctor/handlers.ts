@@ -8,7 +8,7 @@ import { problemsOf } from '../../problems/index.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { param } from '../query.ts';
 import { examine } from './examine.ts';
-import { adviseOnPorts } from './ports.ts';
+import { adviseOnPorts, examinePorts } from './ports.ts';
 import { reportOf } from './report.ts';
 
 export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -37,11 +37,19 @@ function currentFacts(context: ApiContext): ClusterFacts {
 
 async function diagnose(context: ApiContext): Promise<DoctorReport> {
   // Only a leader can ask nodes for a stream.
-  const asked = hasQuorum(context) ? currentFacts(context).nodes.map(({ node }) => node) : [];
-  const examined = new Map((await examine(context, asked)).map((one) => [one.node.id, one]));
+  const canAsk = hasQuorum(context);
+  const [visited, portFindings] = await Promise.all([
+    examine(context, canAsk ? currentFacts(context).nodes.map(({ node }) => node) : []),
+    examinePorts(context, canAsk ? [...manager(context).view.list('service')] : []),
+  ]);
+  const examined = new Map(visited.map((one) => [one.node.id, one]));
   // A node may have gone down, or found a problem, in the meantime.
   const facts = currentFacts(context);
-  return reportOf({ ...facts, nodes: facts.nodes.map((one) => ({ ...examined.get(one.node.id), ...one })) });
+  return reportOf({
+    ...facts,
+    portFindings,
+    nodes: facts.nodes.map((one) => ({ ...examined.get(one.node.id), ...one })),
+  });
 }
 
 /** An election does not count against it. */
