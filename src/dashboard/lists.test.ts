@@ -47,11 +47,12 @@ test('a secret that a setting names is in use, and a config of that name is not'
   expect(await listUsers('configs')).toEqual([nobody, nobody, nobody]);
 });
 
-test('an image has its version, its age, and the name under which a task runs it', async () => {
+test('an image has one row, with its version, its age, whether it has its tag, and what runs it', async () => {
   const [good, bad, old] = [...'abc'].map((digit) => `sha256:${digit.repeat(64)}`);
   const common = { nodeId: 'n1', storedAt: 5_000, sizeBytes: 1, neededBy: [] };
   const images = [
     { ...common, name: `docker.io/library/app@${good}`, digest: good },
+    { ...common, name: `docker.io/library/app@${good}`, digest: good, nodeId: 'n2', storedAt: 9_000 },
     { ...common, name: 'docker.io/library/app:latest', digest: bad },
     { ...common, name: `docker.io/library/app@${old}`, digest: old },
   ];
@@ -62,8 +63,11 @@ test('an image has its version, its age, and the name under which a task runs it
     services: { list: async () => [{ ID: 's', Spec: { Name: 'web' } }] },
   });
   expect(rows).toMatchObject([
-    { name: 'app:latest', cells: { Version: 'sha256:aaaaaaaaaaaa', 'Run by': { text: 'web' }, Stored: { at: 5_000 } } },
-    { name: 'app:latest', cells: { 'Run by': { text: '' } } },
+    {
+      name: 'app (was latest)',
+      cells: { Version: 'sha256:aaaaaaaaaaaa', 'Run by': { text: 'web' }, Stored: { at: 5_000 }, Nodes: { text: '2' } },
+    },
+    { name: 'app:latest', cells: { 'Run by': { text: '' }, Nodes: { text: '1' } } },
     { name: 'app' },
   ]);
 });

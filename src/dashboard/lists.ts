@@ -1,15 +1,14 @@
 /** The lists of what no event stream keeps up to date, in the words of the CLI's `ls` commands. */
 import type { ApiService, Client } from '../client/index.ts';
-import { groupBy } from '../lib/group-by.ts';
 import { humanSize } from '../lib/text.ts';
 import { secretSettings } from '../model/cluster/secret-settings.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 import type { ApiRoute } from '../model/messages/routes.ts';
 import { routesOf } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { shownImageName } from '../model/values/image-reference.ts';
 import { anonymousLabel } from '../model/volumes/volume.ts';
 import type { Level, Status } from '../presentation/health.ts';
+import { describeTags, listImageRows } from '../presentation/image-rows.ts';
 import { copiesText, originText, shortenDigest } from '../presentation/images.ts';
 import {
   answersText,
@@ -79,34 +78,20 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       client.tasks.list({ 'desired-state': ['running'] }),
       client.services.list(),
     ]);
-    const running = groupBy(
-      tasks.filter(({ Status }) => Status.State === 'running'),
-      ({ NodeID = '' }) => NodeID,
-    );
-    const rows = images.map((image) => {
-      const { repository, tag: ownTag, digest = image.digest } = shownImageName(image.name);
-      const users = (running.get(image.nodeId) ?? []).flatMap(({ ServiceID, Spec }) => {
-        const used = shownImageName(Spec.ContainerSpec.Image);
-        const isSame = used.digest === undefined ? (used.tag ?? 'latest') === ownTag : used.digest === digest;
-        return used.repository === repository && isSame ? { ServiceID, tag: used.tag } : [];
-      });
-      // An image that was pulled by its digest has a tag only in the tasks that run it.
-      const tag = ownTag ?? users[0]?.tag;
-      const name = tag === undefined ? repository : `${repository}:${tag}`;
+    const rows = listImageRows(images, tasks, services).map((row) => {
+      const { repository, digest, first, tags, lostTags } = row;
       const cells = {
-        Version: describeVersion(digest, image.kept?.commit),
-        Node: image.hostname,
-        'Run by': usersOf(
-          services.filter(({ ID }) => users.some(({ ServiceID }) => ServiceID === ID)),
-          () => true,
-        ),
-        Stored: age(new Date(image.storedAt).toJSON()),
-        Size: { text: humanSize(image.sizeBytes), order: image.sizeBytes },
-        Origin: originText(image),
-        Copies: copiesText(image),
-        'Needed by': image.neededBy.join(', '),
+        Version: describeVersion(digest, first.kept?.commit),
+        'Run by': links(row.runBy),
+        Nodes: { text: String(row.nodeCount), order: row.nodeCount },
+        Stored: age(new Date(row.storedAt).toJSON()),
+        Size: { text: humanSize(row.sizeBytes), order: row.sizeBytes },
+        Origin: originText(first),
+        Copies: copiesText(first),
+        'Needed by': row.neededBy.join(', '),
       };
-      return { id: `${image.name} ${image.digest} ${image.nodeId}`, name, cells };
+      const suffix = tags.length > 0 ? `:${describeTags(row)}` : lostTags.length > 0 ? ` ${describeTags(row)}` : '';
+      return { id: `${repository}@${digest}`, name: repository + suffix, cells };
     });
     return { rows, notes: warn(warnings) };
   },

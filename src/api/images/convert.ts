@@ -2,13 +2,14 @@
 
 import { defined } from '../../lib/defined.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
-import type { ImageDetails, ImageList, StoredImage } from '../../model/messages/image.ts';
+import { type ImageDetails, type ImageList, imageIdOf } from '../../model/messages/image.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { imageNameOf } from '../../tasks/images/needed.ts';
 import { time } from '../common.ts';
 import { unknown } from '../volumes/convert.ts';
+import { markLostTags } from './tags.ts';
 
 interface Gathered {
   readonly RepoTags: string[];
@@ -22,11 +23,6 @@ interface Gathered {
 export interface ImageDocument extends Readonly<Gathered> {
   readonly Id: string;
   readonly Labels: Readonly<Record<string, string>>;
-}
-
-/** The `Id` of the document that stands for it. */
-export function imageIdOf({ name, digest }: StoredImage): string {
-  return shownImageName(name).digest ?? digest;
 }
 
 /** Adds the managers' copies to the nodes' images, and a row for each name that no node has. */
@@ -48,7 +44,8 @@ export function withKept(list: ImageList, rows: readonly ClusterImageRow[]): Ima
       { kept: defined({ origin, holders, managers, commit }) },
     ]),
   );
-  return { ...list, images: [...list.images, ...others].map((image) => ({ ...image, ...kept.get(imageIdOf(image)) })) };
+  const images = [...list.images, ...others].map((image) => ({ ...image, ...kept.get(imageIdOf(image)) }));
+  return { ...list, images: markLostTags(images, rows) };
 }
 
 /** The images on the nodes, and those of services that no node has pulled yet. */

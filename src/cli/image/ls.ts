@@ -3,9 +3,11 @@ import type { Filters } from '../../client/index.ts';
 import type { ImageOnNode } from '../../model/messages/image.ts';
 import { humanDuration } from '../../model/values/duration.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
+import { describeTags, type ImageRow, listImageRows } from '../../presentation/image-rows.ts';
 import { copiesText, originText } from '../../presentation/images.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
+import { getWidth } from '../output/screen.ts';
 import { type Column, printList } from '../output/table.ts';
 import { humanSize, naturally } from '../output/text.ts';
 
@@ -24,14 +26,41 @@ export function define(command: Command, ctx: Context): void {
     .action(async ({ filter, format, quiet }: Options) => {
       const { images, warnings } = await (await ctx.client()).images.list(filter);
       for (const warning of warnings) ctx.stderr.write(`WARNING: ${warning}\n`);
+      if (format === undefined && quiet !== true && getWidth(ctx.stdout) !== undefined) return printMerged(ctx, images);
       const rows = images.toSorted((a, b) => naturally(a.name, b.name) || naturally(a.hostname, b.hostname));
-      if (quiet !== true || format !== undefined)
-        return printList(ctx, columns(ctx.clock.now()), rows, { format, spare: ['PULLED', 'ORIGIN', 'NEEDED BY'] });
+      if (quiet !== true || format !== undefined) return printList(ctx, columns(ctx.clock.now()), rows, { format });
       for (const id of new Set(rows.map(idOf))) ctx.stdout.write(`${id}\n`);
     });
 }
 
-const idOf = ({ digest }: ImageOnNode) => digest.replace(/^\w+:/, '').slice(0, 12);
+/** Prints one row for each image. Scripts get one for each name and node. */
+async function printMerged(ctx: Context, images: readonly ImageOnNode[]): Promise<void> {
+  const client = await ctx.client();
+  const [tasks, services] = await Promise.all([
+    client.tasks.list({ 'desired-state': ['running'] }),
+    client.services.list(),
+  ]);
+  const column = (header: string, value: (row: ImageRow) => unknown) => ({ field: header, header, value, shown: true });
+  const merged = [
+    column('REPOSITORY', ({ repository }) => repository),
+    column('TAG', describeTags),
+    column('IMAGE ID', idOf),
+    column('RUN BY', ({ runBy }) => runBy.map(({ name }) => name).join(', ')),
+    column('PULLED', ({ first }) => describeArrival(first, ctx.clock.now())),
+    column('SIZE', ({ sizeBytes }) => humanSize(sizeBytes)),
+    column('NODES', ({ nodeCount }) => nodeCount),
+    column('ORIGIN', ({ first }) => originText(first)),
+    column('COPIES', ({ first }) => copiesText(first)),
+    column('NEEDED BY', ({ neededBy }) => neededBy.join(', ')),
+  ];
+  printList(ctx, merged, listImageRows(images, tasks, services), { spare: ['ORIGIN', 'NEEDED BY', 'PULLED', 'NODES'] });
+}
+
+function describeArrival({ storedAt, usedAt, nodeId }: ImageOnNode, now: number): string {
+  return usedAt === undefined && nodeId !== '' ? 'imported' : `${humanDuration(Math.max(0, now - storedAt))} ago`;
+}
+
+const idOf = ({ digest }: Pick<ImageOnNode, 'digest'>) => digest.replace(/^\w+:/, '').slice(0, 12);
 
 function columns(now: number): Column<ImageOnNode>[] {
   const column = (field: string, header: string, value: (image: ImageOnNode) => string, shown = true) => ({
@@ -45,9 +74,7 @@ function columns(now: number): Column<ImageOnNode>[] {
     column('Tag', 'TAG', ({ name }) => shownImageName(name).tag ?? '<none>'),
     column('ID', 'IMAGE ID', idOf),
     column('Node', 'NODE', ({ hostname }) => hostname),
-    column('Pulled', 'PULLED', ({ storedAt, usedAt, nodeId }) =>
-      usedAt === undefined && nodeId !== '' ? 'imported' : `${humanDuration(Math.max(0, now - storedAt))} ago`,
-    ),
+    column('Pulled', 'PULLED', (image) => describeArrival(image, now)),
     column('Size', 'SIZE', ({ sizeBytes }) => humanSize(sizeBytes)),
     column('Origin', 'ORIGIN', originText),
     column('Copies', 'COPIES', copiesText),
