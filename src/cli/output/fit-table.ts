@@ -26,6 +26,8 @@ const indent = '    ';
 const readableWidth = 30;
 /** A long last column goes below its row rather than wrap at less than this. */
 const crampedWidth = 20;
+/** A cell up to this width, such as `About a minute ago`, is read at a glance, and never wraps. */
+const phraseWidth = 18;
 /** The mark of an earlier task, and that of the own node, stay with their name. */
 const wordBreak = /(?<!^|\\_) (?!\*$)/;
 
@@ -77,7 +79,10 @@ function isLastCramped(columns: readonly MeasuredColumn[], width: number): boole
 
 function measureColumn(texts: readonly string[]): MeasuredColumn {
   const [header = ''] = texts;
-  const cells = texts.map((text) => (text === '' ? [] : text.split(wordBreak)));
+  const cells = texts.map((text, row) => {
+    if (text === '') return [];
+    return row > 0 && countChars(text) <= phraseWidth ? [text] : text.split(wordBreak);
+  });
   const measure = (all: readonly string[]) => all.reduce((most, text) => Math.max(most, countChars(text)), 0);
   return { header, cells, cellWidth: measure(texts), wordWidth: measure(cells.flat()) };
 }

@@ -10,6 +10,7 @@ import { FakeDaemon } from '../testing/fake-daemon.ts';
 import { fitTable } from './fit-table.ts';
 import { renderProblem } from './problems.ts';
 import { escaping } from './safe-output.ts';
+import { printTable } from './table.ts';
 
 function makeScreen(columns: number) {
   const screen = { isTTY: true, columns, shown: '', write: (part) => void (screen.shown += part) };
@@ -91,14 +92,57 @@ test('at 80 columns a history says what runs and who made it, and a pipe keeps b
   );
 });
 
-test('at 80 columns routes keep their answers, and their certificates while one is missing', async () => {
+test('at 80 columns an age does not wrap beside long changes, and a missing id gets no note', async () => {
+  const revisions = [2, 1].map((Revision) => ({
+    Revision,
+    Since: '2025-12-31T23:59:56Z',
+    By: 'access:laptop',
+    Outcome: Revision === 2 ? 'rolled_back' : 'applied',
+    Spec: {
+      Name: 'api',
+      Labels: {},
+      Mode: { Replicated: {} },
+      TaskTemplate: { ContainerSpec: { Image: `registry.example/shop/web:1.${Revision}` } },
+    },
+  }));
+  const daemon = (await startDaemon()).on('GET', /history$/, () => revisions).on('GET', '/networks', () => []);
+  const [history, ls] = [makeScreen(80), makeScreen(28)];
+  await daemon.run(['service', 'history', 'api'], { stdout: history });
+  expect(history.shown).toMatchInlineSnapshot(`
+    "REVISION  SINCE               CURRENT  BY             OUTCOME
+    2         About a minute ago  *        access:laptop  rolled_back
+        CHANGES: image: registry.example/shop/web:1.1 ->
+        registry.example/shop/web:1.2
+    1         About a minute ago           access:laptop  applied
+    (no room for IMAGE, REPLICAS: add --format table)
+    "
+  `);
+  printTable(
+    { stdout: ls },
+    [
+      ['ID', 'NAME'],
+      ['i'.repeat(25), 'web'],
+    ],
+    ['ID'],
+  );
+  expect(ls.shown).toBe('NAME\nweb\n');
+});
+
+test('at 80 columns routes keep their answers and their certificates', async () => {
   const route = { URL: 'https://notes.example.com/api', Service: 'notes_api', Port: 80, TLS: 'auto', Protections: [] };
   const counts = { RunningTasks: 2, DesiredTasks: 2, Answers: { '2xx': 310, '5xx': 1 } };
   const Routes = [{ ...route, ...counts, Certificate: { Issuer: "Let's Encrypt", ExpiresAt: '2099-03-01' } }];
   const daemon = (await startDaemon()).on('GET', /routes$/, () => ({ Routes, Warnings: [] }));
   const [issued, pending] = [makeScreen(80), makeScreen(80)];
   await daemon.run(['route', 'ls'], { stdout: issued });
-  expect(issued.shown).toMatch(/2xx=310 5xx=1\n\(no room for CERTIFICATE:/);
+  expect(issued.shown).toMatchInlineSnapshot(`
+    "URL                            SERVICE    ACCESS  TASKS  CERTIFICATE
+    https://notes.example.com/api  notes_api  open    2/2    Let's Encrypt, until
+                                                             2099-03-01
+        ANSWERS: 2xx=310 5xx=1
+    (no room for TARGET: add --format table)
+    "
+  `);
   Routes.push({ ...route, ...counts, URL: 'https://www.example.com', Pending: true });
   await daemon.run(['route', 'ls'], { stdout: pending });
   expect(pending.shown).toMatch(/5xx=1.*pending/s);
@@ -165,7 +209,7 @@ test('at 80 columns a task on a dead node is unknown, and a node keeps its versi
     db.1      host3  Running        Running 6 years ago
      \\_ db.1  host1  Shutdown       Unknown
         ERROR: "node host1 is down: state unknown"
-    (no room for ID, IMAGE: add --format table)
+    (no room for IMAGE: add --format table)
     "
   `);
   expect((await daemon.run(['service', 'ps', 'db'])).stdout).toMatch(/host1 +Shutdown +Running /);

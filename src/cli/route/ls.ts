@@ -21,10 +21,9 @@ export function define(command: Command, ctx: Context): void {
     .action(async (options: ListOptions) => {
       const { Routes, Warnings } = await (await ctx.client()).routes.list({ answers: true });
       const sorted = Routes.toSorted((a, b) => naturally(a.URL, b.URL));
-      const lacksCertificate = sorted.some(({ TLS, Certificate }) => TLS !== 'off' && Certificate === undefined);
       printList(ctx, columns(ctx.clock.now(), ctx.stdout.isTTY === true), sorted, {
         ...options,
-        spare: lacksCertificate ? ['TARGET'] : ['TARGET', 'CERTIFICATE'],
+        spare: ['TARGET'],
       });
       if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted)] });
     });
