@@ -2,9 +2,21 @@
 
 import { humanSize, plural } from '../lib/text.ts';
 import { freePercent, fullBelowPercent, shortBelowPercent } from '../model/images/blob-store.ts';
-import type { UsageRates } from '../model/messages/usage.ts';
+import type { ClusterUsage, UsageRates } from '../model/messages/usage.ts';
 import type { Level } from './health.ts';
 import type { Amount } from './state.ts';
+
+/** Usage that is older than this is not shown as the present one. */
+export const presentUsageMs = 60_000;
+
+/** Returns the last sample, unless it is old. `now` stands in for an older manager's time. */
+export function findPresentSample(
+  usage: Pick<ClusterUsage, 'history' | 'at'>,
+  now: number,
+): ClusterUsage['history'][number] | undefined {
+  const last = usage.history.at(-1);
+  return last !== undefined && (usage.at ?? now) - last.at <= presentUsageMs ? last : undefined;
+}
 
 /** Two busy processors are a share of 2. */
 export function percent(share: number): string {

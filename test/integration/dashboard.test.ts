@@ -584,6 +584,27 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await wide.close();
   });
 
+  test('usage that is older than a minute stays in the graph, and is not shown as the present one', async () => {
+    const large = await largeDashboard();
+    onTestFinished(() => large.dashboard.close());
+    // The manager's clock is an hour behind the browser's.
+    const at = Date.now() - 3_600_000;
+    const sample = { cpus: 0.5, memoryBytes: 2 ** 20, receivedBytesPerS: 0, sentBytesPerS: 0 };
+    const wide = await newPage(browser, errors);
+    await wide.goto(large.dashboard.newLink());
+    await drawn(wide, '.node-card');
+    for (const [node, ageMs, text] of [
+      ['n1', 13 * 60_000, '–'],
+      ['n2', 10_000, '50.00%'],
+    ]) {
+      Object.assign(large.usage, { at, history: [{ ...sample, at: at - ageMs }] });
+      await wide.evaluate(`location.hash = '#/nodes/${node}'`);
+      await drawn(wide, '.plot canvas');
+      await expect.poll(() => wide.locator('figcaption strong').first().innerText()).toBe(text);
+    }
+    await wide.close();
+  });
+
   test('a graph has room for its longest labels', async () => {
     const large = await largeDashboard();
     onTestFinished(() => large.dashboard.close());

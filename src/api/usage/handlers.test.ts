@@ -74,7 +74,8 @@ test('a service is the sum of its tasks, a node is its host, and a falling count
 test('the history of a service includes its ended tasks, and covers 15 minutes', async () => {
   running.pop();
   await clock.advance(10_000);
-  const { history, tasks } = await usage('service=web&history=1');
+  const { history, tasks, at: answeredAt } = await usage('service=web&history=1');
+  expect(answeredAt).toBe(api.node.clock.now());
   expect(history.map(({ cpus }) => cpus)).toEqual([1, 1, 0.5]);
   expect(history.map(({ at }) => api.node.clock.now() - at)).toEqual([20_000, 10_000, 0]);
   expect(Object.keys(tasks)).toEqual(['t1']);

@@ -51,8 +51,9 @@ export function usageRoutes(app: FastifyInstance, context: ApiContext): void {
     requests += 1;
     await Promise.all(nodes.map(ask));
     requests -= 1;
-    const history = historyOf([...answers.values()], context.clock.now());
-    return context.respond.json(reply, { ...current(view, answers), unreported, history } satisfies ClusterUsage);
+    const at = context.clock.now();
+    const history = historyOf([...answers.values()], at);
+    return context.respond.json(reply, { ...current(view, answers), unreported, at, history } satisfies ClusterUsage);
   });
 }
 

@@ -2,7 +2,7 @@
 import { ellipsis, plural, printable } from '../../lib/text.ts';
 import type { TerminalSize } from '../../model/messages/node-stream.ts';
 import { type ClusterUsage, usageStepMs, usageStepsMax } from '../../model/messages/usage.ts';
-import { binarySize, percent } from '../../presentation/figures.ts';
+import { binarySize, findPresentSample, percent } from '../../presentation/figures.ts';
 import { health, type Level, quorumText } from '../../presentation/health.ts';
 import { taskName } from '../../presentation/select.ts';
 import type { ClusterState } from '../../presentation/state.ts';
@@ -74,7 +74,7 @@ export function redraw(before: readonly string[], after: readonly string[]): str
   return changes && `${esc}[?2026h${changes}${esc}[?2026l`;
 }
 
-function headOf(view: View, { state, usage }: Data, { width, height }: TerminalSize): Line[] {
+function headOf(view: View, { state, usage, now }: Data, { width, height }: TerminalSize): Line[] {
   const { level, text } = health(state);
   const missing = Object.keys(usage?.unreported ?? {}).length;
   const notes = [view.filter && `filter: ${view.filter}`, missing > 0 && `no usage from ${plural(missing, 'node')}`];
@@ -88,7 +88,7 @@ function headOf(view: View, { state, usage }: Data, { width, height }: TerminalS
     .map(([line]) => line)
     .join(' ');
   if (rest !== '') problem.push([rest, level]);
-  return [...problem, [second, 'idle'], [''], title, ...graphs(usage?.history ?? [], width), ['']];
+  return [...problem, [second, 'idle'], [''], title, ...graphs(usage, now, width), ['']];
 }
 
 function pathOf({ list, subject, parent }: View, state: ClusterState): string {
@@ -99,19 +99,20 @@ function pathOf({ list, subject, parent }: View, state: ClusterState): string {
 }
 
 /** A column shows the highest of its samples, so that a narrow graph loses no peak. */
-function graphs(history: ClusterUsage['history'], width: number): Line[] {
-  const last = history.at(-1);
-  if (last === undefined) return [];
+function graphs(usage: ClusterUsage | undefined, now: number, width: number): Line[] {
+  if (usage === undefined || usage.history.length === 0) return [];
+  const present = findPresentSample(usage, now);
+  const end = present?.at ?? usage.at ?? now;
   const stepsPerColumn = Math.ceil(usageStepsMax / Math.max(1, width - 35));
   const graph = (label: string, key: 'cpus' | 'memoryBytes', format: (value: number) => string): Line => {
     const columns = Array.from({ length: Math.ceil(usageStepsMax / stepsPerColumn) }, () => -1);
-    for (const sample of history) {
-      const age = Math.floor(Math.round((last.at - sample.at) / usageStepMs) / stepsPerColumn);
+    for (const sample of usage.history) {
+      const age = Math.floor(Math.round((end - sample.at) / usageStepMs) / stepsPerColumn);
       columns[age] = Math.max(columns[age] ?? -1, sample[key]);
     }
     const peak = Math.max(...columns);
     const bars = columns.reverse().map((value) => (value < 0 ? '·' : '▁▂▃▄▅▆▇'[Math.round((value / (peak || 1)) * 6)]));
-    return [`${label}  ${bars.join('')}  ${format(last[key])}, peak ${format(peak)}`];
+    return [`${label}  ${bars.join('')}  ${present ? format(present[key]) : '--'}, peak ${format(peak)}`];
   };
   return [graph('CPU   ', 'cpus', percent), graph('Memory', 'memoryBytes', binarySize)];
 }

@@ -23,8 +23,9 @@ function cluster() {
     services: { web: { ...rates, throttled: 0.9 } },
     nodes: { n1: { ...rates, disk: { freeBytes: 2e9, totalBytes: 40e9 } } },
     unreported: { n2: 'node n2 is down' },
+    at: query?.service === 'db' ? 140_000 : 40_000,
     history:
-      query?.service === 'web'
+      query?.service !== undefined
         ? [
             { ...rates, at: 0, cpus: 1 },
             { ...rates, at: 40_000 },
@@ -82,6 +83,11 @@ async function start(env = {}, width = 80) {
   await press('');
   return { source, press, result, modes, writes };
 }
+
+test('usage that is older than a minute is history, and not the present one', async () => {
+  const { press } = await start();
+  expect(await press('\r')).toMatch(/Services > db.*CPU .*▇·▄·{5} {2}--, peak 100.00%.*Memory .* --, peak 3MiB/s);
+});
 
 test('it leads from services to a task and back, and restores the terminal', async () => {
   const { press, result, modes } = await start();

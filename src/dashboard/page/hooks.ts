@@ -1,10 +1,11 @@
 /** Live data for components. A hidden tab asks for nothing. */
 import { createContext } from 'preact';
-import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { type Cancel, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { Loop } from '../../lib/loop.ts';
 import { usageStepMs } from '../../model/messages/usage.ts';
+import { presentUsageMs } from '../../presentation/figures.ts';
 import { applyPatch, type ClusterState, emptyState } from '../../presentation/state.ts';
 import type { About, Calls, Selection, Streams } from '../protocol.ts';
 import { call, follow } from './api.ts';
@@ -85,8 +86,11 @@ export function useAbout(): About | undefined {
   return useContext(AboutContext);
 }
 
-export function useUsage(selection: Selection) {
-  return useCall('usage', selection, useTick(usageStepMs));
+/** Drops an answer that is old, as in a tab that was hidden, until the next one arrives. */
+export function useUsage(selection: Selection): Answer<Calls['usage']['result']> {
+  const answer = useCall('usage', selection, useTick(usageStepMs));
+  const receivedAt = useMemo(() => clock.now(), [answer]);
+  return clock.now() - receivedAt > presentUsageMs ? {} : answer;
 }
 
 /** The newest items of a stream, oldest first by `timeOf`. Each gets a key for lists. */

@@ -57,6 +57,8 @@ export interface ClusterUsage {
   readonly nodes: Readonly<Record<string, UsageRates>>;
   /** The nodes that did not answer, with the reason. The sums lack their tasks. */
   readonly unreported: Readonly<Record<string, string>>;
+  /** When the manager answered, by the clock of `history`. Absent: it is of an earlier release. */
+  readonly at?: number;
   /** The sum of the selection, oldest first. `at`: ms since the epoch. */
   readonly history: readonly (UsageRates & { readonly at: number })[];
 }

@@ -6,6 +6,8 @@ import { timeText } from '../format.ts';
 
 interface Line {
   readonly points: readonly { readonly at: number; readonly value: number }[];
+  /** The right end of the time axis, ms since the epoch. */
+  readonly end: number;
   readonly floor: number;
   readonly text: (value: number) => string;
   /** Gets the index of the point under the mouse. */
@@ -14,9 +16,8 @@ interface Line {
 
 const labelGap = 5;
 
-export function plot(element: HTMLElement, { points, floor, text, onPoint }: Line): Cancel {
+export function plot(element: HTMLElement, { points, end, floor, text, onPoint }: Line): Cancel {
   const values = points.map(({ value }) => value);
-  const end = points.at(-1)?.at ?? 0;
   const top = floor * 2 ** Math.ceil(Math.log2(Math.max(floor, ...values) / floor));
   const splits = [0, top / 2, top];
   const size = () => ({ width: element.clientWidth, height: element.clientHeight });

@@ -1,7 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { humanSize, plural } from '../../../lib/text.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
-import { binarySize, type Gauge, percent } from '../../../presentation/figures.ts';
+import { binarySize, findPresentSample, type Gauge, percent } from '../../../presentation/figures.ts';
+import { clock } from '../clock.ts';
 import { timeText } from '../format.ts';
 import type { Answer } from '../hooks.ts';
 import { Empty, Section } from './basics.tsx';
@@ -42,7 +43,7 @@ export function Usage({ usage: { data, error } }: { usage: Answer<ClusterUsage> 
       ) : (
         <div class="charts">
           {measures.map((measure) => (
-            <Chart key={measure.name} measure={measure} history={data?.history} />
+            <Chart key={measure.name} measure={measure} usage={data} />
           ))}
         </div>
       )}
@@ -50,18 +51,21 @@ export function Usage({ usage: { data, error } }: { usage: Answer<ClusterUsage> 
   );
 }
 
-function Chart({ measure, history }: { measure: Measure; history: ClusterUsage['history'] | undefined }) {
+function Chart({ measure, usage }: { measure: Measure; usage: ClusterUsage | undefined }) {
+  const history = usage?.history;
+  const present = usage && findPresentSample(usage, clock.now());
   const box = useRef<HTMLDivElement>(null);
   const [pointed, setPointed] = useState<number>();
   const points = history?.map((sample) => ({ at: sample.at, value: measure.read(sample) })) ?? [];
   useEffect(() => {
     const element = box.current;
     if (element === null || points.length === 0) return undefined;
-    const line = { floor: measure.floor, text: measure.tick ?? measure.text, points, onPoint: setPointed };
+    const end = present?.at ?? usage?.at ?? clock.now();
+    const line = { floor: measure.floor, text: measure.tick ?? measure.text, points, end, onPoint: setPointed };
     const drawn = import('./plot.ts').then(({ plot }) => plot(element, line));
     return () => void drawn.then((remove) => remove());
   }, [history]);
-  const shown = points.at(pointed ?? -1);
+  const shown = pointed === undefined ? present : history?.[pointed];
   const peak = measure.text(Math.max(0, ...points.map(({ value }) => value)));
   return (
     <figure class="card">
@@ -70,7 +74,7 @@ function Chart({ measure, history }: { measure: Measure; history: ClusterUsage['
           {measure.name}
           {shown && pointed !== undefined && ` at ${timeText(shown.at)}`}
         </span>
-        <strong>{shown ? measure.text(shown.value) : '–'}</strong>
+        <strong>{shown ? measure.text(measure.read(shown)) : '–'}</strong>
       </figcaption>
       <div class="plot" ref={box} role="img" aria-label={`${measure.name}: at most ${peak}`} />
     </figure>
