@@ -83,3 +83,31 @@ test('a change inside an unused volume is reported when the node is asked', asyn
   await node.pass(0);
   expect(await node.pass(10)).toEqual(['used']);
 });
+
+test.each([1, 400])(
+  'a volume that is copied in by hand has its stamp at the next look, after %i s',
+  async (seconds) => {
+    const node = await nodeWith(1);
+    node.make('db');
+    node.reports.readAgain(true, ['db']); // as the watch of the folder does
+    await node.pass(seconds);
+    expect(node.reported.get('db')).not.toHaveProperty('stamp');
+    const stamp = { lineage: 'c', generation: 7 };
+    writeFileSync(join(node.directory, 'db/generation.json'), JSON.stringify(stamp));
+    await node.pass(10);
+    expect(node.reported.get('db').stamp).toEqual(stamp);
+  },
+);
+
+test('a copy whose stamp comes first is read for five minutes, and then rests like the others', async () => {
+  const node = await nodeWith(1);
+  node.make('db');
+  writeFileSync(join(node.directory, 'db/generation.json'), JSON.stringify({ lineage: 'c', generation: 7 }));
+  await node.pass(60);
+  const mark = { state: 'old', moveId: 'move' };
+  writeFileSync(join(node.directory, 'db/mark.json'), JSON.stringify(mark));
+  await node.pass(10);
+  expect(node.reported.get('db').mark).toEqual(mark);
+  await node.pass(250);
+  expect(await node.pass(10)).toEqual(['used']);
+});
