@@ -318,6 +318,21 @@ test('a task that waits for its disk starts within seconds of a late mount', asy
   expect(run.at()).toBe('a1');
 });
 
+test('a node reports within seconds that a running task has lost its disk', async () => {
+  const run = await withDb();
+  const host = run.host('a1');
+  // To an agent that has just started, no folder is new, so only its tasks make it read one again.
+  host.crash();
+  host.start();
+  await run.world.pass(20_000);
+  const isReported = () => run.view.get('node', 'a1').volumes?.some(({ name }) => name === 'data') === true;
+  expect([isReported(), run.at()]).toEqual([true, 'a1']);
+  // The mount point stays, so the loss changes no name.
+  host.volumes.disk.list = async () => [];
+  await run.world.pass(13_000);
+  expect(isReported()).toBe(false);
+});
+
 test('services that share a volume move together with all their volumes, or are named', async () => {
   const run = await withDb();
   await run.put(specOf('reader', ['data', 'index'], ['node.hostname!=a3']));

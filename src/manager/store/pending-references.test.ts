@@ -27,19 +27,22 @@ async function makeScene(table) {
     }
     return (await results).map(({ reason }) => reason?.message ?? 'done');
   };
-  const create = (id = 'web') =>
-    store.transact((tx) => {
+  const transact = (build) => store.transact(build);
+  /** Writes as the leader's loops do. */
+  const batch = (build) => store.batch([0], build);
+  const create = (id = 'web', write = transact) =>
+    write((tx) => {
       if (tx.get(table, 'x') === undefined) throw new Error('not found');
       tx.create('service', { id, spec: { Name: id, Labels: {}, TaskTemplate: uses[table], Mode: {} }, specVersion: 1 });
     });
-  const remove = () =>
-    store.transact((tx) => {
+  const remove = (write = transact) =>
+    write((tx) => {
       if (tx.count('service') > 0) throw new Error('in use');
       tx.remove(table, 'x');
     });
   await finish(store.transact((tx) => tx.create(table, { id: 'x', spec: { Name: 'x', Labels: {} } })));
   const count = () => [store.view.count(table), store.view.count('service')];
-  return { waiting, finish, create, remove, count };
+  return { waiting, finish, create, remove, batch, count };
 }
 
 describe.each(Object.keys(uses))('a %s', (table) => {
@@ -52,6 +55,18 @@ describe.each(Object.keys(uses))('a %s', (table) => {
   test('is in use by a service that waits for its commit', async () => {
     const { finish, create, remove, count } = await makeScene(table);
     expect(await finish(create(), remove())).toEqual(['done', 'in use']);
+    expect(count()).toEqual([1, 1]);
+  });
+
+  test('that a loop removes is not found by a new service', async () => {
+    const { finish, create, remove, batch, count } = await makeScene(table);
+    expect(await finish(remove(batch), create())).toEqual(['done', 'not found']);
+    expect(count()).toEqual([0, 0]);
+  });
+
+  test('is in use by a service that a loop writes', async () => {
+    const { finish, create, remove, batch, count } = await makeScene(table);
+    expect(await finish(create('web', batch), remove())).toEqual(['done', 'in use']);
     expect(count()).toEqual([1, 1]);
   });
 
