@@ -35,9 +35,29 @@ export async function writeAtomically(
     await rm(draft, { force: true }).catch(() => {}); // the first error names the cause
     throw error;
   }
-  if (!durable) return;
-  // A name is stored in its folder, also that of a folder that was just made.
-  const top = resolve(dirname(made ?? path));
+  if (durable) await syncNames(path, made ?? path);
+}
+
+/** Removes a file, if it exists, so that no power cut brings it back. */
+export async function removeDurably(path: string): Promise<void> {
+  await rm(path, { force: true });
+  await syncFolder(dirname(path)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+  });
+}
+
+/**
+ * Makes a folder with its parents, so that they outlive a power cut. A synced file is lost with a
+ * folder whose own name was never synced.
+ */
+export async function makeFolderDurably(path: string, mode?: number): Promise<void> {
+  const made = await makeFolder(path, mode);
+  if (made !== undefined) await syncNames(path, made);
+}
+
+/** Syncs the folders that store the names from `path` up to `highest`. */
+async function syncNames(path: string, highest: string): Promise<void> {
+  const top = resolve(dirname(highest));
   for (let name = resolve(path); name !== top; name = dirname(name)) await syncFolder(dirname(name));
 }
 

@@ -5,8 +5,8 @@
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
-import { writeAtomically } from '../lib/atomic-file.ts';
+import { readFile } from 'node:fs/promises';
+import { removeDurably, writeAtomically } from '../lib/atomic-file.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { refuseNewer } from '../lib/newer-file.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
@@ -52,7 +52,7 @@ export class IdentityStore {
   }
 
   remove(): Promise<void> {
-    return this.#writes.run(() => rm(this.#path, { force: true }));
+    return this.#writes.run(() => removeDurably(this.#path));
   }
 }
 

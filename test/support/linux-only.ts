@@ -13,6 +13,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/network/dns/names-part.test.ts',
   'src/worker/storage/volumes.test.ts',
   'src/worker/system/run.test.ts',
+  'test/integration/power-cut.test.ts',
   // They bind other loopback addresses than 127.0.0.1.
   'src/node/member/membership.test.ts',
   'src/node/recovery/recovery.test.ts',

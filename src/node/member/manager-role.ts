@@ -7,6 +7,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -341,12 +342,15 @@ function hasOtherManagers({ managers, advertiseAddr }: StoredIdentity): boolean 
   return managers.some(({ addr }) => addr !== advertiseAddr);
 }
 
-/** Renames before deleting, so that a crash leaves no partial log. */
+/** Renames before deleting, so that a crash or a power cut leaves no partial log. */
 export async function removeRaftFiles(dataDir: string): Promise<void> {
   const aside = `${raftPath(dataDir)}.gone`;
   await rm(aside, { recursive: true, force: true });
-  await rename(raftPath(dataDir), aside).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-  });
+  try {
+    await rename(raftPath(dataDir), aside);
+    await syncFolder(dataDir);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+  }
   await rm(aside, { recursive: true, force: true });
 }

@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
+import { makeFolderDurably, writeAtomically } from '../../lib/atomic-file.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
@@ -83,7 +83,7 @@ export class Backups {
 
   async #write(chunks: AsyncIterable<Uint8Array>): Promise<string> {
     const { directory, clock } = this.#options;
-    await makeFolder(directory, 0o700);
+    await makeFolderDurably(directory, 0o700);
     const stamp = new Date(clock.now()).toISOString().slice(0, 19).replaceAll(':', '-');
     const path = join(directory, `${stamp}Z.backup`);
     await writeAtomically(path, chunks, { shared: true });

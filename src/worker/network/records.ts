@@ -6,7 +6,7 @@
 
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
+import { makeFolder, makeFolderDurably, writeAtomically } from '../../lib/atomic-file.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
@@ -51,7 +51,8 @@ export class SandboxRecords {
   }
 
   async load(): Promise<readonly StoredSandbox[]> {
-    await makeFolder(this.#directory, 0o700);
+    // This also makes the folder of the tunnel's key and of the last state.
+    await makeFolderDurably(this.#directory, 0o700);
     const found: StoredSandbox[] = [];
     for (const taskId of (await readdir(this.#directory)).toSorted()) {
       const record = parse(await readOrUndefined(join(this.#directory, taskId, 'sandbox.json')));

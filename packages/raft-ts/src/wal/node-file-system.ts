@@ -1,6 +1,6 @@
 /** The real file system. */
 import { constants, promises as fs, write } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import type { FileHandle, FileSystem, OpenMode } from './file-system.ts';
 import { DirectoryLocked } from './file-system.ts';
 
@@ -105,8 +105,10 @@ export async function writeFully(
 /** The file system of this machine. */
 export const nodeFileSystem: FileSystem = {
   async makeDirectory(path) {
-    await fs.mkdir(path, { recursive: true, mode: 0o700 });
-    await syncDirectory(dirname(path));
+    const highest = (await fs.mkdir(path, { recursive: true, mode: 0o700 })) ?? path;
+    // Each new directory has its name in the one above it.
+    const top = resolve(dirname(highest));
+    for (let name = resolve(path); name !== top; name = dirname(name)) await syncDirectory(dirname(name));
   },
   async list(path) {
     return (await fs.readdir(path)).sort();

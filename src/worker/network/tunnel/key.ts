@@ -3,9 +3,8 @@
  * else.
  */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeAtomically } from '../../../lib/atomic-file.ts';
+import { removeDurably, writeAtomically } from '../../../lib/atomic-file.ts';
 import type { Random } from '../../../lib/random.ts';
 import { tunnelKeyPattern } from '../../../model/networks/data-path.ts';
 import { readOrUndefined } from '../../system/files.ts';
@@ -44,6 +43,6 @@ export class KeyFile {
   }
 
   remove(): Promise<void> {
-    return rm(this.#path, { force: true });
+    return removeDurably(this.#path);
   }
 }
