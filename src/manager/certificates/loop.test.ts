@@ -63,6 +63,16 @@ describe('a host that points elsewhere', () => {
     expect(problem('web')).toBeUndefined();
   });
 
+  test('is explained at the first check if it has no address, which no starting proxy excuses', async () => {
+    const { deploy, clock, ca, problem } = await world();
+    ca.elsewhere.add(host).add('nowhere.test');
+    ca.addresses = async (name) => (name === host ? ['192.0.2.7'] : []);
+    await deploy('web', `${host}:80`);
+    await deploy('new', 'nowhere.test:80');
+    await clock.advance(3_000);
+    expect([problem('web'), problem('new').text]).toEqual([undefined, expect.stringContaining('no A or AAAA record')]);
+  });
+
   test('fails every 30 minutes, delays no other host, and need not wait out the back-off', async () => {
     const { deploy, clock, ca, problem, served } = await world();
     ca.elsewhere.add(host);

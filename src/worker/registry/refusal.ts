@@ -22,6 +22,9 @@ export interface Refusal {
 /** The image may well exist, so this must not read as `No such image`. */
 export class PullLimitError extends ClusterError {}
 
+/** The registry itself has answered that the image is missing or denied. */
+export class ImageRefusedError extends ClusterError {}
+
 /** The cause of an error for a 408, 429 or 5xx. */
 export class PassingRefusal extends Error {
   /** 0 = not said. */
@@ -53,9 +56,11 @@ export async function refusalOf(response: HttpResponse, now: number, asked: URL)
 export function pullError(reference: ImageReference, refusal: Refusal): ClusterError {
   const { status, reason, isTokenServer = false, isRedirected = false } = refusal;
   const name = familiarName(reference);
+  // A store behind a redirect may only lag, or its link may have expired.
+  const Refused = isRedirected ? ClusterError : ImageRefusedError;
   if (status === 404 && !isTokenServer) {
     const detail = /^(manifest unknown|404 page not found|)$/i.test(reason) ? '' : `: ${reason}`;
-    return new ClusterError('not_found', `No such image: ${name}${detail}`);
+    return new Refused('not_found', `No such image: ${name}${detail}`);
   }
   if (status === 429) {
     const advice = 'wait, or raise it with "docker login" and a deploy with --with-registry-auth';
@@ -69,7 +74,7 @@ export function pullError(reference: ImageReference, refusal: Refusal): ClusterE
     const own = reason || (status === 401 ? 'unauthorized' : 'denied');
     const detail = isTokenServer || isRedirected ? answerText(refusal) : own;
     const text = `pull access denied for ${familiarRepository(reference)}, repository does not exist or may require authorization: ${detail}`;
-    return new ClusterError('permission_denied', text);
+    return new Refused('permission_denied', text);
   }
   const text = answerText(refusal, ` for ${name}`);
   if (!isPassing(status)) return new ClusterError('failed_precondition', text);

@@ -2,7 +2,7 @@
  * The user that a container's process runs as: Docker's rules over the image's /etc/passwd and
  * /etc/group. Pure.
  */
-import { invalid } from '../../../lib/errors.ts';
+import { ClusterError, invalid } from '../../../lib/errors.ts';
 
 export interface ProcessUser {
   readonly uid: number;
@@ -24,6 +24,9 @@ interface Group {
   readonly gid: number;
   readonly members: readonly string[];
 }
+
+/** The image has no user or group of that name. */
+export class UnknownUserError extends ClusterError {}
 
 const idMax = 2 ** 31 - 1;
 
@@ -55,7 +58,8 @@ function findUser(part: string, users: readonly Passwd[]): Passwd {
     return users.find((user) => user.uid === id) ?? { name: '', uid: id, gid: 0, home: '/' };
   }
   const user = users.find((candidate) => candidate.name === part);
-  if (user === undefined) throw invalid(`unable to find user ${part}: no matching entries in passwd file`);
+  if (user === undefined)
+    throw new UnknownUserError('invalid', `unable to find user ${part}: no matching entries in passwd file`);
   return user;
 }
 
@@ -63,7 +67,8 @@ function findGroup(part: string, groups: readonly Group[]): number {
   const id = numeric(part);
   if (id !== undefined) return id;
   const group = groups.find((candidate) => candidate.name === part);
-  if (group === undefined) throw invalid(`unable to find group ${part}: no matching entries in group file`);
+  if (group === undefined)
+    throw new UnknownUserError('invalid', `unable to find group ${part}: no matching entries in group file`);
   return group.gid;
 }
 

@@ -1,0 +1,14 @@
+/** Finds the program without which a health check's shell command cannot pass. Pure. */
+
+/** A plain first word, then nothing that could pass in its place but the customary `|| exit 1`. */
+const simpleCommand = /^\s*([\w./][\w./+-]*)(?:[ \t](?:[^;|\n]|\|(?!\|))*?)?(?:\|\|\s*(?:exit(?: \d+)?|false))?\s*$/;
+const scriptCharsMax = 2_000;
+
+/** Returns the shell and that program. Undefined: `args` run no shell, or the command has other ways to pass. */
+export function findShellProgram(args: readonly string[]): { shell: readonly string[]; program: string } | undefined {
+  const [shell, script = ''] = [args.slice(0, -1), args.at(-1)];
+  if (shell.at(-1) !== '-c' || !/(^|\/)(a|ba|da)?sh$/.test(shell[0] ?? '') || script.length > scriptCharsMax)
+    return undefined;
+  const [, program] = simpleCommand.exec(script) ?? [];
+  return program === undefined ? undefined : { shell, program };
+}
