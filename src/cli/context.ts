@@ -3,6 +3,7 @@ import type { Client, Endpoint } from '../client/index.ts';
 import type { Cancel, Clock } from '../lib/clock.ts';
 import type { FileKind } from '../lib/user-file.ts';
 import type { TerminalSize } from '../model/messages/node-stream.ts';
+import type { OutputKind } from './output/closed-pipe.ts';
 
 export interface Output {
   write(text: string | Uint8Array): unknown;
@@ -32,8 +33,8 @@ export interface World {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   readonly clock: Clock;
-  /** From now on the command fails if the reader of standard output leaves early. */
-  requireWholeOutput?(): void;
+  /** Says what the command's output is from now on, which decides what a closed pipe does. */
+  setOutputKind?(kind: OutputKind): void;
   /** Everything on standard input. Errors: `invalid` beyond the limit of its kind. */
   readStdin(kind: FileKind): Promise<Buffer>;
   /** The first line of standard input. On a terminal it shows `prompt` and hides the input. */

@@ -13,6 +13,7 @@ import type { ChosenEndpoint } from './endpoint/docker-context.ts';
 import { adviseOtherManagers, chooseEndpoint, hasLocalDaemon, isAboutOneHost } from './endpoint/endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
 import { adviceFor, translate } from './foreign-commands.ts';
+import { findOutputKind } from './output/closed-pipe.ts';
 import { escaping } from './output/safe-output.ts';
 import { groups, matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { firstSteps, rootCommand } from './root-command.ts';
@@ -25,6 +26,7 @@ export async function run(argv: readonly string[], world: World): Promise<ExitCo
   try {
     await session.execute(argv);
   } catch (error) {
+    world.setOutputKind?.('report'); // a closed pipe must not turn this failure into a success
     session.exitCode = session.report(error);
   } finally {
     session.close();
@@ -147,16 +149,17 @@ class Session {
     command.description(verb.summary);
     if (verb.examples !== undefined) command.addHelpText('after', `\nExamples:\n  ${verb.examples.join('\n  ')}`);
     this.#command = command;
-    define(command, this.#context(command));
+    const name = parent === this.#program ? verb.name : `${parent.name()} ${verb.name}`;
+    define(command, this.#context(command, name));
+    command.hook('preAction', () => this.#world.setOutputKind?.(findOutputKind(name)));
     const hasHost = command.options.some((option) => option.long === '--host');
     command.addOption(new Option(hasHost ? '-H <address>' : '-H, --host <address>', 'Daemon to talk to').hideHelp());
     command.passThroughOptions(verb.trailingCommand === true);
     return normalizeFlags(command, args, { interspersed: verb.trailingCommand !== true });
   }
 
-  #context(command: Command): Context {
+  #context(command: Command, verb: string): Context {
     const session = this;
-    const verb = command.parent === this.#program ? command.name() : `${command.parent?.name()} ${command.name()}`;
     const endpoint = (): Promise<ChosenEndpoint> => {
       const own = command.options.find((option) => option.short === '-H');
       const { env } = this.#world;

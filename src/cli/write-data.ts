@@ -17,7 +17,7 @@ export async function writeData(
   if (file === '-') {
     if (ctx.stdout.isTTY === true)
       throw new CliError(`Error: ${what} is no text: give a file, or pipe it to a program`);
-    ctx.requireWholeOutput?.();
+    ctx.setOutputKind?.('data');
     for await (const chunk of read(interrupt.signal)) await writeTo(ctx.stdout, chunk);
     return;
   }

@@ -71,7 +71,7 @@ async function download(
   { path, to }: { readonly path: string; readonly to: string },
 ): Promise<void> {
   if (to === '-') {
-    ctx.requireWholeOutput?.();
+    ctx.setOutputKind?.('data');
     for await (const chunk of archive) await writeTo(ctx.stdout, chunk);
     return;
   }
