@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { BoundedCache } from '../lib/bounded-cache.ts';
 import type { Clock } from '../lib/clock.ts';
 import { tagOf } from '../model/releases/image-pin.ts';
@@ -7,12 +8,15 @@ const rememberedMs = 60_000;
 
 /**
  * After a failed lookup Docker's client sends the bare tag, just as with `--no-resolve-image`. Only
- * the lookup before the write tells the two apart.
+ * the lookup before the write tells the two apart. That client also sends a login that the lookup
+ * has seen refused.
  */
 export class FailedLookups {
   readonly #clock: Clock;
   /** A count, because several clients may deploy the same image at once. */
   readonly #failed = new BoundedCache<string, { readonly count: number; readonly at: number }>(imagesMax);
+  /** When a registry last refused a login for an image. */
+  readonly #refusedAt = new BoundedCache<string, number>(imagesMax);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,8 +33,24 @@ export class FailedLookups {
     return count > 0;
   }
 
+  /** Records the registry's answer to the login in the header `auth`. */
+  noteLogin(image: string, auth: string, isRefused: boolean): void {
+    if (isRefused) this.#refusedAt.set(makeLoginKey(image, auth), this.#clock.monotonic());
+    else this.#refusedAt.delete(makeLoginKey(image, auth));
+  }
+
+  /** Whether a recent lookup of the image has seen this login refused. */
+  wasRefused(image: string, auth: string): boolean {
+    const at = this.#refusedAt.get(makeLoginKey(image, auth));
+    return at !== undefined && this.#clock.monotonic() - at <= rememberedMs;
+  }
+
   #recent(image: string) {
     const found = this.#failed.get(tagOf(image));
     return found !== undefined && this.#clock.monotonic() - found.at <= rememberedMs ? found : undefined;
   }
+}
+
+function makeLoginKey(image: string, auth: string): string {
+  return hash('sha256', `${tagOf(image)} ${auth}`);
 }

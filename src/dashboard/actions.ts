@@ -4,6 +4,7 @@
  */
 
 import { pinImage, withDefaultTag } from '../client/images/image.ts';
+import { lookUpImage } from '../client/images/lookup.ts';
 import type { ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { asSentence, plural, quote } from '../lib/text.ts';
@@ -139,7 +140,9 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
   const to = request.kind === 'revision' ? Number(request.value) : undefined;
   const asked = to === undefined ? changedSpec(service, request) : await earlierSpec(client, service, to);
   const changed = rollback ? await skipUnserved(client, service, asked, notices) : asked;
-  const spec = request.kind === 'image' ? await pinImage(client, changed, (text) => notices.push(text)) : changed;
+  const { Image: image } = changed.TaskTemplate.ContainerSpec;
+  const lookup = request.kind === 'image' && !image.includes('@') && (await lookUpImage(client, { image, service }));
+  const spec = lookup ? pinImage(changed, lookup, (text) => notices.push(text)) : changed;
   const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID);
   const update = { from: service.Spec, to: spec, rollback: rollback || to !== undefined };
   const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });

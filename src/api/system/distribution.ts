@@ -1,35 +1,63 @@
+/** Resolves an image reference among the pushed images, else at its registry. */
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { ServiceDistribution } from '../../model/messages/api-types.ts';
+import { parseRegistryAuth, registryAuthFor } from '../../model/services/registry-auth.ts';
 import { pushedImage } from '../../tasks/images/cluster-images.ts';
-import type { ApiContext } from '../context.ts';
+import { checkMayWrite } from '../access/limited.ts';
+import { type ApiContext, freshView } from '../context.ts';
+import { param, pathId } from '../query.ts';
 
-/**
- * `GET /distribution/{name}/json`: resolves an image reference among the pushed images, else at its
- * registry. Names contain slashes.
- */
-export function distributionRoutes(app: FastifyInstance, { respond, node, failedLookups }: ApiContext): void {
+export function distributionRoutes(app: FastifyInstance, context: ApiContext): void {
+  const { respond, failedLookups } = context;
+
+  // `GET /distribution/{name}/json`. Names contain slashes.
   app.get('/distribution/*', async (request, reply) => {
     const path = (request.params as Readonly<Record<string, string>>)['*'] ?? '';
     if (!path.endsWith('/json')) throw new ClusterError('not_found', 'page not found');
-    const auth = request.headers['x-registry-auth'];
+    const header = request.headers['x-registry-auth'];
+    const auth = typeof header === 'string' ? header : undefined;
     const reference = path.slice(0, -'/json'.length);
-    const view = node.manager()?.view;
-    const pushed = view && pushedImage(view, reference);
-    const image = pushed
-      ? { ...pushed, digest: pushed.id }
-      : await node.resolveImage(reference, typeof auth === 'string' ? auth : undefined).catch((error: unknown) => {
-          failedLookups.add(reference);
-          throw error;
-        });
-    return respond.json(reply, {
-      ...(pushed && { InCluster: true }),
-      Descriptor: { mediaType: image.mediaType, digest: image.digest, size: image.size },
-      Platforms: image.platforms.map(({ architecture, os, variant }) => ({
-        architecture,
-        os,
-        ...defined({ variant }),
-      })),
+    const found = await resolve(context, reference, auth).catch((error: unknown) => {
+      // Our own client makes several tries for one write, and judges them itself.
+      if (param(request, 'remember') === 'false') throw error;
+      failedLookups.add(reference);
+      if (isRefusal(error) && auth && parseRegistryAuth(auth)) failedLookups.noteLogin(reference, auth, true);
+      throw error;
     });
+    if (auth !== undefined) failedLookups.noteLogin(reference, auth, false);
+    return respond.json(reply, found);
   });
+
+  // Whoever may change the service can already have its nodes pull any image with that login.
+  app.get('/tscluster/services/:id/distribution', async (request, reply) => {
+    const service = lookup(freshView(context), 'service', pathId(request));
+    checkMayWrite(context);
+    const image = param(request, 'image');
+    const auth = registryAuthFor(service, image);
+    if (auth === undefined) return respond.json(reply, { StoredLogin: 'absent' } satisfies ServiceDistribution);
+    const answer = await resolve(context, image, auth).catch((error: unknown): ServiceDistribution => {
+      // The registry's words stay here, because they may quote the login.
+      if (isRefusal(error)) return { StoredLogin: 'refused' };
+      throw error;
+    });
+    return respond.json(reply, answer);
+  });
+}
+
+async function resolve({ node }: ApiContext, reference: string, auth: string | undefined) {
+  const view = node.manager()?.view;
+  const pushed = view && pushedImage(view, reference);
+  const image = pushed ? { ...pushed, digest: pushed.id } : await node.resolveImage(reference, auth);
+  return {
+    ...(pushed && { InCluster: true }),
+    Descriptor: { mediaType: image.mediaType, digest: image.digest, size: image.size },
+    Platforms: image.platforms.map(({ architecture, os, variant }) => ({ architecture, os, ...defined({ variant }) })),
+  };
+}
+
+function isRefusal(error: unknown): boolean {
+  return isKind(error, 'permission_denied');
 }

@@ -1,5 +1,4 @@
 import type { Command } from 'commander';
-import { pinImage } from '../../client/images/image.ts';
 import { parseRoute } from '../../model/routes/route.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -24,7 +23,8 @@ import {
   parseUlimit,
 } from './spec/parse-values.ts';
 import { resolveConfigs, resolveNetworks, resolveSecrets } from './spec/references.ts';
-import { registryAuth } from './spec/registry-auth.ts';
+import { findLogin } from './spec/registry-auth.ts';
+import { resolveImage } from './spec/resolve-image.ts';
 import { waitForServices } from './wait/progress.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -65,10 +65,10 @@ async function createService(
 ): Promise<void> {
   const { flags } = given;
   const envFileLines = await readEnvFiles(ctx, flags.envFile ?? []);
-  const auth = flags.withRegistryAuth === true ? await registryAuth(ctx, given.image) : undefined;
-  let spec = await withReferences(ctx, createSpec({ ...given, envFileLines, environment: ctx.env }), flags);
+  const login = flags.withRegistryAuth === true ? await findLogin(ctx, given.image) : undefined;
+  const written = await withReferences(ctx, createSpec({ ...given, envFileLines, environment: ctx.env }), flags);
   const client = await ctx.client();
-  if (flags.resolveImage) spec = await pinImage(client, spec, (text) => ctx.stderr.write(text), auth);
+  const { spec, auth } = await resolveImage(ctx, written, { login, hasImage: true, mayAsk: flags.resolveImage });
   if (flags.dryRun === true) return showForecast(ctx, await client.services.dryRun(spec));
   const { ID, Warnings } = await client.services.create(spec, auth);
   for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);

@@ -1,11 +1,10 @@
 import { defined } from '../../lib/defined.ts';
 import { isKind, messageOf } from '../../lib/errors.ts';
 import { printableLines } from '../../lib/text.ts';
-import { keepingPin, keptPinText, withImage } from '../../model/releases/image-pin.ts';
+import { imageIn, keepingPin, keptPinText, withImage } from '../../model/releases/image-pin.ts';
 import { registryOf } from '../../model/services/registry-auth.ts';
 import type { Platform, ServiceSpec } from '../../model/spec.ts';
-import type { Client } from '../client.ts';
-import { ConnectionError } from '../errors.ts';
+import type { Lookup } from './lookup.ts';
 
 /** `nginx` → `nginx:latest`; references with a tag or digest stay. */
 export function withDefaultTag(image: string): string {
@@ -17,38 +16,28 @@ export function withDefaultTag(image: string): string {
 const digestPattern = /^sha256:[0-9a-f]{64}$/;
 
 /**
- * Pins the image to the current digest of its tag and records its platforms. If the registry does
- * not answer, `warn` gets the reason. Then the service's `current` spec keeps its digest for the
- * same tag. For another tag, each node resolves it itself.
+ * Pins the image to the digest that the lookup of its tag has found, and records its platforms. If
+ * there is none, `warn` gets the reason. Then the service keeps its digest for the same tag. For
+ * another tag, each node resolves it itself.
  */
-export async function pinImage(
-  client: Client,
-  spec: ServiceSpec,
-  warn: (text: string) => void,
-  registryAuth?: string,
-  current?: ServiceSpec,
-): Promise<ServiceSpec> {
-  const image = spec.TaskTemplate.ContainerSpec.Image;
-  if (image.includes('@')) return spec;
-  try {
-    const answer = await client.images.distribution(image, registryAuth);
-    const digest = answer.Descriptor?.digest ?? '';
-    if (digest === '') return spec; // nothing is pulled there: tscluster dev
-    if (!digestPattern.test(digest)) throw new Error(`no digest in the answer`);
-    const platforms = (answer.Platforms ?? []).map(placementPlatform);
+export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string) => void): ServiceSpec {
+  const { answer, service, login } = lookup;
+  const image = imageIn(spec);
+  const digest = answer?.Descriptor?.digest ?? '';
+  if (answer !== undefined && digest === '') return spec; // nothing is pulled there: tscluster dev
+  if (answer !== undefined && digestPattern.test(digest)) {
     if (answer.InCluster === true)
       warn(`Using the image ${image} that was pushed to this cluster, not a registry's.\n`);
-    return withImage(spec, `${image}@${digest}`, platforms);
-  } catch (error) {
-    if (error instanceof ConnectionError) throw error;
-    const kept = keepingPin(spec, current);
-    const before = current?.TaskTemplate.ContainerSpec.Image;
-    const mayHaveLogin = registryAuth === undefined && before !== undefined && registryOf(before) === registryOf(image);
-    const consequence = kept === undefined ? unpinnedText(error, mayHaveLogin) : `So ${keptPinText(kept)}.`;
-    const advice = mayHaveLogin && isRefusal(error) ? ' To look up a private image, add --with-registry-auth.' : '';
-    warn(`WARNING: cannot look up ${image}: ${printableLines(messageOf(error))}\n${consequence}${advice}\n`);
-    return kept ?? spec;
+    return withImage(spec, `${image}@${digest}`, (answer.Platforms ?? []).map(placementPlatform));
   }
+  const error = answer === undefined ? lookup.error : new Error('no digest in the answer');
+  const kept = keepingPin(spec, service?.Spec);
+  const mayHaveLogin =
+    login === undefined && service !== undefined && registryOf(imageIn(service.Spec)) === registryOf(image);
+  const consequence = kept === undefined ? unpinnedText(error, mayHaveLogin) : `So ${keptPinText(kept)}.`;
+  const advice = mayHaveLogin && isRefusal(error) ? ' To look up a private image, add --with-registry-auth.' : '';
+  warn(`WARNING: cannot look up ${image}: ${printableLines(messageOf(error))}\n${consequence}${advice}\n`);
+  return kept ?? spec;
 }
 
 /** Not an error: other nodes may have the image already, or reach its registry. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import { registryAuth } from './registry-auth.ts';
+import { findLogin } from './registry-auth.ts';
 
 const auth = btoa('me:secret');
 const login = { username: 'me', password: 'secret' };
@@ -23,7 +23,7 @@ function user(config: object | string, helpers: Record<string, string> = {}) {
   const env = { DOCKER_CONFIG: folder, PATH: [folder, process.env['PATH']].join(delimiter) };
   const ctx = { env, clock: new VirtualClock(), stderr: { write: (text: unknown) => warnings.push(text) } };
   const sent = async (image: string) => {
-    const header = await registryAuth(ctx, image);
+    const header = (await findLogin(ctx, image))?.header;
     return header === undefined ? undefined : JSON.parse(Buffer.from(header, 'base64url').toString());
   };
   return { folder, sent, warnings, clock: ctx.clock };

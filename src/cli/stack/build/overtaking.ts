@@ -10,7 +10,8 @@ import { isSameRelease } from '../../../stack/deploy/last-deploy.ts';
 import type { Context } from '../../context.ts';
 import { CliError } from '../../failure.ts';
 import { ago } from '../../output/time.ts';
-import { type Deploy, inBatches, type StackSource } from '../deploy/plan.ts';
+import { inBatches } from '../deploy/batches.ts';
+import { type Deploy, type StackSource } from '../deploy/plan.ts';
 import { listSourceFolders } from './commits.ts';
 import { hashOf, isAncestor } from './git.ts';
 

@@ -3,7 +3,8 @@
  * registry's image for good. It stands in for that image until the registry gets another one.
  */
 import { withDefaultTag } from '../../../client/images/image.ts';
-import type { ApiService, Client } from '../../../client/index.ts';
+import type { Lookup } from '../../../client/images/lookup.ts';
+import type { ApiService } from '../../../client/index.ts';
 import { shellWord } from '../../../client/ssh/login.ts';
 import { isKind } from '../../../lib/errors.ts';
 import { printable } from '../../../lib/text.ts';
@@ -16,19 +17,12 @@ import type { ServicePlan } from '../../../stack/convert.ts';
 import { isMigration } from '../../../stack/deploy/last-deploy.ts';
 import { type Choice, describeBuild, type ListPushed } from './earlier-builds.ts';
 
-/** Asks what a name leads to now. Undefined: its registry cannot be asked. */
-export async function askRegistry(
-  client: Client,
-  image: string,
-  auth: string | undefined,
-): Promise<RegistryTag | undefined> {
+/** Reads from a lookup what its name leads to now. Undefined: its registry cannot be asked. */
+export function readRegistryTag({ image, answer, error }: Lookup): RegistryTag | undefined {
   const name = tagOf(image);
-  try {
-    const digest = (await client.images.distribution(image, auth)).Descriptor?.digest ?? '';
-    return digest === '' || isDigest(digest) ? { name, digest } : undefined;
-  } catch (error) {
-    return isKind(error, 'not_found') ? { name, digest: '' } : undefined;
-  }
+  if (answer === undefined) return isKind(error, 'not_found') ? { name, digest: '' } : undefined;
+  const digest = answer.Descriptor?.digest ?? '';
+  return digest === '' || isDigest(digest) ? { name, digest } : undefined;
 }
 
 interface Lookups {
@@ -36,9 +30,9 @@ interface Lookups {
   readonly present: readonly ApiService[];
   readonly listPushed: ListPushed;
   /** Absent: the user wants no lookup. */
-  readonly ask: ((image: string) => Promise<RegistryTag | undefined>) | undefined;
+  readonly lookup: Lookup | undefined;
   /** Gives the spec as if nothing had been built. */
-  readonly resolve: () => Promise<ServiceSpec>;
+  readonly resolve: () => ServiceSpec;
 }
 
 /** Keeps a service on its stack's build, unless the registry's image has changed since. */
@@ -47,7 +41,7 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
   const kept = hasRegistryHost(name) ? pinAsInStack(service.spec, lookups.present) : undefined;
   const pushed = kept === undefined ? [] : await lookups.listPushed();
   const build = kept && pushed.find(({ digest }) => digest === digestIn(imageIn(kept)));
-  if (kept === undefined || build === undefined) return { ...service, spec: await lookups.resolve() };
+  if (kept === undefined || build === undefined) return { ...service, spec: lookups.resolve() };
   const choose = (spec: ServiceSpec, kind: string, text: string): Choice => ({
     ...service,
     spec,
@@ -56,8 +50,8 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
   const what = `the build of ${describeBuild(name, build)}`;
   const recorded = findRecord(name, pushed, lookups.present);
   if (recorded !== undefined) {
-    const now = await lookups.ask?.(name);
-    if (now === undefined && lookups.ask !== undefined) {
+    const now = lookups.lookup && readRegistryTag(lookups.lookup);
+    if (now === undefined && lookups.lookup !== undefined) {
       const advice = 'To look up a private image, add --with-registry-auth';
       return choose(kept, 'registry-build', `keeps ${what}, because its registry cannot be asked. ${advice}`);
     }
@@ -67,7 +61,7 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
       return choose(kept, 'kept-build', `keeps ${what}, because the registry has no newer image. ${advice}`);
     }
   }
-  const spec = await lookups.resolve();
+  const spec = lookups.resolve();
   if (pushed.some(({ digest }) => digest === digestIn(imageIn(spec)))) return { ...service, spec };
   const takes = `takes the registry's image in place of ${what}`;
   return recorded === undefined

@@ -1,0 +1,69 @@
+/** What a lookup means for the login that a command was given, and for the command itself. */
+import { hasCredentials, isUnusable, type Lookup, type LookupRequest } from '../../../client/images/lookup.ts';
+import { messageOf } from '../../../lib/errors.ts';
+import { printable } from '../../../lib/text.ts';
+import { digestIn, imageIn } from '../../../model/releases/image-pin.ts';
+import { registryOf } from '../../../model/services/registry-auth.ts';
+import { shownImageName } from '../../../model/values/image-reference.ts';
+import { CliError } from '../../failure.ts';
+
+/**
+ * Whether a command that pins no tag still needs a lookup, to protect a stored login. `mayAsk` is
+ * false if the user wants no lookup. Only a lookup tells whether a fallback serves.
+ */
+export function needsLoginCheck({ service, login }: LookupRequest, mayAsk: boolean): boolean {
+  return service !== undefined && hasCredentials(login) && (mayAsk || login.isFallback);
+}
+
+/**
+ * Gives the name by which to check a login. It prefers the tag, because the managers answer for the
+ * digest of a build without asking the registry.
+ */
+export function nameToCheck(image: string): string {
+  return image.replace(/(:[^/@]+)@.*$/, '$1');
+}
+
+/** Returns the header to write the service with. Undefined: the service keeps what it has. */
+export function chooseLogin(lookup: Lookup, warn: (text: string) => void): string | undefined {
+  const { image, service, login, tries, answer } = lookup;
+  const { given, stored, none } = tries;
+  if (service !== undefined && stored?.outcome === 'refused' && none?.outcome === 'found') {
+    const name = service.Spec.Name;
+    const text = `${registryOf(image)} refuses the login that ${name} has stored. ${image} needs none, but nodes pull with it. Run "docker login", and then: tscluster service update --with-registry-auth ${name}`;
+    warn(`WARNING: ${printable(text)}\n`);
+  }
+  if (given === undefined) return login?.isFallback ? undefined : login?.header;
+  const isFound = answer !== undefined;
+  const isRefused = given.outcome === 'refused' || (given.outcome === 'missing' && isFound);
+  // With nothing to lose, the login may yet serve: the image may be pushed or shared later.
+  if (!isRefused || (stored?.outcome === 'absent' && !isFound)) return login?.header;
+  const kept = stored?.outcome === 'absent' ? 'the image needs none' : `${service?.Spec.Name} keeps any that it has`;
+  warn(`WARNING: ${printable(`${describeRefusal(lookup)}. That login is not stored, and ${kept}.`)}\n`);
+  return undefined;
+}
+
+/**
+ * Ends the command if the registry has refused every login for a repository that the service runs.
+ * Going on would leave the old release running, and report success. `wayOn` gets the running image.
+ */
+export function refuseIfLockedOut(lookup: Lookup, wayOn: (running: string) => string): void {
+  const { image, service, tries } = lookup;
+  const isRefusedByAll =
+    tries.given?.outcome === 'refused' && isUnusable(tries.stored) && tries.none?.outcome === 'refused';
+  if (service === undefined || !isRefusedByAll) return;
+  const running = imageIn(service.Spec);
+  if (digestIn(running) === undefined || shownImageName(running).repository !== shownImageName(image).repository)
+    return;
+  const stored = tries.stored?.outcome === 'refused' ? 'Its stored login is refused too' : 'It has no stored login';
+  const lines = [
+    `Error: ${describeRefusal(lookup)}.`,
+    `${service.Spec.Name} runs an image of that repository. ${stored}, so nothing was changed.`,
+    `Renew the login, and run this command again. To keep the running image instead, ${wayOn(running)}`,
+  ];
+  throw new CliError(lines.map(printable).join('\n'));
+}
+
+function describeRefusal({ image, login, tries }: Lookup): string {
+  const source = login?.isFallback ? 'DOCKER_AUTH_CONFIG' : '"docker login"';
+  return `${registryOf(image)} refuses the login from ${source} for ${image}: ${messageOf(tries.given?.error)}`;
+}
