@@ -7,6 +7,7 @@ import type { Context } from '../context.ts';
 import { uint } from '../options.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
+import { printServiceMigrations } from '../stack/rollback/not-undone.ts';
 import { printChanges } from './forecast.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 
@@ -33,6 +34,7 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   // The rollback is stored. An error here would invite a second one, which undoes the first.
   if (options.quiet !== true) await sayWhereTo(ctx, before, options.to).catch(() => {});
   for (const warning of warnings) printServiceWarning(ctx, warning);
+  await printServiceMigrations(ctx, before);
   ctx.stdout.write(`${name}\n`);
   if (options.detach === true) return;
   if (await waitForServices(ctx, [{ ref: name, before }], options)) await warnAfterRollback(ctx, [before.Spec]);

@@ -3,7 +3,11 @@ import { warnOfMixedReleases } from './mixed-releases.ts';
 
 /** 0.5.0 has recorded only the time of each revision. */
 function makeService(name, times, runs) {
-  const history = times.map((ms, at) => ({ Revision: at + 1, Since: new Date(ms).toISOString() }));
+  const history = times.map((ms, at) => ({
+    Revision: at + 1,
+    Since: new Date(ms).toISOString(),
+    Spec: { Labels: {} },
+  }));
   return { name, history: history.toReversed(), runs: history[runs - 1], before: times.length - 1 };
 }
 

@@ -1,6 +1,7 @@
 /** Finds out whether a stack's services will run different releases after its rollback. Pure. */
 import { listed } from '../../lib/listed.ts';
 import type { ApiRevision } from '../../model/messages/api-types.ts';
+import { hasSchedule } from '../../model/services/job.ts';
 
 /** What one service will run. */
 export interface Destination {
@@ -21,6 +22,12 @@ export function warnOfMixedReleases(services: readonly Destination[]): readonly 
   const ahead = services.filter((one) => services.some((other) => isAhead(one, other))).map(({ name }) => name);
   const behind = services.filter((other) => services.some((one) => isAhead(one, other))).map(({ name }) => name);
   if (ahead.length === 0) return [];
+  const isScheduled = ({ name, runs }: Destination): boolean => !behind.includes(name) || hasSchedule(runs.Spec.Labels);
+  if (services.every(isScheduled)) {
+    return [
+      `${listed(behind)} will run an earlier release than ${listed(ahead)}, because a scheduled job returns to the last release that it has run. To give all the same release, deploy that release's stack file again`,
+    ];
+  }
   return [
     `${listed(behind)} will run an earlier release than ${listed(ahead)}, because an earlier deploy took effect only in part. To go further back, choose from "tscluster service history ${ahead[0]}", and run "tscluster service rollback --to REVISION ${ahead[0]}"`,
   ];

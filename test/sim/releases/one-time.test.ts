@@ -1,6 +1,6 @@
 /** Services that run once: when an exit with 0 is their success, and what their run waits for. */
 import { expect, test } from 'vitest';
-import { describeMigratedStack } from './migrated-stack.ts';
+import { describeMigratedStack, recordCompletions } from './migrated-stack.ts';
 import { describeServer, healthy, Rig } from './rig.ts';
 
 test.each([
@@ -25,19 +25,54 @@ test('a server that is never restarted is rolled back if its release exits with 
   expect([code, rig.listRunning('api')], text).toEqual([1, ['api:1']]);
 });
 
-test('a migration waits for a database that is just restarting', async () => {
+/** Kills the container of the database, which restarts after `delay`. */
+async function openWithRestartingDatabase(delay: string): Promise<Rig> {
   const services = describeMigratedStack();
-  services.db.deploy.restart_policy = { delay: '8s' };
+  services.db.deploy.restart_policy = { delay };
   const rig = await Rig.open(services);
+  for (const { executor, programs } of rig.world.agents)
+    for (const id of executor.running())
+      if (programs.starts.get(id).task.serviceName === 'shop_db') executor.exit(id, 137);
+  await rig.world.pass(500);
+  return rig;
+}
+
+test('a migration waits for a database that is just restarting', async () => {
+  const rig = await openWithRestartingDatabase('8s');
   const databasesAtStart: string[][] = [];
   rig.observer = {
     noteStart: (key) => void (key === 'migrate' && databasesAtStart.push(rig.listRunning('db'))),
     noteCompletion: () => {},
   };
-  for (const { executor, programs } of rig.world.agents)
-    for (const id of executor.running())
-      if (programs.starts.get(id).task.serviceName === 'shop_db') executor.exit(id, 137);
-  await rig.world.pass(500);
   const { code, text } = await rig.deploy({ migrate: 'once:2', web: 'web:2', worker: 'worker:2' });
   expect([code, databasesAtStart], text).toEqual([0, [['pg:1']]]);
 });
+
+test('a deploy that fails at the first attempt of a migration says that a later attempt still ships it', async () => {
+  const rig = await Rig.open(describeMigratedStack({ restart: 'on-failure' }));
+  rig.refuse('once:2', 'migrate');
+  const { code, text } = await rig.deploy({ migrate: 'once:2', web: 'web:2' });
+  expect([code, text]).toEqual([1, expect.stringContaining('the new code of shop_web still starts')]);
+  rig.refused.clear();
+  await rig.world.pass(30_000);
+  expect(rig.listRunning('web')).toEqual(['web:2']);
+});
+
+test.each([
+  [false, 'web:2'],
+  [true, 'web:1'],
+])(
+  'so does a deploy whose migration waits too long for its database (rolled back: %s)',
+  async (isRolledBack, image) => {
+    const rig = await openWithRestartingDatabase('40s');
+    const { code, text } = await rig.deploy({ migrate: 'once:2', web: 'web:2' });
+    expect([code, text]).toEqual([
+      1,
+      expect.stringContaining('the new code of shop_migrate and shop_web still starts'),
+    ]);
+    if (isRolledBack) await rig.run('stack rollback shop');
+    const completions = recordCompletions(rig);
+    await rig.world.pass(100_000);
+    expect([completions, rig.listRunning('web')]).toEqual([isRolledBack ? [] : ['once:2'], [image]]);
+  },
+);

@@ -1,0 +1,161 @@
+/** What a rollback says that it leaves in force, and whether the advice on that works. */
+import { describe, expect, test } from 'vitest';
+import { afterMigration, describeMigration, describeScheduledJob, recordCompletions } from './migrated-stack.ts';
+import { describeServer, Rig } from './rig.ts';
+
+const stopMigration = 'service stop shop_migrate';
+const keepsTrying =
+  /Not undone: the migration shop_migrate .* keeps trying it.* run "tscluster service stop shop_migrate"/;
+
+/** Rolls the failed deploy back with `how`, and returns what that has printed. */
+async function failAndRollBack(rig: Rig, images: Record<string, string>, how: string): Promise<string> {
+  const isFlag = how.startsWith('--');
+  const deploy = await rig.deploy(images, isFlag ? how : '--wait');
+  expect(deploy.code, deploy.text).toBe(1);
+  return isFlag ? deploy.text : (await rig.run(how)).text;
+}
+
+describe('a rollback that leaves a failed migration running', () => {
+  const web = () => describeServer('web:1', afterMigration);
+  const cron = () => describeScheduledJob({ ...afterMigration, 'x-schedule': '*/5 * * * *' });
+
+  test.each([
+    ['its only dependant has never run', 'stack rollback shop', { cron: cron() }, { cron: 'once:102' }],
+    ['its only dependant has never run', '--rollback-on-failure', { cron: cron() }, { cron: 'once:102' }],
+    [
+      'another dependant keeps the release',
+      'service rollback shop_web',
+      { web: web(), cron: cron() },
+      { web: 'web:2', cron: 'once:102' },
+    ],
+    ['the deploy has changed nothing else', 'stack rollback shop', { web: web() }, {}],
+    ['the deploy has changed nothing else', '--rollback-on-failure', { web: web() }, {}],
+  ])('names the command that stops it if %s (%s)', async (_, how, dependants, images) => {
+    const rig = await Rig.open({ migrate: describeMigration(), ...dependants });
+    rig.refuse('once:2', 'migrate');
+    expect(await failAndRollBack(rig, { migrate: 'once:2', ...images }, how)).toMatch(keepsTrying);
+    expect((await rig.run(stopMigration)).code).toBe(0);
+    const completions = recordCompletions(rig);
+    rig.refused.clear();
+    await rig.world.pass(100_000);
+    expect(completions).not.toContain('once:2');
+  });
+
+  test('lets a waiting job run again once the stopped migration is fixed and started', async () => {
+    const rig = await Rig.open({ migrate: describeMigration(), cron: cron() });
+    const text = await failAndRollBack(rig, { migrate: 'bad:2', cron: 'once:102' }, 'stack rollback shop');
+    expect(text).toContain('The code of shop_cron waits for it');
+    await rig.run(stopMigration);
+    const completions = recordCompletions(rig);
+    await rig.deploy({ migrate: 'once:3' });
+    expect((await rig.run('service start shop_migrate')).code).toBe(0);
+    await rig.world.pass(310_000);
+    expect(completions).toEqual(['once:3', 'once:102']);
+  });
+
+  test('advises a way further back for the idle dependants of two failed deploys, which ends the migration', async () => {
+    const tool = describeServer('tool:1', { ...afterMigration, deploy: { replicas: 0 } });
+    const rig = await Rig.open({ migrate: describeMigration(), web: web(), tool, cron: cron() });
+    await rig.deploy({ migrate: 'bad:2', web: 'web:2', tool: 'tool:2', cron: 'once:102' });
+    const third = { migrate: 'bad:3', web: 'web:3', tool: 'tool:3', cron: 'once:103' };
+    const text = await failAndRollBack(rig, third, 'stack rollback shop');
+    expect(text).toMatch(keepsTrying);
+    expect(text).toMatch(/The code of shop_cron and shop_tool waits for it: .* --to REVISION SERVICE"/);
+    expect((await rig.run('service scale shop_tool=1')).text).toContain(
+      '"tscluster service rollback --to REVISION shop_tool"',
+    );
+    expect((await rig.run('service rollback --to 1 shop_tool')).text).toContain('The code of shop_cron waits for it');
+    expect((await rig.run('service rollback --to 1 shop_cron')).text).not.toMatch(keepsTrying);
+    const completions = recordCompletions(rig);
+    await rig.world.pass(310_000);
+    expect([completions, rig.listRunning()]).toEqual([['once:101'], ['tool:1', 'web:1']]);
+  });
+
+  test.each([
+    ['is taken back', {}],
+    ['has failed for good', { restart: 'no' }],
+  ])('is not reported for a migration that %s', async (_, migration) => {
+    const rig = await Rig.open({ migrate: describeMigration(migration), web: web() });
+    const text = await failAndRollBack(rig, { migrate: 'bad:2', web: 'web:2' }, 'stack rollback shop');
+    expect(text).not.toContain(stopMigration);
+  });
+});
+
+test('a rollback that takes a scheduled job back by two releases advises a deploy that levels the stack', async () => {
+  const cron = describeScheduledJob({ ...afterMigration, 'x-schedule': '*/5 * * * *' });
+  const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration), cron });
+  await rig.world.pass(301_000);
+  const second = { migrate: 'once:2', web: 'web:2', cron: 'once:102' };
+  await rig.deploy(second);
+  const text = await failAndRollBack(rig, { migrate: 'bad:3', web: 'web:3', cron: 'once:103' }, 'stack rollback shop');
+  expect(text).toMatch(
+    /shop_cron will run an earlier release than shop_web, .* deploy that release's stack file again/,
+  );
+  expect((await rig.deploy(second)).code).toBe(0);
+  const completions = recordCompletions(rig);
+  await rig.world.pass(300_000);
+  expect([completions, rig.listRunning()]).toEqual([['once:102'], ['web:2']]);
+});
+
+describe('a name that still means the content that was taken back', () => {
+  const files = { secrets: ['pw'], configs: ['site'] };
+  const listNamed = (text: string) =>
+    [...text.matchAll(/Not undone: the name of .* run "tscluster (.*) FILE"/g)].map(([, line]) => line);
+
+  test.each([
+    ['stack rollback shop', 'pause'],
+    ['stack rollback shop', 'rollback'],
+    ['--rollback-on-failure', 'pause'],
+    ['--rollback-on-failure', 'rollback'],
+  ])('is listed by %s with the command that sets it back (failure action %s)', async (how, action) => {
+    const [web, api] = ['web:1', 'api:1'].map((image) => describeServer(image, files, { failure_action: action }));
+    const rig = await Rig.open({ web, api, worker: describeServer('worker:1') });
+    rig.refuse('wrong', 'web', 'api');
+    for (const name of ['pw', 'site']) rig.writeFile(name, 'wrong');
+    const lines = listNamed(await failAndRollBack(rig, {}, how));
+    expect(lines).toEqual(['secret update shop_pw', 'config update shop_site']);
+    expect(await rig.run(`${lines[0]} -`, 'first')).toMatchObject({ code: 0, started: [] });
+    expect(await rig.run(`${lines[1]} -`, 'plain')).toMatchObject({ code: 0, started: [] });
+    await rig.update('worker', '--secret-add shop_pw --config-add shop_site');
+    expect(['web', 'worker'].flatMap((key) => rig.listServing(key))).toEqual([
+      'web:1 first plain',
+      'worker:1 first plain',
+    ]);
+  });
+
+  test.each([{}, { deploy: { mode: 'replicated-job' } }])(
+    'is listed if only the migration uses it (%j)',
+    async (mode) => {
+      const migrate = describeMigration({ secrets: ['pw'], ...mode });
+      const rig = await Rig.open({ migrate, web: describeServer('web:1', afterMigration) });
+      rig.refuse('wrong', 'migrate');
+      rig.writeFile('pw', 'wrong');
+      const text = await failAndRollBack(rig, { migrate: 'once:2', web: 'web:2' }, 'stack rollback shop');
+      expect(listNamed(text)).toEqual(['secret update shop_pw']);
+      const { code, started } = await rig.run('secret update shop_pw -', 'first');
+      expect([code, started]).toEqual([0, []]);
+    },
+  );
+
+  test('is listed for a mistyped password that only one of two services has noticed', async () => {
+    const [web, worker] = ['web:1', 'worker:1'].map((image) => describeServer(image, { secrets: ['pw'] }));
+    const rig = await Rig.open({ web, worker });
+    await rig.deploy({ web: 'web:2', worker: 'worker:2' });
+    rig.refuse('typo', 'worker');
+    await rig.run('secret update shop_pw -', 'typo');
+    const { text } = await rig.run('stack rollback shop');
+    expect([listNamed(text), text]).toEqual([
+      ['secret update shop_pw'],
+      expect.stringContaining('shop_web keeps the updated'),
+    ]);
+    expect((await rig.run('secret update shop_pw -', 'first')).code).toBe(0);
+    expect(['web', 'worker'].flatMap((key) => rig.listServing(key))).toEqual(['web:1 first', 'worker:1 first']);
+  });
+
+  test('is not listed for content that the rollback keeps, or that the deploy has not changed', async () => {
+    const rig = await Rig.open({ web: describeServer('web:1', files) });
+    await rig.deploy({ web: 'web:2' });
+    await rig.run('secret update shop_pw -', 'second');
+    expect(listNamed((await rig.run('stack rollback shop')).text)).toEqual([]);
+  });
+});
