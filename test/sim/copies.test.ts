@@ -26,7 +26,9 @@ async function moveTo(run: Run, host: string): Promise<void> {
 async function followAdvice(run: Run): Promise<void> {
   for (let looks = 0; looks < 10 && run.at() === undefined; looks++) {
     expect(run.waits()).not.toContain('--without-data');
-    const [, command, host] = /(tscluster [^;"]+)|to use the old copy on node (\w+)/.exec(run.waits()) ?? [];
+    // The failed host is gone for good.
+    const advice = run.waits().replace(/if host \w+ still exists[^;]*/g, '');
+    const [, command, host] = /(tscluster [^;"]+)|to use the old copy on node (\w+)/.exec(advice) ?? [];
     if (command !== undefined) await new Shell(run.world).ok(command);
     // Deleting the mark does not swap in what has arrived beside the old files.
     for (const mark of host === undefined ? [] : [{ state: 'old', moveId: 'deleted' }, undefined])
@@ -114,7 +116,7 @@ test('an old copy does not become the latest by a move back that fails', async (
   await passUntilMark(run, 'a1', 'old');
   run.host('a3').powerOff();
   await run.until('it waits', () => run.waits().includes('it is down'));
-  expect(run.waits()).toMatch(/\(it is down\); to use the old copy on node a2[^;]*$/);
+  expect(run.waits()).toMatch(/\(it is down\); to keep all data, start node a\d; to use the old copy on node a2[^;]*$/);
 });
 
 test('a restore of all volumes spares moved files that have no generation of their own yet', async () => {
@@ -144,7 +146,7 @@ test('a reader of a job that has parted from its service is told the command tha
   run.host('a1').powerOff();
   await run.until('it waits', () => run.waits());
   await run.put(specOf('fill', ['data'], [], job), 1_000);
-  expect(waitOf('fill')).toMatch(/\(it is down\); it stays with the files of db.1$/);
+  expect(waitOf('fill')).toMatch(/\(it is down\); to keep all data, start node a1; it stays with the files of db.1$/);
   await shell.ok('task move --node a2 --without-data fill.0');
   await run.put(reader(['data'], ['node.hostname==a2']));
   run.host('a1').start();
