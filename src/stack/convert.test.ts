@@ -398,6 +398,8 @@ describe('what is wrong is named', () => {
       'services: {a: {image: x, depends_on: {b: {condition: ready}}}}',
       'services.a.depends_on.b.condition: "ready" is none',
     ],
+    ['services: {a: {image: x, pre_start: [{command: [m]}]}}', 'services.a.pre_start is not supported: Make each step'],
+    ['{services: {a: {image: x}}, jobs: {m: {image: x}}}', 'jobs is not supported: Move each job to `services`'],
     ['services: {a: {image: x, volumes_from: [b]}}', 'services.a.volumes_from is not supported: Define the volume'],
     ['services: {a: {environment: {A: b}}}', 'services.a: no image specified'],
     ['services: {a: {image: x, isolation: hyperv}}', 'services.a: invalid isolation (hyperv)'],
