@@ -39,7 +39,8 @@ const usualLagMs = 30_000;
 const lagMaxMs = 10 * 60_000;
 /** ZeroSSL asks for a day while it validates. */
 const pollMaxMs = 2 * 60_000;
-const errorCharsMax = 500;
+/** Let's Encrypt ends the error of a blocked name with the link that unblocks it, at about 500. */
+const errorCharsMax = 1_000;
 const unusableChain = 'unusableChain';
 
 export interface OrderOptions {
