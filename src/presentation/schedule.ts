@@ -1,7 +1,7 @@
 /** A scheduled job in words. Pure. */
 
+import { minuteText } from '../lib/text.ts';
 import type { ApiRun, ApiSchedule } from '../model/messages/schedule.ts';
-import { minuteText } from '../model/schedules/runs.ts';
 import { formatDuration, humanDuration } from '../model/values/duration.ts';
 
 /** `next in 5 hours, last succeeded`. */

@@ -26,6 +26,8 @@ const detailBytesMax = 4096;
 /** grpc-js's messages for calls that failed before anything was sent. */
 const neverLeft =
   /^(No connection established|Name resolution|Stream refused by server|Channel closed before call started)/;
+/** OpenSSL's messages for a peer's certificate, or its root, that is not valid by this host's clock. */
+const outOfTime = /certificate (is not yet valid|has expired)/;
 /** grpc-js's message for a deadline that expired during name resolution. */
 const unresolved = /^Deadline exceeded after .*waiting for name resolution/;
 
@@ -45,6 +47,12 @@ export function toStatus(error: unknown): StatusObject {
   const header = encodeDetails(details);
   if (header !== undefined) metadata.set(detailsHeader, header);
   return { code: codes[kind], details: message.slice(0, detailBytesMax), metadata };
+}
+
+/** Whether a call has failed because, by this host's clock, the peer's certificate is not valid. */
+export function isValidityFailure({ cause }: ClusterError): boolean {
+  const { details = '' } = (cause ?? {}) as Partial<ServiceError>;
+  return neverLeft.test(details) && outOfTime.test(details);
 }
 
 /** Anything a gRPC call rejects with, as a ClusterError; `peer` names the node that was asked. */

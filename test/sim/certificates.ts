@@ -50,6 +50,7 @@ export class NodeIdentity {
         else await agent().describe();
       },
       isAccepted: () => agent().connected(),
+      isManager: () => false,
       signOwn: () => undefined,
       dialer: createDialer(this.#world, clock),
       managers,

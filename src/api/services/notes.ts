@@ -1,9 +1,11 @@
 /** What `explain` says besides its findings: the schedule, autoscaling, and the CPU limit. */
+
 import { deadline } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { minuteText } from '../../lib/text.ts';
 import type { Service } from '../../model/objects.ts';
 import { autoscaleOf, cpuLimitOf } from '../../model/schedules/autoscale.ts';
-import { lapseText, minuteText, runText } from '../../model/schedules/runs.ts';
+import { lapseText, runText } from '../../model/schedules/runs.ts';
 import { nextRunOf } from '../../model/schedules/schedule.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import { isOnNode } from '../../tasks/task.ts';

@@ -1,9 +1,8 @@
 /** The last runs of scheduled jobs, below the tasks in `service ps`. */
 import type { ApiService } from '../../client/index.ts';
-import { printable } from '../../lib/text.ts';
+import { minuteText, printable } from '../../lib/text.ts';
 import type { ApiTask } from '../../model/messages/api-types.ts';
 import type { ApiRun } from '../../model/messages/schedule.ts';
-import { minuteText } from '../../model/schedules/runs.ts';
 import { runTexts } from '../../presentation/schedule.ts';
 import type { Context } from '../context.ts';
 import { printTable } from './table.ts';

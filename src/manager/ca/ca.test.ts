@@ -183,7 +183,7 @@ describe('a certificate', () => {
     await expect(ask(tokens.worker)).rejects.toMatchObject({
       kind: 'failed_precondition',
       message: expect.stringMatching(
-        /^the clock of this manager says 1970-01-01, .* from 2025-12-31 to 2045-12-27: set/,
+        /^the clock of this manager says 1970-01-01 00:00 UTC, .* from 2021-01-02 00:00 UTC to 2045-12-27 00:00 UTC: set .*ca --rotate/,
       ),
     });
     expect(store.view.count('node')).toBe(0);

@@ -1,5 +1,6 @@
 /** Why a route does not work, or soon will not, in words. Pure. */
 
+import { minuteText } from '../../lib/text.ts';
 import type { ClusterView } from '../view.ts';
 import { type Certificate, certificateId } from './certificate.ts';
 import { devRoutePortLabel } from './proxy.ts';
@@ -46,7 +47,7 @@ export function routeProblem(
   if (unserved !== undefined)
     return { text: `route ${routeAddress(route)} of ${service.spec.Name} ${unserved}`, isUrgent: true };
   const { issued, isExpiring, error, unreached, retry } = recordOf(view, route) ?? {};
-  const next = retry === undefined || retry.at === 0 ? '' : ` (next attempt at ${minute(retry.at)})`;
+  const next = retry === undefined || retry.at === 0 ? '' : ` (next attempt at ${minuteText(retry.at)})`;
   const why = [unreached?.reason, error && error + next].filter(Boolean).join('; ');
   if (issued === undefined)
     return why === '' ? undefined : { text: `no certificate for ${route.host}: ${why}`, isUrgent: true };
@@ -56,7 +57,7 @@ export function routeProblem(
       ? `replace it with "tscluster secret update ${route.certificate} FILE"`
       : 'its renewal is under way';
   return {
-    text: `the certificate of ${route.host} is valid until ${minute(issued.notAfter)} and has no successor: ${why || remedy}`,
+    text: `the certificate of ${route.host} is valid until ${minuteText(issued.notAfter)} and has no successor: ${why || remedy}`,
     isUrgent: isExpiring === true || route.tls === 'own',
   };
 }
@@ -69,8 +70,4 @@ function whyUnserved(view: ClusterView, { service, route }: ServiceRoute): strin
     return `is served with "${tlsOf(holder.route)}", as an older service of that host asks`;
   if (route.auth === undefined || credentialsIn(view.secretByName(route.auth)) !== undefined) return undefined;
   return `lets nobody in: create the secret ${route.auth} with USER:PASSWORD`;
-}
-
-function minute(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }

@@ -1,5 +1,7 @@
 /** What a scheduled job stores about its runs. Times are ms since the epoch. Pure. */
 
+import { minuteText } from '../../lib/text.ts';
+
 export const runsMax = 5;
 /** Retries of a run whose restart policy sets no limit. */
 export const retriesDefault = 3;
@@ -83,11 +85,6 @@ export function runText({ iteration, dueAt, end }: Run): string {
 
 export function lapseText({ outcome, dueAt, count, reason }: Lapse): string {
   return `${outcome} ${count === 1 ? 'the run' : `${count} runs, the last one`} due ${minuteText(dueAt)}: ${reason}`;
-}
-
-/** `2027-03-28 01:30 UTC`. */
-export function minuteText(time: number): string {
-  return `${new Date(time).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }
 
 /** Why the job's last due time did not end in success. */

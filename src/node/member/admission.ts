@@ -1,13 +1,16 @@
 /** Obtains a joining node's first certificate, and withdraws the node if the join fails. */
+
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
+import { minuteText } from '../../lib/text.ts';
 import { readableKinds } from '../../model/kinds.ts';
 import type { JoinRequest } from '../../model/messages/control.ts';
 import type { JoinToken } from '../../pki/join-token.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
 import { dialWithToken, GrpcDialer } from '../../rpc/client.ts';
 import type { IssuedCertificate, Route } from '../../rpc/port.ts';
+import { isValidityFailure } from '../../rpc/status.ts';
 import { remoteAddress } from './system.ts';
 
 const redirectsMax = 2;
@@ -41,7 +44,12 @@ export async function admission(
       if (!(error instanceof ClusterError) || !error.retryable) break;
     }
   }
-  throw last;
+  throw last instanceof ClusterError && isValidityFailure(last) ? blameClocks(last, clock) : last;
+}
+
+function blameClocks(cause: ClusterError, clock: Clock): ClusterError {
+  const message = `${cause.message}. The clock of this host says ${minuteText(clock.now())}: compare it with that of the manager ("date -u"), and set the one that is wrong. If both are right, "tscluster doctor" on the manager says more`;
+  return new ClusterError(cause.kind, message, { cause });
 }
 
 /** Removes the node object created when its certificate was issued. Never throws. */

@@ -39,6 +39,7 @@ function node({ failures = 0, isManager = false, managerAheadMs = 0 } = {}) {
     current: () => own.identity,
     use: async (identity) => void (own.identity = identity),
     isAccepted: () => own.isAccepted,
+    isManager: () => isManager,
     signOwn: (csrPem) => (isManager ? { certPem: sign(present, csrPem), caPem: present.certPem } : undefined),
     dialer: { dial: () => ({ issueCertificate, close: () => {} }) } as unknown as Dialer,
     managers: () => ['m1'],
@@ -76,7 +77,7 @@ describe('the certificate of a node', () => {
     await clock.advance(15_000);
     expect(requests).toHaveLength(1);
     expect(certificate.trouble()).toMatch(
-      /clock of this host says 2026-04-11, .* from 2025-12-31 to 2026-04-01.*\(.*nobody leads\)$/,
+      /clock of this host says 2026-04-11 00:00 UTC, .* from 2025-12-31 23:00 UTC to 2026-04-01 00:00 UTC.*\(.*nobody leads\)$/,
     );
     await clock.advance(15_000);
     expect([requests.length, certificate.trouble()]).toEqual([3, '']);
@@ -104,6 +105,20 @@ describe('the certificate of a node', () => {
     certificate.start();
     await clock.advance(minuteMs);
     expect([requests, certificate.trouble()]).toEqual([[], '']);
+    certificate.stop();
+  });
+
+  test.each([
+    [8, true],
+    [100 * 24, false],
+  ])('of a connected manager whose clock goes back by %i hours is replaced: %s', async (hours, isReplaced) => {
+    const { own, clock, certificate, requests } = node({ isManager: true });
+    const before = own.identity;
+    own.isAccepted = true;
+    certificate.start();
+    clock.stepWall(-hours * 60 * minuteMs);
+    await clock.advance(minuteMs);
+    expect([own.identity !== before, requests, certificate.trouble()]).toEqual([isReplaced, [], '']);
     certificate.stop();
   });
 

@@ -4,10 +4,12 @@
  * sees it: once all nodes have shown the next root's certificate, the old root is no longer
  * trusted.
  */
+
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
+import { minuteText } from '../../lib/text.ts';
 import type { DesiredCertificate } from '../../model/messages/assignment.ts';
 import { createRequest, generateKey } from '../../pki/certificate.ts';
 import { certificateFacts, isTrusted } from '../../pki/facts.ts';
@@ -24,6 +26,7 @@ export interface OwnCertificateOptions {
    * A manager accepted the certificate in a session, so it is valid regardless of the local clock.
    */
   readonly isAccepted: () => boolean;
+  readonly isManager: () => boolean;
   /** A certificate that this node signs for itself. Undefined: it does not have the root's key. */
   readonly signOwn: (csrPem: string) => Pick<TlsIdentity, 'certPem' | 'caPem'> | undefined;
   readonly dialer: Dialer;
@@ -40,6 +43,8 @@ export interface OwnCertificateOptions {
 const checkIntervalMs = 10_000;
 const renewalRetryMs = 60_000;
 const changeRetryMs = 2_000;
+/** The most by which a clock is ahead that takes local time for UTC, with room to spare. */
+const zoneErrorMaxMs = 24 * 3600_000;
 
 export class OwnCertificate {
   readonly #options: OwnCertificateOptions;
@@ -73,9 +78,9 @@ export class OwnCertificate {
     const { clock, current } = this.#options;
     if (this.#counts()) return '';
     const { from, until } = validityOf(current().certPem);
-    const [today, first, last] = [clock.now(), from, until].map((ms) => new Date(ms).toISOString().slice(0, 10));
+    const [now, first, last] = [clock.now(), from, until].map(minuteText);
     const answer = this.#refusal === '' ? '' : ` (${this.#refusal})`;
-    return `the clock of this host says ${today}, but the certificate of this node is valid from ${first} to ${last}: its containers continue, and the node returns when the clock is corrected or a manager renews the certificate${answer}`;
+    return `the clock of this host says ${now}, but the certificate of this node is valid from ${first} to ${last}: its containers continue, and the node returns when the clock is corrected or a manager renews the certificate${answer}`;
   }
 
   /** The managers ask only once, so this retries until it succeeds or is superseded. */
@@ -124,6 +129,16 @@ export class OwnCertificate {
     return this.#isInTime() || this.#options.isAccepted();
   }
 
+  /**
+   * Whether this is a manager whose clock was set back to just before its certificate. Its session
+   * lasts, but nobody can connect to it. One that it signs now is valid whichever time is right.
+   */
+  #isEarlyManager(): boolean {
+    const { clock, current, isManager } = this.#options;
+    const earlyMs = validityOf(current().certPem).from - clock.now();
+    return isManager() && earlyMs > 0 && earlyMs <= zoneErrorMaxMs;
+  }
+
   #isInTime(certPem = this.#options.current().certPem): boolean {
     const { from, until } = validityOf(certPem);
     const now = this.#options.clock.now();
@@ -135,7 +150,7 @@ export class OwnCertificate {
     this.#cancelRenewal();
     if (this.#stopped) return;
     this.#cancelRenewal = clock.timer(checkIntervalMs, () => {
-      if (clock.now() < due && this.#counts()) this.#schedule(due);
+      if (clock.now() < due && this.#counts() && !this.#isEarlyManager()) this.#schedule(due);
       else serially(() => this.#renewInTime());
     });
   }

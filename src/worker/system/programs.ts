@@ -165,6 +165,7 @@ export const programs: readonly Program[] = [
   { name: 'mkfs.xfs', package: 'xfsprogs', use: 'peer', without: 'no volume moves on XFS' },
   { name: 'mkfs.btrfs', package: 'btrfs-progs', use: 'peer', without: 'no volume moves on btrfs' },
   { name: 'keepalived', package: 'keepalived', use: 'peer', without: 'no floating address is tried' },
+  { name: 'faketime', package: 'faketime', use: 'peer', without: 'no wrong clock is tried' },
   { name: 'iperf3', package: 'iperf3', use: 'peer', without: 'the tunnel is not measured' },
   { name: 'wrk', package: 'wrk', use: 'peer', without: 'routes are not measured' },
   { name: 'rclone', package: 'rclone', use: 'peer', without: 'no real volume plugin is tried' },
