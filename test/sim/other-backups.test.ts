@@ -161,7 +161,7 @@ describe('the backups of a stack', () => {
     expect(printed).toHaveLength(2);
     for (const line of printed) {
       expect((await scene.shell.run(line)).stderr).toContain('add --force');
-      expect(await restore(scene, `${line} --force`)).toMatch(/^restored shop_/m);
+      expect(await restore(scene, `${line} --force`)).toMatch(/also use shop_\w+: if those files belong together/);
     }
   });
 
