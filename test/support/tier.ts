@@ -20,6 +20,7 @@ export const e2eOutsideCi = [
   'first-steps',
   'week',
   'month',
+  'moving',
   'ci',
   'demo',
   'backups-upgrade',
