@@ -12,6 +12,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/logs/logs.test.ts',
   'src/worker/network/dns/names-part.test.ts',
   'src/worker/storage/volumes.test.ts',
+  'src/worker/system/files.test.ts',
   'src/worker/system/run.test.ts',
   'test/integration/power-cut.test.ts',
   // They bind other loopback addresses than 127.0.0.1.
