@@ -6,6 +6,7 @@ import { formatDuration } from '../../../model/values/duration.ts';
 import type { ProbeListener, Verdict } from '../../executor/port.ts';
 import type { ExecutorContext } from '../context.ts';
 import { execute } from '../exec/process.ts';
+import { findShellProgram } from './check-program.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';
 
@@ -14,9 +15,13 @@ export interface CheckedContainer {
   /** Settles when the process has ended. */
   readonly ended: () => Promise<unknown>;
   readonly onUnhealthy: (verdict: Verdict) => void;
+  /** Called before `onUnhealthy`, if no check has passed and the last one did not find this program. */
+  readonly onMissingProgram: (program: string) => Promise<void>;
   /** Aborts when monitoring stops. */
   readonly stopped: AbortSignal;
 }
+
+const missingExitCode = 127;
 
 export class ContainerHealth {
   listener: ProbeListener | undefined;
@@ -24,6 +29,8 @@ export class ContainerHealth {
   readonly #container: CheckedContainer;
   #healthy: Promise<void> | undefined;
   #lastProbe = '';
+  /** The runtime could not start the last probe. */
+  #isUnstarted = false;
   readonly #log = { failingStreak: 0, results: [] as readonly HealthResult[] };
 
   constructor(context: ExecutorContext, container: CheckedContainer) {
@@ -45,6 +52,7 @@ export class ContainerHealth {
     // A full disk must not make the container unhealthy.
     const finish = await captureOutput(clock, outputPipe).catch(() => undefined);
     let failure: string | undefined;
+    this.#isUnstarted = false;
     const limit = { timeoutMs, signal, ...(finish && { outputPipe }) };
     const run = () => execute(this.#context, id, args, limit);
     const exitCode = await pauses.probe(id, run).catch(async (error: unknown) => {
@@ -53,7 +61,8 @@ export class ContainerHealth {
         throw error;
       }
       const tooLong = `Health check exceeded timeout (${formatDuration(timeoutMs * 1e6)})`;
-      failure = isKind(error, 'deadline') ? tooLong : messageOf(error);
+      this.#isUnstarted = !isKind(error, 'deadline');
+      failure = this.#isUnstarted ? messageOf(error) : tooLong;
       return -1;
     });
     const printed = (await finish?.()) ?? '';
@@ -67,9 +76,22 @@ export class ContainerHealth {
     return exitCode;
   }
 
+  /** Asks the container's own shell, which knows its built-in commands and what was installed since the start. */
+  async #findMissingProgram({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<string | undefined> {
+    if (this.#isUnstarted) return args[0];
+    const called = findShellProgram(args);
+    if (called === undefined) return undefined;
+    const { id } = this.#container;
+    // Some builds of BusyBox have no `command -v`.
+    const question = [...called.shell, `type ${called.program} || exit ${missingExitCode}`];
+    const ask = () => execute(this.#context, id, question, { timeoutMs, signal });
+    const exitCode = await this.#context.pauses.probe(id, ask).catch(() => undefined);
+    return exitCode === missingExitCode ? called.program : undefined;
+  }
+
   #check(plan: HealthPlan): Promise<void> {
     const { clock, log, healthLogs } = this.#context;
-    const { id, ended, onUnhealthy, stopped } = this.#container;
+    const { id, ended, onUnhealthy, onMissingProgram, stopped } = this.#container;
     const until = new AbortController();
     const stop = () => until.abort();
     stopped.addEventListener('abort', stop, { once: true });
@@ -78,10 +100,17 @@ export class ContainerHealth {
     if (!stopped.aborted) healthLogs.set(id, this.#log);
     stopped.addEventListener('abort', () => healthLogs.delete(id), { once: true });
     return new Promise((resolve) => {
+      let hasPassed = false;
+      const condemn = async () => {
+        const missing = hasPassed ? undefined : await this.#findMissingProgram(plan, until.signal);
+        if (missing !== undefined) await onMissingProgram(missing);
+        if (!until.signal.aborted) onUnhealthy({ at: clock.now(), probe: this.#lastProbe });
+      };
       const report = (health: string) => {
         log.info('container health', { task: id, health });
-        if (health === 'healthy') return resolve();
-        onUnhealthy({ at: clock.now(), probe: this.#lastProbe });
+        if (health !== 'healthy') return void condemn();
+        hasPassed = true;
+        resolve();
       };
       const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, signal);
       const count = (failures: number) => {

@@ -136,7 +136,7 @@ function processOf(input: SpecInput, capabilities: readonly string[]): Record<st
     user: { uid: user.uid, gid: user.gid, additionalGids: [...user.additionalGids, ...parts.gids] },
     args: input.initPath === undefined ? args : [initTarget, '--', ...args],
     env: environmentOf(input),
-    cwd: posix.resolve('/', container.Dir || image.workingDir),
+    cwd: workingDirectoryOf(container, image),
     capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
     rlimits: rlimitsOf(container.Ulimits ?? [], input.host.nofile),
     noNewPrivileges: wantsNoNewPrivileges(container, access),
@@ -159,6 +159,10 @@ export function argumentsOf(container: ContainerSpec, image: ImageConfig): reado
   const given = [...entrypoint, ...command];
   if (given.length === 0) throw invalid('no command specified');
   return given;
+}
+
+export function workingDirectoryOf(container: ContainerSpec, image: ImageConfig): string {
+  return posix.resolve('/', container.Dir || image.workingDir);
 }
 
 export function environmentOf(
