@@ -18,7 +18,7 @@ interface AddressedNetwork {
 const cause = 'a node passes queries on from the host, not from the container';
 const remedy = "publish that server's port 53, and write the address of a node";
 
-export function warnOfLoopbackServers({ dns = [] }: ServiceEntry): string[] {
+export function warnOfLoopbackServers({ dns = [] }: Pick<ServiceEntry, 'dns'>): string[] {
   return dns
     .filter((server) => rangeOf(server) === 'loopback')
     .map((server) => `dns ${server} is never asked, since ${cause}: remove it, or ${remedy}`);
@@ -28,11 +28,19 @@ export function warnOfLoopbackServers({ dns = [] }: ServiceEntry): string[] {
 export function warnOfClusterServers(file: StackFile, networks: readonly AddressedNetwork[]): Notice[] {
   return Object.entries(file.services).flatMap(([key, entry]) =>
     (hostNetwork(entry, file) === undefined ? (entry.dns ?? []) : []).flatMap((server) => {
-      const network = networks.find((one) => mayAllocate(one, server));
-      if (network === undefined) return [];
-      const text = `services.${key}: dns ${server} is in the network ${network.Name}, whose containers may get no query, since ${cause}. If the server is one of them, ${remedy}`;
-      return { kind: 'unreachable-dns', text: printable(text), services: [key] };
+      const text = describeClusterServer(server, networks);
+      if (text === undefined) return [];
+      return { kind: 'unreachable-dns', text: printable(`services.${key}: ${text}`), services: [key] };
     }),
+  );
+}
+
+/** Returns the warning for one server, if one of `networks` may give its address to a container. */
+export function describeClusterServer(server: string, networks: readonly AddressedNetwork[]): string | undefined {
+  const network = networks.find((one) => mayAllocate(one, server));
+  return (
+    network &&
+    `dns ${server} is in the network ${network.Name}, whose containers may get no query, since ${cause}. If the server is one of them, ${remedy}`
   );
 }
 

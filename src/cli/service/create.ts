@@ -12,6 +12,7 @@ import { type CreateFlags, createSpec } from './spec/create-spec.ts';
 import { readEnvFiles } from './spec/env-file.ts';
 import { addCommonFlags } from './spec/flags.ts';
 import { arrangeFlags } from './spec/help.ts';
+import { warnOfNameServers } from './spec/name-servers.ts';
 import { parseMount } from './spec/parse-mount.ts';
 import {
   parseDnsServer,
@@ -69,6 +70,7 @@ async function createService(
   const written = await withReferences(ctx, createSpec({ ...given, envFileLines, environment: ctx.env }), flags);
   const client = await ctx.client();
   const { spec, auth } = await resolveImage(ctx, written, { login, hasImage: true, mayAsk: flags.resolveImage });
+  await warnOfNameServers(ctx, spec, flags.dns);
   if (flags.dryRun === true) return showForecast(ctx, await client.services.dryRun(spec));
   const { ID, Warnings } = await client.services.create(spec, auth);
   for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
