@@ -54,6 +54,30 @@ test.each([
   expect(await listAdvice(scene)).toEqual([]);
 });
 
+test('a waiting command ends with a warning and exit code 0, and a quiet one says nothing', async () => {
+  const scene = await makeScene();
+  const create = (flags: string) => scene.shell.run(`service create --no-resolve-image ${flags} good`);
+  const wrong = await create('--name web -p 8085:3000');
+  expect(wrong.code).toBe(0);
+  expect(wrong.stderr.trimEnd().split('\n').at(-1)).toContain(`WARNING: service web ${wrongPort}`);
+  expect(await scene.sh('service scale web=2')).toContain(wrongPort);
+  expect(await create('--name quiet -q -p 8086:3000')).toMatchObject({ code: 0, stderr: '' });
+  expect(await create('--name right -p 8087:80')).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining('WARNING'),
+  });
+});
+
+test('a node that has just died costs only the advice on its own tasks', async () => {
+  const scene = await makeScene();
+  await scene.create('web', '--constraint node.hostname==a2 -p 8085:3000 good');
+  await scene.create('lost', '--constraint node.hostname==a3 -p 8086:3000 good');
+  await scene.world.pass(5_000);
+  scene.host('a3').powerOff();
+  expect(await scene.sh('service explain lost')).not.toContain('published');
+  expect(await listAdvice(scene)).toEqual([expect.stringContaining(wrongPort)]);
+});
+
 test('the advice ends once the published port leads to the program', async () => {
   const scene = await makeScene();
   await scene.create('web', '-p 8085:3000 good');
