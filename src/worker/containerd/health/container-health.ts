@@ -82,8 +82,8 @@ export class ContainerHealth {
     const called = findShellProgram(args);
     if (called === undefined) return undefined;
     const { id } = this.#container;
-    // Some builds of BusyBox have no `command -v`.
-    const question = [...called.shell, `type ${called.program} || exit ${missingExitCode}`];
+    // The process gets no output, and a write that fails would read as a missing program.
+    const question = [...called.shell, `command -v ${called.program} >/dev/null || exit ${missingExitCode}`];
     const ask = () => execute(this.#context, id, question, { timeoutMs, signal });
     const exitCode = await this.#context.pauses.probe(id, ask).catch(() => undefined);
     return exitCode === missingExitCode ? called.program : undefined;
