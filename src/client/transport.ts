@@ -132,6 +132,7 @@ export class DaemonTransport extends Transport {
   readonly #observer: Observer;
   /** Set by the first request. */
   #cancelNotice: Cancel | undefined;
+  #proxyOffer: Promise<void> | undefined;
 
   constructor(address: Address, observer: Observer = {}) {
     super();
@@ -169,7 +170,9 @@ export class DaemonTransport extends Transport {
   async #open(method: Method, path: string, call: Call, idleMs: number): Promise<IncomingMessage> {
     this.#cancelNotice ??= this.#noticeSilence();
     try {
-      const response = await this.#request(method, path, call, idleMs);
+      const asked = this.#request(method, path, call, idleMs);
+      // Node.js does not abort a request that still waits for the proxy's socket.
+      const response = await (call.signal ? abortable(asked, call.signal) : asked);
       this.#observer.onContact?.(true);
       if ((response.statusCode ?? 500) < 400) return response;
       throw daemonError(response, await readAll(response, this.address), path);
@@ -193,8 +196,17 @@ export class DaemonTransport extends Transport {
     });
   }
 
+  /** Loads the code for proxies only now, because it needs TLS. */
+  #offerProxy(): Promise<void> {
+    this.#proxyOffer ??= import('./proxy.ts').then(({ offerProxy }) =>
+      offerProxy(this.address, [this.#agent, this.#streamAgent], this.#closed.signal),
+    );
+    return this.#proxyOffer;
+  }
+
   async #request(method: Method, path: string, call: Call, idleMs: number): Promise<IncomingMessage> {
     const { address } = this;
+    if (address.kind === 'tcp' && address.tls !== undefined) await this.#offerProxy();
     const local = address.kind === 'ssh' ? await forwarded(address, this.#closed.signal, call) : address;
     const target =
       local.kind === 'unix' ? { socketPath: local.path, host: 'localhost' } : { host: local.host, port: local.port };
@@ -217,6 +229,7 @@ export class DaemonTransport extends Transport {
       });
       request.once('error', (error) => {
         if (call.signal?.aborted) reject(call.signal.reason);
+        else if (error instanceof ConnectionError) reject(error);
         else reject(connected ? brokenConnection(this.address, error) : notRunning(this.address, error));
       });
       request.setTimeout(idleMs, () => request.destroy(new Error(`no answer within ${idleMs / 1000} s`)));

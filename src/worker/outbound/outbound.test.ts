@@ -2,12 +2,12 @@ import { writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import type { Clock } from '../../lib/clock.ts';
+import { connectToAny } from '../../lib/connect.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { realClock } from '../../lib/real.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { connectToAny } from './connect.ts';
+import { proxyFor } from '../../model/networks/proxy.ts';
 import { Outbound } from './outbound.ts';
-import { proxyFor } from './proxy.ts';
 import { type Answer, localhost, serve, startProxy, testCa } from './testing/servers.ts';
 
 function client(env: Record<string, string> = {}, clock: Clock = realClock) {

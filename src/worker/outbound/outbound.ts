@@ -6,15 +6,14 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { Agent, type ClientRequestArgs, type IncomingMessage, request as startRequest } from 'node:http';
 import { createConnection, isIP, type Socket } from 'node:net';
-import { unescape as percentDecoded } from 'node:querystring';
 import { callbackify } from 'node:util';
 import { abortable } from '../../lib/abortable.ts';
 import type { Clock } from '../../lib/clock.ts';
+import { basicOf, connectToAny, makeProxyHeaders, startTls, tunnel } from '../../lib/connect.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { connectToAny, startTls, tunnel } from './connect.ts';
+import { type Environment, hostOf, portOf, proxyFor } from '../../model/networks/proxy.ts';
 import { connectionError, connectionText, type HttpResponse, responseOf } from './http.ts';
-import { type Environment, hostOf, portOf, proxyFor } from './proxy.ts';
 import { filesIn, secureContext, type TlsFiles } from './trust.ts';
 
 export type Lookup = (host: string) => Promise<readonly string[]>;
@@ -110,7 +109,7 @@ export class Outbound {
     const headers = {
       ...defined({ Authorization: basicOf(url) }),
       ...request.headers,
-      ...proxyHeaders(relay),
+      ...makeProxyHeaders(relay),
       Host: url.host,
       'User-Agent': 'tscluster',
     };
@@ -165,7 +164,7 @@ export class Outbound {
     const tls = proxy.protocol === 'https:' ? {} : undefined;
     const socket = await this.connect({ host: hostOf(proxy), port: portOf(proxy), tls }, signal);
     if (url.protocol === 'http:') return socket;
-    return tunnel(socket, `${url.hostname}:${portOf(url)}`, proxyHeaders(proxy), signal);
+    return tunnel(socket, `${url.hostname}:${portOf(url)}`, makeProxyHeaders(proxy), signal);
   }
 
   async #tlsOptions(tls: TlsSettings) {
@@ -178,15 +177,6 @@ async function settingsOf({ certsFolder, showsCertificate, isUnverified = false 
   return showsCertificate === true
     ? { ...files, isUnverified }
     : { moreCaFiles: files.moreCaFiles ?? [], isUnverified };
-}
-
-function basicOf({ username, password }: URL): string | undefined {
-  if (username + password === '') return undefined;
-  return `Basic ${Buffer.from(percentDecoded(`${username}:${password}`)).toString('base64')}`;
-}
-
-function proxyHeaders(proxy: URL | undefined): Readonly<Record<string, string>> {
-  return defined({ 'Proxy-Authorization': proxy === undefined ? undefined : basicOf(proxy) });
 }
 
 interface Route {

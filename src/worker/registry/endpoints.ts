@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
+import { hostOf, isLoopback } from '../../model/networks/proxy.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import type { HttpTrust, Outbound } from '../outbound/outbound.ts';
-import { hostOf, isLoopback } from '../outbound/proxy.ts';
 
 export interface Endpoint {
   readonly base: URL;

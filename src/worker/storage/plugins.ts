@@ -8,8 +8,8 @@ import { decodeText } from '../../lib/decode.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
 import { readUserFile } from '../../lib/user-file.ts';
+import { hostOf, portOf } from '../../model/networks/proxy.ts';
 import { Outbound, type Server } from '../outbound/outbound.ts';
-import { hostOf, portOf } from '../outbound/proxy.ts';
 
 /** Earlier ones win. */
 const dockerFolders = ['/run/docker/plugins', '/etc/docker/plugins', '/usr/lib/docker/plugins'];

@@ -1,6 +1,6 @@
 /** `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, with the meaning that dockerd gives them. Pure. */
 import { ClusterError } from '../../lib/errors.ts';
-import { contains, parseAddress, parseBlock } from '../../model/values/ip.ts';
+import { contains, parseAddress, parseBlock } from '../values/ip.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

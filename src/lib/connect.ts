@@ -2,8 +2,10 @@
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { isIP, type Socket } from 'node:net';
+import { unescape as percentDecoded } from 'node:querystring';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import type { Cancel, Clock } from '../../lib/clock.ts';
+import type { Cancel, Clock } from './clock.ts';
+import { defined } from './defined.ts';
 
 /** RFC 8305's delay between attempts. */
 const headStartMs = 250;
@@ -64,6 +66,16 @@ function alternating(addresses: readonly string[]): string[] {
   return addresses.flatMap((_, at) => [first[at], second[at]]).filter((address) => address !== undefined);
 }
 
+/** Makes the value of an `Authorization` header from the user and password in a URL. */
+export function basicOf({ username, password }: URL): string | undefined {
+  if (username + password === '') return undefined;
+  return `Basic ${Buffer.from(percentDecoded(`${username}:${password}`)).toString('base64')}`;
+}
+
+export function makeProxyHeaders(proxy: URL | undefined): Readonly<Record<string, string>> {
+  return defined({ 'Proxy-Authorization': proxy === undefined ? undefined : basicOf(proxy) });
+}
+
 /** Asks the proxy at the other end of `socket` for a tunnel to `HOST:PORT`. */
 export function tunnel(
   socket: Socket,
@@ -88,8 +100,13 @@ export function startTls(
   signal: AbortSignal,
 ): Promise<Socket> {
   const secure = connectTls({ ...options, socket, host, ...(isIP(host) === 0 ? { servername: host } : {}) });
-  secure.on('error', () => {}); // its next user may not listen yet
-  return orDestroy(secure, () => once(secure, 'secureConnect', { signal }).then(() => secure));
+  return awaitEvent(secure, 'secureConnect', signal);
+}
+
+/** Resolves with the socket after the event. At an error or an abort, it destroys the socket. */
+export function awaitEvent(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
+  socket.on('error', () => {}); // its next user may not listen yet
+  return orDestroy(socket, () => once(socket, event, { signal }).then(() => socket));
 }
 
 async function orDestroy(socket: Socket, work: () => Promise<Socket>): Promise<Socket> {
