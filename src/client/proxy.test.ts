@@ -53,6 +53,17 @@ test.each(['fails', 'hangs'] as const)('the proxy serves if the direct attempt %
   expect(proxy.seen).toEqual([`CONNECT ${name}:${world.port}`]);
 });
 
+test('close ends an attempt that hangs, and the client still works afterwards', async () => {
+  direct = 'hangs';
+  const client = connectWith((await startProxy('me:pass')).url);
+  const asked = client.ping();
+  await vi.waitUntil(() => vi.mocked(dns.lookup).mock.calls.some(([host]) => host === name), { timeout: 100_000 });
+  client.close();
+  await expect(asked).rejects.toThrow('directly: This operation was aborted');
+  direct = 'works';
+  expect(await client.services.list()).toEqual([]);
+});
+
 test('the direct attempt serves if the proxy would refuse', async () => {
   direct = 'works';
   expect(await connectWith((await startProxy('me:pass')).url).services.list()).toEqual([]);

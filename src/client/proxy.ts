@@ -66,7 +66,8 @@ class Dialer {
 
   async dial(beginTls: BeginTls): Promise<Socket> {
     const over = new AbortController();
-    const signal = AbortSignal.any([over.signal, this.#closed]);
+    // A program may use its client again after `close`.
+    const signal = this.#closed.aborted ? over.signal : AbortSignal.any([over.signal, this.#closed]);
     const cancel = realClock.timer(limitMs, () => over.abort(new Error(`no answer within ${limitMs / 1000} s`)));
     const direct = awaitEvent(beginTls(), 'secureConnect', signal);
     const turn = new Promise((resolve) => {

@@ -343,6 +343,20 @@ describe("a build under a registry's name", () => {
     await ok('stack diff blind', registry('old'));
   });
 
+  test('is not stopped by a refused login, but another image is, before the push', async () => {
+    write('config.json', JSON.stringify({ auths: { 'registry.example': { auth: btoa('me:expired') } } }));
+    const refusing = { ...registry(new ClusterError('permission_denied', 'denied')), env: { DOCKER_CONFIG: dir } };
+    const line = 'stack deploy -d --build --with-registry-auth locked';
+    await build('locked', 'first', registry('old'));
+    await ok(line, refusing);
+    compose({ web: { ...web, image }, db: { image: 'registry.example/team/db' } });
+    await ok('stack deploy locked', registry('old'));
+    const before = await ok('image ls -q');
+    prepare([dir, 'second']);
+    expect(await cli(line, refusing)).toMatchObject(failure(/locked_db runs an image of that repository/));
+    expect(await ok('image ls -q')).toBe(before);
+  });
+
   test("outlasts a rollback, is not another stack's, and gives way by the printed command", async () => {
     const [good, now] = [await build('undone', 'good', registry('older')), registry('old')];
     await build('undone', 'bad', now);
