@@ -43,6 +43,13 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
           Configs.some(({ ConfigID }) => ConfigID === updated.ID);
         return (uses || updated.Services.includes(spec.Name)) && !isJobSpec(spec);
       });
+      for (const { Spec: spec, UpdateStatus: status } of users) {
+        if (status?.State !== 'paused' || updated.Services.includes(spec.Name)) continue;
+        const retry = `tscluster service update ${spec.Name}`;
+        ctx.stderr.write(
+          `${spec.Name} has this content already, and its update stays paused. To resume it, run "${retry}"\n`,
+        );
+      }
       await waitForServices(
         ctx,
         users.map((before) => ({ ref: before.Spec.Name, before })),

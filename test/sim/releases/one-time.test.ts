@@ -18,6 +18,17 @@ test.each([
   expect([code, rig.listRunning('web')], text).toEqual([0, ['web:2']]);
 });
 
+test('the fix of a one-time service that was crashing fails its deploy, and succeeds as a new job', async () => {
+  const rig = await Rig.open({ setup: { image: 'once:1', restart: 'on-failure' } });
+  await rig.deploy({ setup: 'bad:2' });
+  await rig.world.pass(120_000);
+  const { code, text } = await rig.deploy({ setup: 'once:3' });
+  expect([code, text]).toEqual([1, expect.stringMatching(/"tscluster service rm shop_setup".* mode replicated-job/)]);
+  await rig.run('service rm shop_setup');
+  rig.services.setup.deploy = { mode: 'replicated-job' };
+  expect((await rig.deploy()).code).toBe(0);
+});
+
 test('a server that is never restarted is rolled back if its release exits with 0', async () => {
   const api = describeServer('api:1', { restart: 'no' }, { failure_action: 'rollback' });
   const rig = await Rig.open({ api, web: describeServer('web:1', { depends_on: { api: healthy } }) });

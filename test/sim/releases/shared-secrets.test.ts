@@ -79,6 +79,8 @@ describe('writing the present content of a secret', () => {
     const { text } = await rig.run(updatePassword, 'first');
     await rig.settle(3_000);
     expect(rig.listRunning('web'), text).toEqual(['web:1', 'web:1', 'web:2']);
+    expect((await rig.run(/To resume it, run "tscluster (.*)"/.exec(text)[1])).code).toBe(0);
+    expect(rig.listRunning('web')).toEqual(['web:2', 'web:2', 'web:2']);
   });
 
   test('does not release the held code of a dependant', async () => {

@@ -1,0 +1,34 @@
+/** A deploy that adds a service, and fails to update what that service depends on. */
+import { expect, test } from 'vitest';
+import { afterMigration, describeMigration, recordCompletions } from './migrated-stack.ts';
+import { describeServer, healthy, Rig } from './rig.ts';
+
+const warning =
+  /shop_web is new, and runs although the update of shop_api has failed.* run "tscluster (service rm shop_web)"/;
+
+test('the deploy says that the service runs beside the old dependency, and how to end that', async () => {
+  const rig = await Rig.open({ api: describeServer('api:1', {}, { failure_action: 'rollback' }) });
+  rig.services.web = describeServer('web:2', { depends_on: { api: healthy } });
+  const { code, text } = await rig.deploy({ api: 'bad:2' });
+  expect([code, rig.listRunning(), text]).toEqual([1, ['api:1', 'web:2'], expect.stringMatching(warning)]);
+  await rig.run(warning.exec(text)[1]);
+  await rig.settle(3_000);
+  expect(rig.listRunning()).toEqual(['api:1']);
+  expect((await rig.deploy({ api: 'api:3' })).code).toBe(0);
+  expect(rig.listRunning()).toEqual(['api:3', 'web:2']);
+});
+
+test('a service that awaits a failed migration keeps that running through a rollback, until it is removed', async () => {
+  const rig = await Rig.open({ migrate: describeMigration(), api: describeServer('api:1', afterMigration) });
+  rig.services.web = describeServer('web:2', afterMigration);
+  rig.refuse('once:2', 'migrate');
+  expect((await rig.deploy({ migrate: 'once:2', api: 'api:2' })).text).not.toContain('runs although');
+  const { text } = await rig.run('stack rollback shop');
+  for (const line of ['service rm shop_web', 'service stop shop_migrate'])
+    expect(text).toContain(`"tscluster ${line}"`);
+  await rig.run('service rm shop_web');
+  const completions = recordCompletions(rig);
+  rig.refused.clear();
+  await rig.world.pass(100_000);
+  expect([completions, rig.listRunning()]).toEqual([[], ['api:1']]);
+});
