@@ -1,0 +1,96 @@
+/** Plays a list on two builds, and says how it has ended and why. */
+import type { AcceptedKind, Pair } from './accepted.ts';
+import type { Build } from './build.ts';
+import { type Difference, judgeEndings } from './differences.ts';
+import type { Action, List, Outcome } from './list.ts';
+
+export interface Comparison extends Pair {
+  /** Only `worse` and `otherwise` fail. */
+  readonly verdict: 'equal' | 'better' | 'accepted' | 'otherwise' | 'worse';
+  /** The differences that no accepted kind covers. */
+  readonly open: readonly Difference[];
+  /** The names of the accepted kinds that cover the others. */
+  readonly accepted: readonly string[];
+}
+
+export function judgePair(pair: Pair, kinds: readonly AcceptedKind[]): Comparison {
+  const { differences, hasGains } = judgeEndings(pair.base, pair.candidate);
+  const open = differences.filter((one) => !kinds.some((kind) => kind.covers(one, pair)));
+  const accepted = kinds.filter((kind) => differences.some((one) => kind.covers(one, pair))).map(({ name }) => name);
+  const found = { ...pair, open, accepted };
+  if (open.length > 0)
+    return { ...found, verdict: open.every(({ kind }) => kind === 'otherwise') ? 'otherwise' : 'worse' };
+  if (accepted.length > 0) return { ...found, verdict: 'accepted' };
+  return { ...found, verdict: hasGains ? 'better' : 'equal' };
+}
+
+export async function compareList(
+  list: List,
+  builds: readonly [Build, Build],
+  kinds: readonly AcceptedKind[],
+): Promise<Comparison> {
+  const [base, candidate] = await Promise.all(builds.map((build) => build.findEnding(list)));
+  return judgePair({ list, base, candidate }, kinds);
+}
+
+function describeAction(action: Action): string {
+  switch (action.does) {
+    case 'run':
+      return `${action.line.replace(' --no-resolve-image', '')}${action.stdin ? ` <<< ${action.stdin}` : ''}`;
+    case 'deploy':
+      return [
+        'stack deploy',
+        action.flags,
+        ...Object.entries(action.changes).map(([key, { image }]) => `${key}=${image}`),
+      ].join(' ');
+    case 'write':
+      return `the project's password is ${action.password}`;
+    case 'refuse':
+      return `${action.part} crashes ${action.keys.length > 1 ? 'all' : action.keys}${action.isPassing ? ' until a mend' : ''}`;
+    case 'wait':
+      return `wait ${action.seconds} s`;
+    default:
+      return action.does;
+  }
+}
+
+function describeOutcome({ code, seconds, serving, schema, harms }: Outcome): string {
+  const services = Object.entries(serving).map(([key, parts]) => (parts.includes(':') ? parts : `${key} ${parts}`));
+  return [`exit ${code} after ${seconds} s`, ...services, `schema ${schema}`, ...harms].join(', ');
+}
+
+/** Describes the stack's services, with what sets each apart from those of other lists. */
+function describeServices({ services }: List): string[] {
+  return Object.entries(services).map(([key, { restart, depends_on = {}, secrets, deploy = {}, ...rest }]) => {
+    const needs = Object.entries(depends_on).map(
+      ([other, { condition, required }]) => `${required === false ? 'may need' : 'needs'} ${other} (${condition})`,
+    );
+    const { order, failure_action } = deploy.update_config ?? {};
+    const facts = [
+      deploy.mode,
+      deploy.replicas !== undefined && `replicas ${deploy.replicas}`,
+      restart && `restart ${restart}`,
+      secrets && 'password',
+      key === 'web' && order && `${order}, failure_action ${failure_action}, deadline ${rest['x-progress-deadline']}`,
+    ];
+    return `  ${[key, ...facts.filter(Boolean), ...needs].join(', ')}`;
+  });
+}
+
+/** Prints the stack, the commands, and after each step the outcome, or both if they differ. */
+export function describeComparison({ list, base, candidate, open }: Comparison): string {
+  const steps = list.steps.flatMap(({ actions }, at) => {
+    const [before, now] = [base, candidate].map(({ outcomes, failure }) =>
+      at < outcomes.length ? describeOutcome(outcomes[at]) : at === outcomes.length ? failure : 'not played',
+    );
+    const found = open
+      .filter((one) => one.at === at)
+      .map(({ kind, subject }) => (subject ? `${kind}: ${subject}` : kind));
+    return [
+      `  ${at + 1}. ${actions.map(describeAction).join('; ')}`,
+      ...(before === now ? [`       both: ${now}`] : [`       base: ${before}`, `        now: ${now}`]),
+      ...(found.length > 0 ? [`         => ${found.join('; ')}`] : []),
+    ];
+  });
+  return [...describeServices(list), ...steps].join('\n');
+}

@@ -1,0 +1,75 @@
+/** What the comparison calls worse, better or otherwise. */
+import { expect, test } from 'vitest';
+import { describeComparison, judgePair } from './compare.ts';
+import { drawList } from './draw.ts';
+
+const fine = { code: 0, seconds: 5, serving: { web: 'web:2 first' }, schema: 2, harms: [] };
+const outage = { serving: { web: 'down' } };
+const stale = { serving: { web: 'web:1 first' } };
+const hang = 'the command hangs';
+
+/** Each side has, for each step, what differs from `fine`, or else why the step has not ended. */
+function judge(before: readonly unknown[], now: readonly unknown[], kinds = []) {
+  const [base, candidate] = [before, now].map((steps) => ({
+    outcomes: steps.filter((step) => step !== hang).map((step) => ({ ...fine, ...step })),
+    failure: steps.find((step) => step === hang),
+  }));
+  const steps = before.map(() => ({ kind: 'rollback', actions: [{ does: 'run', line: 'stack rollback shop' }] }));
+  return judgePair({ list: { timing: 0, services: { web: {} }, steps }, base, candidate }, kinds);
+}
+
+const losses = [
+  ['a service that is down', [{}], [outage], ['down']],
+  ['exit 1 with nothing else changed', [{}], [{ code: 1 }], ['exit 1']],
+  ['a command that takes over a minute longer', [{}], [{ seconds: 66 }], ['slow']],
+  ['a hang', [{}, {}], [{}, hang], ['failure']],
+  ['code before its migration', [{}], [{ harms: ['web before its migration'] }], ['harm']],
+] as const;
+
+test.each(losses)('%s is worse, and its end is better', (_, before, now, kinds) => {
+  const { verdict, open } = judge(before, now);
+  expect([verdict, open.map(({ kind }) => kind)]).toEqual(['worse', kinds]);
+  expect(judge(now, before).verdict).toBe('better');
+});
+
+test.each([
+  ['a minute more', [{}], [{ seconds: 65 }], 'equal', []],
+  ['an outage and a hang that both have', [outage, hang], [outage, hang], 'equal', []],
+  ['exit 0 in a new outage', [{ code: 1 }], [outage], 'worse', ['down', 'exit 0']],
+  ['a loss after a gain', [outage, {}], [{}, outage], 'worse', ['down']],
+  ['other code', [{}], [stale], 'otherwise', ['otherwise']],
+  ['another schema', [{}], [{ schema: 1 }], 'otherwise', ['otherwise']],
+  ['other code beside a better exit code', [{ code: 1 }], [stale], 'otherwise', ['otherwise']],
+  ['other code before a gain', [{}, outage], [stale, {}], 'otherwise', ['otherwise']],
+  ['other code after an outage that only the base had', [outage, {}], [{}, stale], 'better', []],
+])('%s', (_, before, now, verdict, kinds) => {
+  const comparison = judge(before, now);
+  expect([comparison.verdict, comparison.open.map(({ kind }) => kind)]).toEqual([verdict, kinds]);
+});
+
+test('an accepted kind excuses only the differences that it covers', () => {
+  const kinds = [{ name: 'older code', covers: ({ kind }) => kind === 'otherwise' }];
+  expect(judge([{}], [stale], kinds)).toMatchObject({ verdict: 'accepted', accepted: ['older code'] });
+  expect(judge([{}, {}], [stale, outage], kinds)).toMatchObject({ verdict: 'worse', open: [{ at: 1, kind: 'down' }] });
+});
+
+test('a report has the commands, and both outcomes where they differ', () => {
+  expect(describeComparison(judge([{}, {}], [{}, { code: 1, ...outage }])).split('\n')).toEqual([
+    '  web',
+    '  1. stack rollback shop',
+    '       both: exit 0 after 5 s, web:2 first, schema 2',
+    '  2. stack rollback shop',
+    '       base: exit 0 after 5 s, web:2 first, schema 2',
+    '        now: exit 1 after 5 s, web down, schema 2',
+    '         => down: web',
+  ]);
+});
+
+test('a seed always draws the same list, and a hundred draw every kind of step and an optional dependency', () => {
+  const lists = Array.from({ length: 100 }, (_, seed) => drawList(seed));
+  expect(drawList(7)).toEqual(lists[7]);
+  const kinds = new Set(lists.flatMap(({ steps }) => steps.map(({ kind }) => kind)));
+  expect([...kinds]).toEqual(expect.arrayContaining(['updates in any order', 'command during a deploy']));
+  expect(kinds.size).toBe(23);
+  expect(JSON.stringify(lists)).toContain('"required":false');
+});

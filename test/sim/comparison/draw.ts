@@ -1,0 +1,260 @@
+/**
+ * Draws a stack and a list of commands from a seed. Nothing here looks at a cluster, so every
+ * release gets the same list. An image's tag is its release, and `web:3` needs the schema of `once:3`.
+ */
+import { between, type Random, seededRandom } from '../../../src/lib/random.ts';
+import type { Action, List, Step } from './list.ts';
+
+const stepsMin = 8;
+const healthy = { condition: 'service_healthy' };
+const completed = { condition: 'service_completed_successfully' };
+/** The services whose programs end by themselves, with the names of their images. */
+const shortImages = { migrate: 'once', cron: 'tick', setup: 'tick' };
+const passwordUsers = ['web', 'worker', 'cron', 'tool', 'added'];
+
+export function drawList(seed: number): List {
+  const drawing = new Drawing(seededRandom(seed));
+  return { timing: seed, services: drawing.services, steps: drawing.drawSteps() };
+}
+
+function run(line: string, stdin?: string): Action {
+  return { does: 'run', line, stdin };
+}
+
+function update(key: string, flags: string): Action {
+  return run(`service update --no-resolve-image ${flags} shop_${key}`);
+}
+
+function wait(seconds: number): Action {
+  return { does: 'wait', seconds };
+}
+
+/** By its name, how a kind of step is drawn. Most give the actions of one step, and some those of several. */
+type Kinds = Record<string, () => Action[][]>;
+
+class Drawing {
+  readonly services: Record<string, object>;
+  readonly #random: Random;
+  /** What all servers share. */
+  readonly #server: object;
+  /** The services that a release changes. */
+  readonly #keys: string[];
+  #tag = 1;
+  #password = 'first';
+  #awaitsMend = false;
+
+  constructor(random: Random) {
+    this.#random = random;
+    const update_config = {
+      monitor: '1s',
+      order: this.#pick('start-first', 'stop-first'),
+      failure_action: this.#pick('rollback', 'pause', 'pause'),
+    };
+    this.#server = {
+      healthcheck: { test: ['CMD', 'true'] },
+      // Only a long deadline shows a command that waits it out.
+      'x-progress-deadline': this.#pick('12s', '12s', '12s', '12s', '80s'),
+      'x-drain-delay': '0s',
+      stop_grace_period: '1s',
+      deploy: { update_config, rollback_config: { monitor: '1s' } },
+    };
+    this.services = this.#drawServices();
+    this.#keys = Object.keys(this.services).filter((key) => key !== 'db');
+  }
+
+  /** Each list has the kinds of two subjects only, so that it repeats and combines them. */
+  drawSteps(): Step[] {
+    const subjects = [this.#listPasswordKinds, this.#listPauseKinds, this.#listHandKinds, this.#listMishapKinds];
+    const chosen = [this.#pick(...subjects), this.#pick(...subjects)].map((list) => Object.keys(list.call(this)));
+    const kinds = Object.assign(this.#listReleaseKinds(), ...subjects.map((list) => list.call(this)));
+    const steps: Step[] = [];
+    const add = (kind: string) => steps.push(...kinds[kind]().map((actions) => ({ kind, actions })));
+    // A rollback needs a history, and goes wrong most often right after another command.
+    for (const kind of this.#pick([], ['good deploy'], ['good deploy'], ['stop', 'good deploy'])) add(kind);
+    while (steps.length < stepsMin) {
+      add(this.#pick(...this.#pick(['good deploy', 'failing deploy', 'failing deploy'], ...chosen)));
+      if (this.#pick(true, false, false)) add('rollback');
+      // The next deploy would hide what the last failure has left behind.
+      if (this.#awaitsMend && this.#pick(true, false)) add('mend');
+    }
+    // The end brings out what has been waiting: for a mend, a start, a replica, or two minutes.
+    if (this.#awaitsMend) add('mend');
+    steps.push({ kind: 'start', actions: [run('stack start shop')] });
+    if (this.services.tool) steps.push({ kind: 'scale', actions: [run('service scale shop_tool=1')] });
+    return [...steps, { kind: 'night', actions: [wait(85), { does: 'pass the night' }] }];
+  }
+
+  #drawServices(): Record<string, object> {
+    const db = this.#pick({ db: healthy }, {}, { db: { condition: 'service_started' } });
+    const [needs, mayNeed] = [{}, { required: false }].map((more) => ({ migrate: { ...completed, ...more }, ...db }));
+    const short = { image: 'once:1', 'x-progress-deadline': '12s', depends_on: { db: healthy } };
+    const monitored = { deploy: { update_config: { monitor: '1s' } } };
+    const migration = this.#pick({ restart: 'no', ...monitored }, monitored, { deploy: { mode: 'replicated-job' } });
+    const job = { mode: 'replicated-job', restart_policy: { condition: 'none' } };
+    const extras = {
+      cron: { ...short, image: 'tick:1', depends_on: needs, secrets: ['pw'], 'x-schedule': '0 3 * * *', deploy: job },
+      tool: this.#describeServer('tool:1', this.#drawNeedsOfExtra(needs), { replicas: 0 }),
+      setup: { ...short, image: 'tick:1', restart: this.#pick('no', 'on-failure'), ...monitored },
+    };
+    const restart = this.#pick({}, {}, { restart: 'no' }, { restart: 'on-failure' });
+    return {
+      db: { ...this.#server, image: 'pg:1', deploy: { ...this.#server.deploy, restart_policy: { delay: '8s' } } },
+      migrate: { ...short, ...migration, ...this.#pick({}, { secrets: ['pw'] }) },
+      web: this.#describeServer('web:1', needs, { replicas: this.#pick(1, 2, 3) }),
+      worker: { ...this.#describeServer('worker:1', this.#pick(needs, needs, needs, mayNeed)), ...restart },
+      ...this.#pick({}, { cron: extras.cron }),
+      ...this.#pick({}, { tool: extras.tool }),
+      ...this.#pick({}, {}, {}, { setup: extras.setup }),
+    };
+  }
+
+  #drawNeedsOfExtra(needs: object): object {
+    return this.#pick(needs, needs, { web: healthy }, { web: { ...healthy, required: false } });
+  }
+
+  #describeServer(image: string, depends_on: object, deploy: object = {}): object {
+    return { ...this.#server, image, depends_on, secrets: ['pw'], deploy: { ...this.#server.deploy, ...deploy } };
+  }
+
+  #listReleaseKinds(): Kinds {
+    return {
+      rollback: () => [[run('stack rollback shop')]],
+      mend: () => [[this.#mend(), wait(70)]],
+      'good deploy': () => [this.#deploy('--wait')],
+      'failing deploy': () => [this.#deployFailing(this.#pickFlags())],
+    };
+  }
+
+  #listPasswordKinds(): Kinds {
+    const rotate = (content: string) => run('secret update shop_pw -', content);
+    return {
+      rotation: () => [this.#changePassword(rotate)],
+      'rotation that crashes the worker': () => [this.#changePassword(rotate, 'worker')],
+      'mistyped rotation': () => {
+        const part = `typo${++this.#tag}`;
+        return [[{ does: 'refuse', part, keys: passwordUsers }, rotate(part)]];
+      },
+      'unchanged password': () => [[rotate(this.#password)]],
+      'deploy of a password': () => {
+        const deploy = (): Action => ({ does: 'deploy', flags: '--wait', changes: {} });
+        return [this.#changePassword(deploy, this.#pick(undefined, 'web'))];
+      },
+    };
+  }
+
+  #listPauseKinds(): Kinds {
+    return {
+      stop: () => [[run(this.#pick('service stop shop_worker', `service stop shop_${this.#pickServer()}`))]],
+      start: () => [[run(`service start shop_${this.#pickServer()}`)]],
+      'whole stack': () => [[run(`stack ${this.#pick('stop', 'stop', 'start', 'restart')} shop`)]],
+      scale: () => [[this.#scale()]],
+    };
+  }
+
+  #listHandKinds(): Kinds {
+    return {
+      'rollback of a service': () => [[run(`service rollback shop_${this.#pickServer()}`)]],
+      variable: () => [[update(this.#pick('db', 'web', 'worker'), `--env-add N=${++this.#tag}`)]],
+      limit: () => [[update(this.#pick('migrate', 'web', 'worker'), `--limit-memory ${++this.#tag}G`)]],
+      'updates in any order': () => this.#updateInAnyOrder(),
+      'command during a deploy': () => [this.#interruptDeploy()],
+    };
+  }
+
+  #listMishapKinds(): Kinds {
+    return {
+      night: () => [[{ does: 'pass the night' }]],
+      'new service': () => [this.#addService()],
+      'server that exits with 0': () => [this.#deploy(this.#pickFlags(), (tag) => ({ worker: `quits:${tag}` }))],
+      'deploy while the database restarts': () => [[{ does: 'crash the database' }, ...this.#deploy('--wait')]],
+      election: () => [[{ does: 'change the leader' }]],
+    };
+  }
+
+  #nameImage(key: string): string {
+    return `${shortImages[key] ?? key}:${this.#tag}`;
+  }
+
+  /** Deploys the next release. `nameOthers` gives some of its services other images. */
+  #deploy(flags: string, nameOthers = (_tag: number): Record<string, string> => ({})): Action[] {
+    const others = nameOthers(++this.#tag);
+    const changes = Object.fromEntries(this.#keys.map((key) => [key, { image: others[key] ?? this.#nameImage(key) }]));
+    return [{ does: 'deploy', flags, changes }];
+  }
+
+  /** One service fails: for good, or until the next mend, as a migration does on a lock. */
+  #deployFailing(flags: string): Action[] {
+    const key = this.#pick('migrate', 'migrate', 'web', 'worker');
+    if (this.#pick(true, false, false)) return this.#deploy(flags, (tag) => ({ [key]: `bad:${tag}` }));
+    const deploy = this.#deploy(flags);
+    return [this.#refuseUntilMend(this.#nameImage(key), key), ...deploy];
+  }
+
+  /** Brings a new password, and then revokes the old one. `refuser` crashes with the new one until a mend. */
+  #changePassword(bring: (password: string) => Action, refuser?: string): Action[] {
+    const [old, password] = [this.#password, `good${++this.#tag}`];
+    this.#password = password;
+    const refusal = refuser ? [this.#refuseUntilMend(password, refuser)] : [];
+    const revocation: Action = { does: 'refuse', part: old, keys: passwordUsers };
+    return [...refusal, { does: 'write', password }, bring(password), revocation];
+  }
+
+  #refuseUntilMend(part: string, key: string): Action {
+    this.#awaitsMend = true;
+    return { does: 'refuse', part, keys: [key], isPassing: true };
+  }
+
+  #mend(): Action {
+    this.#awaitsMend = false;
+    return { does: 'mend' };
+  }
+
+  #updateInAnyOrder(): Action[][] {
+    this.#tag += 1;
+    const left = ['migrate', 'web', 'worker'];
+    const failing = this.#pick(undefined, 'migrate', 'migrate', 'web');
+    return Array.from({ length: this.#pick(2, 3, 3) }, () => {
+      const [key] = left.splice(between(this.#random, 0, left.length - 1), 1);
+      const image = key === failing ? `bad:${this.#tag}` : this.#nameImage(key);
+      return this.#pick([update(key, `--image ${image}`)], [update(key, `-d --image ${image}`), wait(15)]);
+    });
+  }
+
+  /** The command comes while the migration runs, which takes eight seconds. */
+  #interruptDeploy(): Action[] {
+    const failing = this.#pick(undefined, undefined, 'web', 'worker');
+    const deploy = this.#deploy('-d', (tag) => ({
+      migrate: `slow:${tag}`,
+      ...(failing && { [failing]: `bad:${tag}` }),
+    }));
+    const lines = ['stack rollback shop', 'stack restart shop', 'stack stop shop', 'service stop shop_worker'];
+    const action = this.#pick(this.#scale(), run(this.#pick(...lines)), { does: 'change the leader' });
+    return [...deploy, wait(this.#pick(3, 6)), action, wait(25)];
+  }
+
+  #addService(): Action[] {
+    const isNew = !this.#keys.includes('added');
+    if (isNew) this.#keys.push('added');
+    const actions = this.#pick(true, false) ? this.#deploy('--wait') : this.#deployFailing(this.#pickFlags());
+    if (!isNew) return actions;
+    const added = this.#describeServer(this.#nameImage('added'), this.#drawNeedsOfExtra(this.services.web.depends_on));
+    return actions.map((one) => (one.does === 'deploy' ? { ...one, changes: { ...one.changes, added } } : one));
+  }
+
+  #scale(): Action {
+    const key = this.#pick('worker', 'web', this.services.tool ? 'tool' : 'worker');
+    return run(`service scale shop_${key}=${this.#pick(0, 1, 2)}`);
+  }
+
+  #pickServer(): string {
+    return this.#pick('web', 'worker', 'worker');
+  }
+
+  #pickFlags(): string {
+    return this.#pick('--wait', '--rollback-on-failure');
+  }
+
+  #pick<T>(...choices: readonly T[]): T {
+    return choices[between(this.#random, 0, choices.length - 1)];
+  }
+}
