@@ -18,7 +18,10 @@ export function* findFailingChecks({ view, service, slots }: ServiceFacts): Iter
   if (first === undefined) return;
   const name = displayName(first, view.get('node', first.nodeId));
   const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
-  const summary = `${name}${more} has failed its health check for over ${failingCheckMs / 60_000} minutes`;
+  const summary =
+    first.status.container?.firstStart?.state === 'open'
+      ? `${name}${more} has not passed its health check yet, and is not stopped for that: a database's first start must finish`
+      : `${name}${more} has failed its health check for over ${failingCheckMs / 60_000} minutes`;
   const output = `the check said: ${first.status.failingCheck?.replace(/\s+/g, ' ')}`;
   const remedy = serviceCommands(service, 'logs');
   yield {

@@ -4,6 +4,7 @@ import { claimText, formatConsumers, formatSize } from '../../presentation/volum
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
+import { getWidth } from '../output/screen.ts';
 import { type Column, printList } from '../output/table.ts';
 import { naturally } from '../output/text.ts';
 import { ago } from '../output/time.ts';
@@ -37,9 +38,10 @@ export function define(command: Command, ctx: Context): void {
       }
       const rows = volumes.flatMap(toRows);
       const hasBackups = rows.some(({ onNode }) => onNode?.LastBackup !== undefined);
-      // That column is the only one to tell an old copy, or a dead node's, from the one in use.
-      const hasRemarks = rows.some(({ onNode }) => onNode?.Mark || onNode?.NodeDown);
-      printList(ctx, columns(ctx.clock.now(), hasBackups), rows, {
+      // That column is the only one to tell an old copy, a dead node's or an ended task's from the one in use.
+      const namesOwners = options.format === undefined && getWidth(ctx.stdout) !== undefined;
+      const hasRemarks = rows.some(({ onNode }) => onNode?.Mark || onNode?.NodeDown || (namesOwners && onNode?.Owner));
+      printList(ctx, columns(ctx.clock.now(), hasBackups, namesOwners), rows, {
         format: options.format,
         spare: ['DRIVER', 'CREATED', hasRemarks ? 'SIZE' : 'USED BY'],
       });
@@ -51,7 +53,14 @@ function toRows(volume: ApiVolume): readonly Row[] {
   return copies.length === 0 ? [{ volume, onNode: undefined }] : copies.map((onNode) => ({ volume, onNode }));
 }
 
-function columns(now: number, hasBackups: boolean): Column<Row>[] {
+/** Names the task of an anonymous volume also after its end. Scripts get only the tasks that use one. */
+function describeUse(onNode: ApiVolumeOnNode | undefined, namesOwners: boolean): string {
+  const owner = namesOwners ? onNode?.Owner : undefined;
+  if (owner === undefined) return formatConsumers(onNode);
+  return `${owner.Task}${owner.HasEnded ? ' (ended)' : ''}${owner.Target && ` at ${owner.Target}`}`;
+}
+
+function columns(now: number, hasBackups: boolean, namesOwners: boolean): Column<Row>[] {
   const column = (field: string, header: string, value: (row: Row) => unknown, shown = false): Column<Row> => ({
     field,
     header,
@@ -64,7 +73,7 @@ function columns(now: number, hasBackups: boolean): Column<Row>[] {
     column('Node', 'NODE', ({ onNode }) => onNode?.Node ?? '', true),
     column('Size', 'SIZE', ({ onNode }) => formatSize(onNode), true),
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
-    column('UsedBy', 'USED BY', ({ onNode }) => formatConsumers(onNode), true),
+    column('UsedBy', 'USED BY', ({ onNode }) => describeUse(onNode, namesOwners), true),
     column('HomeOf', 'HOME OF', ({ onNode }) => claimText(onNode), true),
     column(
       'LastBackup',

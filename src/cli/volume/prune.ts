@@ -18,7 +18,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS]')
     .option(
       '-a, --all',
-      `Also remove unused named volumes, and the files that a restore or import replaced, which otherwise stay for ${replacedKeepDays} days`,
+      `Also remove unused named volumes, the anonymous ones of ended tasks, and the files that a restore or import replaced, which otherwise stay for ${replacedKeepDays} days`,
     )
     .option('--filter <filter>', 'Only these: label=KEY, label=KEY=VALUE, label!=KEY', collectFilter)
     .option('-f, --force', 'Do not ask')
@@ -31,7 +31,7 @@ async function prune(ctx: Context, { all = false, filter, force = false }: Optio
     const which = all ? 'all volumes' : 'all volumes without a name';
     const replaced = all
       ? 'Those may be the only copy of what was written since a backup.'
-      : `Those that were replaced in the last ${replacedKeepDays} days stay.`;
+      : `Those that were replaced in the last ${replacedKeepDays} days stay, and so do the volumes of the tasks that "service ps" lists.`;
     throw new CliError(
       `This removes ${which} that no service uses, with their files, on every node. It also removes the old copies of moved volumes, and the files that a restore or import replaced. ${replaced} To do it, add --force.`,
     );

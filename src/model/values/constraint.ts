@@ -189,3 +189,8 @@ function addressMatches({ value, operator }: Constraint, addr: string): boolean 
   const block = parseBlock(value.includes('/') ? value : `${value}/${value.includes(':') ? 128 : 32}`);
   return block !== undefined && contains(block, addr) === (operator === '==');
 }
+
+/** Whether the constraints may name one particular node. A role or a platform does not, and a label may. */
+export function isTiedToNode(constraints: readonly string[] = []): boolean {
+  return constraints.some((text) => /^\s*(node\.(id|hostname|ip)\s*==|(node|engine)\.labels\.[^=!]*==)/i.test(text));
+}

@@ -10,7 +10,7 @@ const bind: Mount = { Type: 'bind', Source: '/srv', Target: '/pg' };
 /** Its node reports an anonymous volume at /pg/data. */
 function task(Mounts: readonly Mount[], state: TaskState = TaskState.running): Task {
   const container = { anonymousVolumes: [{ name: 't-0', target: '/pg/data' }] };
-  return { spec: { ContainerSpec: { Mounts } }, status: { state, container } } as unknown as Task;
+  return { spec: { ContainerSpec: { Image: 'app', Mounts } }, status: { state, container } } as unknown as Task;
 }
 
 test.each([

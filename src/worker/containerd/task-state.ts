@@ -7,6 +7,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import type { FirstStart } from '../../model/volumes/first-start.ts';
 import type { AnonymousVolume } from '../../model/volumes/volume.ts';
 import type { Exit, Verdict } from '../executor/port.ts';
 import { isMissing, readOrUndefined, removeTree, writeSmallFile } from '../system/files.ts';
@@ -26,12 +27,30 @@ export interface ContainerRecord {
   /** Names of its volumes. */
   readonly volumes?: readonly string[];
   readonly anonymousVolumes?: readonly AnonymousVolume[];
+  /** It is a database, and nothing had been written to its volume when it was prepared. */
+  readonly firstStart?: FirstStartPlan;
   /** It was told to stop because the host shuts down, so its exit does not end the task. */
   readonly halted?: true;
 }
 
 export interface ExitRecord extends Exit {
   readonly pid: number;
+  readonly firstStart?: FirstStart;
+}
+
+export interface FirstStartPlan extends Omit<FirstStart, 'state'> {
+  /** The host's path of the database's mount. */
+  readonly folder: string;
+  /** The files that the image puts into an empty volume. */
+  readonly imageFiles: readonly string[];
+  readonly isAnonymous: boolean;
+}
+
+export interface FirstStartRecord {
+  /** `forestalled`: another task wrote to the volume before this one started. */
+  readonly state: FirstStart['state'] | 'forestalled';
+  /** Since when it has this state, in ms since the epoch. */
+  readonly at: number;
 }
 
 /** The container has got its stop signal. */
@@ -101,6 +120,14 @@ export class TaskStates {
 
   removeStop(taskId: string): Promise<void> {
     return removeTree(join(this.home(taskId), 'stop.json'));
+  }
+
+  saveFirstStart(taskId: string, record: FirstStartRecord): Promise<void> {
+    return writeAtomically(join(this.home(taskId), 'first-start.json'), JSON.stringify(record));
+  }
+
+  firstStart(taskId: string): Promise<FirstStartRecord | undefined> {
+    return this.#read<FirstStartRecord>(taskId, 'first-start.json');
   }
 
   /** Tasks with this volume that have not ended. */

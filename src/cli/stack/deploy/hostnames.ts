@@ -2,15 +2,11 @@
 
 import type { ApiService, Client } from '../../../client/index.ts';
 import { printable } from '../../../lib/text.ts';
+import { describeHostnameRisk } from '../../../model/volumes/hostname-risk.ts';
 import type { ServicePlan } from '../../../stack/convert.ts';
 import type { Notice } from '../../../stack/deploy/notices.ts';
 import type { StackFile } from '../../../stack/file/document.ts';
-import {
-  addStableHostname,
-  deriveHostname,
-  describeHostnameRisk,
-  sharesDataFolder,
-} from '../../../stack/stable-hostname.ts';
+import { addStableHostname, deriveHostname, sharesDataFolder } from '../../../stack/stable-hostname.ts';
 import { getDefaultHostname } from '../../../tasks/name.ts';
 
 /**

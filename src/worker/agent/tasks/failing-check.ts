@@ -12,14 +12,15 @@ import type { ObservedStatus } from './observed-status.ts';
  */
 export function trackFailingCheck(clock: Clock, status: ObservedStatus): ProbeListener {
   let failingSince: number | undefined;
-  return (failure) => {
+  return (failure, isSpared = false) => {
     if (failure === undefined) {
       failingSince = undefined;
       status.setFailingCheck(undefined);
       return;
     }
     failingSince ??= clock.monotonic();
-    if (clock.monotonic() - failingSince >= failingCheckMs && status.current.failingCheck === undefined)
+    const isDue = isSpared || clock.monotonic() - failingSince >= failingCheckMs;
+    if (isDue && status.current.failingCheck === undefined)
       status.setFailingCheck(boundCheckOutput(withoutColours(failure)));
   };
 }

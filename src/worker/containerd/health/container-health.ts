@@ -7,6 +7,7 @@ import type { ProbeListener, Verdict } from '../../executor/port.ts';
 import type { ExecutorContext } from '../context.ts';
 import { execute } from '../exec/process.ts';
 import { findShellProgram } from './check-program.ts';
+import type { FirstStartWatch } from './first-start.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';
 
@@ -22,6 +23,7 @@ export interface CheckedContainer {
 }
 
 const missingExitCode = 127;
+const notExecutableExitCode = 126;
 
 export class ContainerHealth {
   listener: ProbeListener | undefined;
@@ -39,8 +41,8 @@ export class ContainerHealth {
   }
 
   /** Starts the checks once; resolves when first healthy. */
-  watch(plan: HealthPlan): Promise<void> {
-    this.#healthy ??= this.#check(plan);
+  watch(plan: HealthPlan, firstStart?: FirstStartWatch): Promise<void> {
+    this.#healthy ??= this.#check(plan, firstStart);
     return this.#healthy;
   }
 
@@ -89,7 +91,16 @@ export class ContainerHealth {
     return exitCode === missingExitCode ? called.program : undefined;
   }
 
-  #check(plan: HealthPlan): Promise<void> {
+  /** Decides for a database in its first start. A check that cannot run would never pass, so it spares nothing. */
+  async #spare(plan: HealthPlan, signal: AbortSignal): Promise<boolean> {
+    const exitCode = this.#log.results.at(-1)?.exitCode;
+    if (exitCode === missingExitCode || exitCode === notExecutableExitCode) return false;
+    if ((await this.#findMissingProgram(plan, signal)) !== undefined) return false;
+    this.listener?.(this.#lastProbe, true);
+    return true;
+  }
+
+  #check(plan: HealthPlan, firstStart: FirstStartWatch | undefined): Promise<void> {
     const { clock, log, healthLogs } = this.#context;
     const { id, ended, onUnhealthy, onMissingProgram, stopped } = this.#container;
     const until = new AbortController();
@@ -110,13 +121,14 @@ export class ContainerHealth {
         log.info('container health', { task: id, health });
         if (health !== 'healthy') return void condemn();
         hasPassed = true;
-        resolve();
+        resolve(firstStart?.notePassedCheck());
       };
       const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, signal);
       const count = (failures: number) => {
         this.#log.failingStreak = failures;
       };
-      watchHealth({ clock, plan, probe, count, report }, until.signal).catch((error: unknown) => {
+      const spare = async () => firstStart?.isOpen === true && this.#spare(plan, until.signal);
+      watchHealth({ clock, plan, probe, count, report, spare }, until.signal).catch((error: unknown) => {
         if (!until.signal.aborted) log.warn('checking health', { task: id, error: messageOf(error) });
       });
     });

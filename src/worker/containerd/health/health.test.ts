@@ -57,6 +57,7 @@ describe('watching health', () => {
     codeAt: (ms: number) => number,
     changes: Partial<HealthPlan> = {},
     untilMs = 100_000,
+    isSpared = false,
   ): Promise<string[]> {
     const clock = new VirtualClock();
     const stop = new AbortController();
@@ -68,6 +69,7 @@ describe('watching health', () => {
         probe: async () => codeAt(clock.monotonic()),
         count: () => {},
         report: (health) => reported.push(`${health} at ${clock.monotonic()}`),
+        spare: async () => isSpared && reported.push('spared') > 0,
       },
       stop.signal,
     ).catch(() => {});
@@ -90,6 +92,15 @@ describe('watching health', () => {
   test('failures in the start period do not count', async () => {
     expect(await story((ms) => (ms < 55_000 ? 1 : 0), { startPeriodMs: 60_000 })).toEqual([
       expect.stringMatching(/^healthy at 5\d{4}$/),
+    ]);
+  });
+
+  test('a spared container is not stopped before it has passed once, and is like any other after that', async () => {
+    const codeAt = (ms: number) => (ms > 3_600_000 && ms < 3_620_000 ? 0 : 1);
+    expect(await story(codeAt, {}, 4_000_000, true)).toEqual([
+      'spared',
+      expect.stringMatching(/^healthy at 360\d{4}$/),
+      expect.stringMatching(/^unhealthy at 364\d{4}$/),
     ]);
   });
 

@@ -1,0 +1,53 @@
+/**
+ * A database's start on a volume in which nothing has been written yet. Only then does its image
+ * run the init scripts, and if that start is cut short, no later one completes them.
+ */
+
+/** What a node reports of a task that has made such a start. */
+export interface FirstStart {
+  /** `over`: it has passed its health check. `cut`: it has ended before that, and left files. */
+  readonly state: 'open' | 'over' | 'cut';
+  /** Where the container has the database's mount. */
+  readonly target: string;
+  /** The local volume that is mounted there. Absent: removing a volume would not be the way to empty it. */
+  readonly volume?: string;
+  /** The mounts or the image have files in the folder for init scripts. */
+  readonly hasScripts?: true;
+}
+
+export interface CutStart {
+  readonly service: string;
+  readonly isInStack: boolean;
+  /** The hostname of the task's node. */
+  readonly node: string;
+  readonly firstStart: Omit<FirstStart, 'state'>;
+}
+
+export interface CutStartWords {
+  readonly summary: string;
+  /** How to begin anew, by way of `commands`. */
+  readonly way: string;
+  readonly commands: readonly string[];
+}
+
+/**
+ * Words what a cut first start has left, and how to begin anew. The commands name the node, because
+ * another node may have the volume's earlier data.
+ */
+export function describeCutStart({ service, isInStack, node, firstStart }: CutStart): CutStartWords {
+  const { volume, target, hasScripts } = firstStart;
+  const place = volume === undefined ? `the folder at ${target}` : `volume "${volume}"`;
+  const work = hasScripts ? 'its init scripts' : 'its initialization';
+  const summary = `the first start of ${service} was cut short, and has left files in ${place} on node ${node}: ${work} may not have finished, and will not run again`;
+  // The service must not start on the empty volume before the cause is corrected.
+  const end = `tscluster service ${isInStack ? 'rm' : 'stop'} ${service}`;
+  const last = `correct the cause, and ${isInStack ? 'deploy' : 'start the service'} again`;
+  if (volume === undefined)
+    return { summary, way: `to begin anew, run this, move the folder's files aside, ${last}`, commands: [end] };
+  const commands = [
+    `tscluster volume export --node ${node} ${volume} > ${volume}.tar`,
+    end,
+    `tscluster volume rm --node ${node} ${volume}`,
+  ];
+  return { summary, way: `to begin anew, save and remove the volume with these commands, ${last}`, commands };
+}

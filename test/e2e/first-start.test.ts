@@ -1,0 +1,149 @@
+/** A real PostgreSQL runs its init scripts once, and its image declares a volume, as the official one does. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { pushImage } from '../fixtures/images.ts';
+import { postgresImage } from '../fixtures/postgres.ts';
+import { isAll } from '../support/tier.ts';
+import { beCalm, formCluster } from './cluster.ts';
+import { type Host, Hosts, hangMs, type Result } from './hosts.ts';
+import { lacksPostgres } from './product.ts';
+
+let hosts: Hosts;
+let manager: Host;
+
+const cli = (line: string) => manager.cli(line.split(' '));
+const ok = (line: string) => manager.ok(line.split(' '));
+const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: hangMs, interval: 300 });
+const query = (stack: string, sql: string) =>
+  manager.ok(['exec', `${stack}_db`, 'psql', '-U', 'postgres', '-Atc', sql]);
+const listTables = (stack: string) =>
+  query(stack, "select tablename from pg_tables where schemaname = 'public' order by 1");
+const listStates = (stack: string) => ok(`service ps --format {{.CurrentState}} ${stack}_db`);
+const askDoctor = async () => (await cli('doctor')).stdout;
+
+/** It gives up after one second. The server of the init scripts does not listen on TCP. */
+const healthcheck = {
+  test: 'psql -h 127.0.0.1 -U postgres -c "select 1"',
+  interval: '500ms',
+  timeout: '30s',
+  retries: 2,
+};
+
+/** The database runs on the worker, whose daemon can restart without the API. */
+function deploy(stack: string, script: string | undefined, service: object = {}, flag = '--wait'): Promise<Result> {
+  const folder = join(hosts.dir, stack);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'init.sql'), script ?? '');
+  const scripts = script === undefined ? [] : ['./init.sql:/docker-entrypoint-initdb.d/init.sql:ro'];
+  const db = {
+    image: 'postgres:16',
+    volumes: ['data:/var/lib/postgresql/data', ...scripts],
+    healthcheck,
+    deploy: {
+      placement: { constraints: ['node.hostname==n2'] },
+      update_config: { monitor: '1s' },
+      restart_policy: { delay: '1s' },
+    },
+    ...service,
+  };
+  writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services: { db }, volumes: { data: {} } }));
+  return cli(`stack deploy ${flag} -c ${folder}/compose.yaml ${stack}`);
+}
+
+describe.skipIf(lacksPostgres)('a database on real hosts', () => {
+  beforeAll(async () => {
+    hosts = await Hosts.up({ prefix: 'fst', network: '10.210.20', count: 2 });
+    manager = hosts.host(1);
+    hosts.mirrors = [await hosts.startRegistry()];
+    await pushImage(hosts.mirrors[0], 'library/postgres:16', postgresImage(0, '/var/lib/postgresql/data', true));
+    await formCluster(hosts, 1);
+    await manager.ok(beCalm);
+  });
+  afterAll(() => hosts?.down());
+
+  test('has all its tables if its init script outlasts its health check tenfold, and a restart of its daemon', async () => {
+    // The script goes on when the test has made the file.
+    const pause = "do $$ begin while pg_stat_file('go', true) is null loop perform pg_sleep(0.2); end loop; end $$;";
+    const deployed = deploy('slow', `create table a (); select pg_sleep(10); ${pause} create table b ();`);
+    await eventually(askDoctor).toMatch(/slow_db.1 has not passed its health check yet.*Connection refused/s);
+    await hosts.host(2).stop();
+    await hosts.host(2).start();
+    await eventually(async () => (await cli('service explain slow_db')).stdout).toContain('Connection refused');
+    await eventually(() => query('slow', 'select query from pg_stat_activity').catch(String)).toContain(
+      "pg_stat_file('go'",
+    );
+    await manager.ok(['exec', 'slow_db', 'touch', '/var/lib/postgresql/data/go']);
+    const { code, stdout, stderr } = await deployed;
+    expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('Connection refused')]);
+    expect(await listTables('slow')).toBe('a\nb\n');
+    expect(await listStates('slow')).toMatch(/^Running[^\n]*\n$/);
+    expect(await askDoctor()).not.toContain('slow_db');
+  });
+
+  test('is stopped for a failing check once it has its files', async () => {
+    const { code, stderr } = await deploy('slow', undefined, { healthcheck: { ...healthcheck, test: 'false' } });
+    expect([code, stderr]).toEqual([1, expect.stringContaining('unhealthy')]);
+    expect(stderr).not.toContain('first start');
+    await ok('stack rm slow');
+  });
+
+  test('fails its deploy if its init script fails, and the printed commands begin anew', async () => {
+    const { code, stdout, stderr } = await deploy('bad', 'create table a (); create tabel b ();');
+    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('syntax error')]);
+    expect(stderr).toContain('its init scripts may not have finished, and will not run again');
+    await eventually(() => listTables('bad').catch(String)).toBe('a\n');
+    expect(await askDoctor()).toContain('the first start of bad_db was cut short');
+    const commands = stderr.match(/(?<=^ {6}tscluster )[^>\n]*[^> \n]/gm) ?? [];
+    expect(commands).toEqual(['volume export --node n2 bad_data', 'service rm bad_db', 'volume rm --node n2 bad_data']);
+    expect(await ok(commands[0])).toContain('PG_VERSION');
+    await ok(commands[1]);
+    // The volume is in use until the database has stopped.
+    await eventually(async () => (await cli(commands[2])).code).toBe(0);
+    expect(await deploy('bad', 'create table a (); create table b ();')).toMatchObject({ code: 0 });
+    expect(await listTables('bad')).toBe('a\nb\n');
+    expect(await askDoctor()).not.toContain('bad_db');
+    await ok('stack rm bad');
+  });
+
+  if (isAll)
+    test.each([
+      ['alone', ['CMD', 'pg_isready']],
+      ['behind exit', ['CMD-SHELL', 'pg_isready || exit 1']],
+      ['in a shell', ['CMD-SHELL', 'pg_isready']],
+    ])('is stopped in its first start for a check whose program is missing: %s', async (name, test) => {
+      const stack = name.replaceAll(' ', '');
+      await deploy(
+        stack,
+        'select pg_sleep(9999);',
+        { healthcheck: { ...healthcheck, test }, stop_grace_period: '1s' },
+        '-d',
+      );
+      await eventually(() => ok(`service ps --no-trunc ${stack}_db`)).toContain('unhealthy container');
+      await ok(`stack rm ${stack}`);
+    });
+
+  if (isAll)
+    test('fails its deploy for a failed script without a health check too', async () => {
+      const service = { healthcheck: { disable: true }, deploy: { update_config: { monitor: '5m' } } };
+      const { code, stderr } = await deploy('plain', 'create tabel a ();', service);
+      expect([code, stderr]).toEqual([1, expect.stringContaining('its init scripts may not have finished')]);
+      await ok('stack rm plain');
+    });
+
+  if (isAll)
+    test("is named by every view if its image's volume hides its folder, and a prune keeps the lost rows", async () => {
+      const { stderr } = await deploy('outer', undefined, { volumes: ['data:/var/lib/postgresql'] });
+      expect(stderr.match(/postgresql\/data is an anonymous volume that hides/g)).toHaveLength(1);
+      await query('outer', 'create table a ()');
+      const loss = 'outer_db loses its files in /var/lib/postgresql/data';
+      expect((await cli('service ls')).stderr).toContain(loss);
+      const [volume] = (await ok('volume ls -q -f dangling=false')).match(/^\w+-1$/m) ?? [];
+      await ok('service restart outer_db');
+      expect(await listTables('outer')).toBe('');
+      expect((await cli('volume prune -f')).stderr).toContain(`kept ${volume} on n2`);
+      expect(await askDoctor()).toContain(`tscluster volume export ${volume} |`);
+      expect(await ok(`volume export ${volume}`)).toContain('PG_VERSION');
+      expect(await ok('volume prune -f --all')).toContain(volume);
+    });
+});
