@@ -358,6 +358,7 @@ function guardedController(
     status: () => process.outside(() => controller.status()),
     ports: () => controller.ports(),
     verdict: () => toHostTime(controller.verdict?.()),
+    lack: () => controller.lack?.(),
     watchProbes: (listener) => controller.watchProbes?.((failure) => process.enter(() => listener(failure))),
   };
 }

@@ -76,7 +76,9 @@ async function createService(
   for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
   ctx.stdout.write(`${ID}\n`);
   if (flags.detach !== true)
-    await announceRoutes(ctx, [{ ...spec, Name: ID }], flags, () => waitForServices(ctx, [ID], flags));
+    await announceRoutes(ctx, [{ ...spec, Name: ID }], flags, () =>
+      waitForServices(ctx, [{ ref: ID, isNew: true }], flags),
+    );
 }
 
 async function withReferences(ctx: Context, spec: ServiceSpec, flags: CreateFlags): Promise<ServiceSpec> {

@@ -67,6 +67,7 @@ export class TaskLeases {
       ports: () => controller.ports(),
       watchProbes: (listener) => controller.watchProbes?.(listener),
       verdict: () => controller.verdict?.(),
+      lack: () => controller.lack?.(),
     };
   }
 

@@ -1,0 +1,125 @@
+/** Which failures of a new service end a wait after half a minute, and which keep it. */
+import { afterEach, expect, test, vi } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
+import { MemoryExecutor } from '../../src/worker/executor/memory.ts';
+import { describeServer, healthy, Rig } from './releases/rig.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const soon = 'no task can start, since';
+const describeNew = (image: string, more = {}) => describeServer(image, { 'x-progress-deadline': undefined, ...more });
+const open = () => Rig.open({ web: describeNew('web:1') });
+
+function failImage({ world }: Rig, image: string, error?: ClusterError): void {
+  for (const { executor } of world.agents) executor.failImage(image, error);
+}
+
+/** Lets the nodes record this for each task of the image `bad:1`. */
+function recordLack(lack: string | undefined): void {
+  const { controller } = MemoryExecutor.prototype;
+  vi.spyOn(MemoryExecutor.prototype, 'controller').mockImplementation(function (task, dependencies) {
+    const isBad = task.spec.ContainerSpec.Image === 'bad:1';
+    return { ...controller.call(this, task, dependencies), lack: () => (isBad ? lack : undefined) };
+  });
+}
+
+/** Deploys, and measures the simulated time until the command's verdict is printed. */
+async function deploy(rig: Rig, flags = '--wait') {
+  const { clock } = rig.world;
+  const since = clock.monotonic();
+  const settle = vi.spyOn(rig, 'settle').mockResolvedValue();
+  const result = await rig.deploy({}, flags);
+  settle.mockRestore();
+  return { ...result, seconds: (clock.monotonic() - since) / 1000 };
+}
+
+test('a missing image fails its service and its dependant, also in a second run, and the cluster keeps trying', async () => {
+  const rig = await open();
+  rig.services.api = describeNew('absent:1');
+  rig.services.front = describeNew('front:1', { depends_on: { api: healthy } });
+  const { code, text, seconds } = await deploy(rig);
+  expect([code, seconds >= 30 && seconds < 40], text).toEqual([1, true]);
+  expect(text).toContain(`shop_api: Error: ${soon} the registry says that the image absent:1 is missing or denied`);
+  expect(text).toContain('shop_front: Error: it waits for shop_api, which has failed');
+  expect(text).toMatch(/time left: \d+ seconds/);
+  expect(await deploy(rig)).toMatchObject({ code: 1, text: expect.stringContaining(soon) });
+  failImage(rig, 'absent:1');
+  expect(await deploy(rig)).toMatchObject({ code: 0 });
+});
+
+test('service create fails for a denied image', async () => {
+  const rig = await open();
+  failImage(rig, 'private:1', new ClusterError('permission_denied', 'pull access denied'));
+  const { code, text } = await rig.run('service create --no-resolve-image --name api private:1');
+  expect([code, text]).toEqual([1, expect.stringContaining(`Error: ${soon}`)]);
+});
+
+test.each([
+  ['program', 'the program to run'],
+  ['user', 'the user or group'],
+  ['check-program', 'the program of the health check'],
+])('an image that lacks its %s fails, also under --timeout', async (lack, words) => {
+  const rig = await open();
+  recordLack(lack);
+  rig.services.api = describeNew('bad:1');
+  const { code, text } = await deploy(rig, '--wait --timeout 15m');
+  expect([code, text]).toEqual([1, expect.stringContaining(`${soon} the image bad:1 lacks ${words}`)]);
+});
+
+test('the command awaits its other services, and --rollback-on-failure takes them back', async () => {
+  const rig = await open();
+  rig.services.api = describeNew('absent:1');
+  rig.services.web = describeNew('web:2', { deploy: { update_config: { monitor: '50s' } } });
+  const { code, text } = await deploy(rig, '--rollback-on-failure');
+  expect(text).toMatch(/shop_api: failed.*shop_web converged.*no task can start.*has rolled back shop_web/s);
+  expect([code, rig.listRunning('web')]).toEqual([1, ['web:1']]);
+});
+
+test.each([
+  ['sets its own deadline', { 'x-progress-deadline': '10m' }, '--wait', 'not_found'],
+  ['is awaited under --timeout', {}, '--wait --timeout 15m', 'not_found'],
+  ['meets an outage of the registry', {}, '--wait', 'unavailable'],
+  ['lacks a path on its node', {}, '--wait', 'failed_precondition'],
+] as const)('a new service that %s deploys when it can start after a minute', async (_, more, flags, kind) => {
+  const rig = await open();
+  failImage(rig, 'api:1', new ClusterError(kind, 'No such image'));
+  rig.world.clock.timer(60_000, () => failImage(rig, 'api:1'));
+  rig.services.api = describeNew('api:1', more);
+  expect(await deploy(rig, flags)).toMatchObject({ code: 0 });
+});
+
+test.each([
+  ['an older node or leader records no reason', undefined],
+  ['a newer node records an unknown reason', 'licence'],
+])('the wait goes on if %s', async (_, lack) => {
+  const rig = await open();
+  recordLack(lack);
+  failImage(rig, 'bad:1', new ClusterError('not_found', 'No such image'));
+  rig.world.clock.timer(60_000, () => (delete rig.exits.bad, failImage(rig, 'bad:1')));
+  rig.services.api = describeNew('bad:1');
+  expect(await deploy(rig)).toMatchObject({ code: 0 });
+});
+
+test('a new service that crashes for a minute, until its database is there, deploys', async () => {
+  const rig = await open();
+  rig.refuse('api:1', 'api');
+  rig.world.clock.timer(60_000, () => rig.refused.clear());
+  rig.services.api = describeNew('api:1');
+  const { code, text, seconds } = await deploy(rig, '--rollback-on-failure');
+  expect([code, seconds > 60, rig.listRunning('api')], text).toEqual([0, true, ['api:1']]);
+});
+
+test('a service of which one task runs is awaited, although a node is denied its image', async () => {
+  const rig = await open();
+  rig.world.agents[0].executor.failImage('api:1', new ClusterError('permission_denied', 'denied'));
+  rig.world.clock.timer(60_000, () => failImage(rig, 'api:1'));
+  rig.services.api = describeNew('api:1', { deploy: { mode: 'global' } });
+  expect(await deploy(rig)).toMatchObject({ code: 0 });
+});
+
+test('a timeout that follows a rejected task does not deny that failure', async () => {
+  const rig = await open();
+  rig.services.api = describeNew('absent:1');
+  const { text } = await deploy(rig, '--rollback-on-failure --timeout 45s');
+  expect(text).toMatch(/rejected.*\nNot rolling back: the wait has ended while the cluster keeps trying/s);
+});
