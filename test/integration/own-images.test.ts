@@ -468,6 +468,24 @@ describe('commits', () => {
 });
 
 describe('image', () => {
+  test('ls on a terminal tells the build that has the tag from the one that runs', async () => {
+    compose({ web: { ...web, deploy: { ...web.deploy, replicas: 3 } } });
+    for (const build of ['first', 'second']) {
+      prepare([`${dir} ${build}`]);
+      await ok('stack deploy --build rows');
+    }
+    await ok('service rollback rows_web');
+    let shown = '';
+    const screen = { isTTY: true, columns: 80, write: (part) => (shown += part) };
+    await ok('image ls -f reference=rows/web', { stdout: screen });
+    const running = /sha256:(\w{12})/.exec(await imageOf('rows_web'))[1];
+    expect(shown.match(/^rows\/web .*/gm), shown).toEqual([
+      expect.stringMatching(/^rows\/web +latest +\w{12} +\d/),
+      expect.stringMatching(new RegExp(`^rows/web +\\(was latest\\) +${running} +rows_web `)),
+    ]);
+    await ok('stack rm rows');
+  });
+
   test('load names an image, ls shows its origin and copies, and rm removes it', async () => {
     write('a.tar', tarOf(savedFiles(['tool:1', 'registry.example:5000/tool:2'], [dir], own)));
     expect(await ok('image load -q -i a.tar')).toBe('Loaded image: tool:1\nLoaded image: registry.example:5000/tool:2');
