@@ -2,6 +2,7 @@
  * TLS ends a connection with a bad certificate before the daemon can say why, so the client does.
  */
 import { messageOf } from '../lib/errors.ts';
+import { minuteText } from '../lib/text.ts';
 import { type Address, formatAddress } from './address.ts';
 import { CertificateError } from './errors.ts';
 
@@ -34,6 +35,6 @@ export function blameCertificate(address: Address, cause: unknown, now: number):
   const end = new Date(validTo);
   // The daemon also ends open connections at that moment, so the request may have arrived.
   return now >= end.getTime()
-    ? blame(`this access certificate expired on ${end.toISOString().slice(0, 10)}`, true)
+    ? blame(`this access certificate expired on ${minuteText(end.getTime())}`, true)
     : undefined;
 }

@@ -15,6 +15,7 @@ const filesByProgram: Readonly<Record<string, readonly string[]>> = {
   crun: ['contract/{isolation,protections}', 'e2e/{everyday-lines,upgrade}'],
   restic: ['contract/restic{,-storage}', 'e2e/{backups,dashboard,restore-*,schedules}', tutorials, 'apps/*'],
   buildah: ['e2e/{ci,compose,demo,own-images,planned-stops,release-order,releases,yesterday}', tutorials, 'apps/*'],
+  faketime: ['e2e/wrong-clock'],
   pebble: ['contract/acme', 'e2e/https', tutorials, 'apps/limited-access'],
   tcpdump: ['e2e/{addresses,data-path,upgrade}', 'apps/changes'],
   'wireguard-go': [
