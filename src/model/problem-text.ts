@@ -64,7 +64,8 @@ export function addAdvice(summary: string, advice: readonly Advice[]): Advised {
   };
 }
 
-function expandAdvice(advice: Advice): Exclude<Advice, string> {
+/** Returns the text and the ways of any piece of advice. */
+export function expandAdvice(advice: Advice): Exclude<Advice, string> {
   return typeof advice === 'string' ? { text: advice, ways: [makeWay(advice)] } : advice;
 }
 

@@ -3,6 +3,7 @@
  * answers, so it is down without a task, whatever the exit code of the last one. Pure.
  */
 
+import { defined } from '../lib/defined.ts';
 import { replicasOf } from '../model/defaults.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { routeAddress } from '../model/routes/route.ts';
@@ -33,7 +34,8 @@ export function outageOf(facts: ServiceFacts): Found | undefined {
   const why = isSite(service) ? whyDown(facts) : undefined;
   if (why === undefined || isMigration(view, service)) return undefined;
   const text = `service ${service.spec.Name} is down: ${why.text}`;
-  return { code: 'site-down', level: 'critical', check: 'services', text, remedy: serviceCommands(service, why.verb) };
+  const remedy = serviceCommands(service, why.verb);
+  return { code: 'site-down', level: 'critical', check: 'services', text, remedy, ...defined({ since: why.since }) };
 }
 
 export function isSite({ spec }: Service): boolean {
@@ -46,6 +48,7 @@ interface Cause {
   readonly text: string;
   /** The subcommand of `service` that shows more. */
   readonly verb: string;
+  readonly since?: number;
 }
 
 /** Whether each slot has ended with 0 for good, or keeps doing so at once. */
@@ -70,8 +73,9 @@ function whyDown(facts: ServiceFacts): Cause | undefined {
     const text = mayBeStarting ? undefined : describeClosedRoute(facts, running);
     return text === undefined ? undefined : { text, verb: 'logs' };
   }
-  if (now - downSince(service, tasks) <= patienceMs) return undefined;
-  return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain' };
+  const since = downSince(service, tasks);
+  if (now - since <= patienceMs) return undefined;
+  return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain', since };
 }
 
 /**

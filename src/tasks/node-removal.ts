@@ -1,4 +1,4 @@
-/** How a user brings back a node that is down, or removes it. Pure. */
+/** How a user brings back a host that is down or no member any more, or removes its node. Pure. */
 
 import type { Node } from '../model/objects.ts';
 import type { Way } from '../model/problem.ts';
@@ -40,9 +40,11 @@ export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): 
   return [{ text, ways: [offerStart(node, start), offerRemoval(view, node)] }];
 }
 
-/** Says how a node that is down comes back with its data. */
-export function adviseOnReturn(node: Node): readonly Advice[] {
-  const text = `to keep all data, start node ${hostnameOf(node)}`;
+/** Says how a node that is down comes back with its data: by a start or, if it has left, as a new node. */
+export function adviseOnReturn(view: ClusterView, node: Node): readonly Advice[] {
+  const hostname = hostnameOf(node);
+  if (node.description?.hasLeft) return hasLivingNode(view, hostname) ? [] : [offerJoining(hostname, [])];
+  const text = `to keep all data, start node ${hostname}`;
   return [{ text, ways: [offerStart(node, text)] }];
 }
 
@@ -56,16 +58,22 @@ function hasLivingNode(view: ClusterView, hostname: string): boolean {
   return [...view.list('node')].some((node) => node.status.state !== 'down' && hostnameOf(node) === hostname);
 }
 
-/**
- * Offers to join a host again, which first has to give up the identity of its removed node. The
- * advice holds no token, because chats and read-only users get it too.
- */
+/** Offers to join the host of a removed node again. Its daemon first has to give up the old identity. */
 export function offerRejoining(hostname: string): Advice {
-  const [showToken, leave] = ['tscluster join-token worker', 'tscluster leave --force'];
+  return offerJoining(hostname, ['tscluster leave --force']);
+}
+
+/**
+ * Offers to join a host, on which the commands `before` come first. The advice holds no token,
+ * because chats and read-only users get it too.
+ */
+function offerJoining(hostname: string, before: readonly string[]): Advice {
+  const showToken = 'tscluster join-token worker';
   const purpose = `if host ${hostname} still exists, join it again to keep all data`;
-  const onHost = [leave, 'tscluster join --token TOKEN ADDRESS'].map((run) => ({ on: hostname, run }));
+  const commands = [...before.map((run) => `"${run}"`), `the command that "${showToken}" prints`];
+  const onHost = [...before, 'tscluster join --token TOKEN ADDRESS'].map((run) => ({ on: hostname, run }));
   return {
-    text: `${purpose}: run "${leave}" there, and then the command that "${showToken}" prints`,
+    text: `${purpose}: on that host, run ${commands.join(' and then ')}`,
     ways: [{ text: `${purpose} (the first command prints the last)`, steps: [{ run: showToken }, ...onHost] }],
   };
 }

@@ -97,9 +97,10 @@ export async function largeDashboard() {
   };
   const loseDatabase = () => {
     const start = { text: 'start it again', steps: [{ on: 'n99', run: 'systemctl start tscluster' }] };
+    const since = Date.now() - 2.5 * 3_600_000;
     const describe = (code: Problem['code'], subject: Problem['subject'], text: string, way: Way): Problem => {
       const outline = { summary: text, ways: [start, way] };
-      return { code, check: 'nodes', level: 'critical', subject, text, remedy: start.steps, outline };
+      return { code, check: 'nodes', level: 'critical', subject, text, remedy: start.steps, outline, since };
     };
     const removal = makeWay('if it is gone for good', 'tscluster node rm n99');
     const restore = makeWay('to go on with its last backup', 'tscluster volume restore shop_data');
@@ -108,12 +109,14 @@ export async function largeDashboard() {
     ];
     const subject = { kind: 'service', id: 'app1', name: 'app1' } as const;
     const Problems = [describe('volume-unavailable', subject, 'app1.1 waits for n99', restore)];
+    const service = apiService('app1', 0, 1);
     source.put('service', {
-      ...apiService('app1', 0, 1),
+      ...service,
+      Spec: { ...service.Spec, Labels: { 'com.docker.stack.namespace': 'shop' } },
       ServiceStatus: { RunningTasks: 0, DesiredTasks: 1, CompletedTasks: 0, Outcome: 'open', Problems },
     });
   };
-  const backups = { list: async () => runs };
+  const backups = { list: async () => runs, listWithOthers: async () => ({ Runs: await backups.list() }) };
   const connect = () =>
     Object.assign(createClient({ socketPath: '/nonexistent' }), {
       nodes,

@@ -571,16 +571,24 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await wide.close();
   });
 
-  test("a dead host's card shows its database's outage and restore before the host's removal", async () => {
+  test('the overview and the pages of a dead host and of its stack show the outage, its age and the restore before any removal', async () => {
     const large = await largeDashboard();
     onTestFinished(() => large.dashboard.close());
     large.loseDatabase();
     const wide = await newPage(browser, errors);
     await wide.goto(large.dashboard.newLink());
-    await expect
-      .poll(() => wide.locator('.troubles code:visible').allInnerTexts())
-      .toEqual(['n99# systemctl start tscluster', 'tscluster volume restore shop_data', 'tscluster node rm n99']);
-    await screenshot(wide, 'dead-host');
+    const ways = ['n99# systemctl start tscluster', 'tscluster volume restore shop_data', 'tscluster node rm n99'];
+    for (const [hash, title, count] of [
+      ['#/', /need/, 3],
+      ['#/nodes/n99', /n99/, 3],
+      ['#/stacks/shop', /shop/, 2],
+    ]) {
+      await wide.evaluate(`location.hash = '${hash}'`);
+      await expect.poll(() => wide.locator('h1').innerText()).toMatch(title);
+      await expect.poll(() => wide.locator('.troubles code:visible').allInnerTexts()).toEqual(ways.slice(0, count));
+      expect(await wide.locator('.troubles').innerText()).toMatch(/began 2 h ago.*app1\.1 waits for n99/s);
+      if (hash === '#/') await screenshot(wide, 'dead-host');
+    }
     await wide.close();
   });
 

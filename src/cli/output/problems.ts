@@ -2,24 +2,36 @@
 
 import { asSentence, printable } from '../../lib/text.ts';
 import { type Problem, type RemedyStep, stepText, type Way } from '../../model/problem.ts';
-import { outlineProblem } from '../../model/problem-text.ts';
+import { makeWay, outlineProblem } from '../../model/problem-text.ts';
+import { humanDuration } from '../../model/values/duration.ts';
 import type { Context, Output } from '../context.ts';
 import { getWidth, hasColour, paint, wrapText } from './screen.ts';
 
-export type ShownProblem = Pick<Problem, 'level' | 'text' | 'remedy' | 'outline'>;
+export type ShownProblem = Pick<Problem, 'level' | 'text' | 'remedy' | 'outline' | 'since'>;
 
 const textIndent = '  ';
 /** Only commands stand this far in, so no quoted text can pass for one. */
 const commandIndent = '      ';
 
-/** Returns the sentence, and below it the ways on. Commands stay whole, to be copied. */
-export function renderProblem({ env }: Pick<Context, 'env'>, output: Output, problem: ShownProblem): string {
+/** Returns the sentence, and below it the problem's start and the ways on. Commands stay whole, to be copied. */
+export function renderProblem(
+  { env, clock }: Pick<Context, 'env' | 'clock'>,
+  output: Output,
+  problem: ShownProblem,
+): string {
   const { summary, ways } = outlineProblem(problem);
   const width = getWidth(output) ?? Number.POSITIVE_INFINITY;
   const label = `${problem.level.toUpperCase()}:`;
   const head = wrapText(`${label} ${summary}`, width - textIndent.length).join(`\n${textIndent}`);
-  const lines = renderWays(ways, width);
+  const start = problem.since === undefined ? [] : [makeWay(describeStart(problem.since, clock.now()))];
+  // Remarks before the first command go on with the sentence.
+  const firstCommand = ways.findIndex(({ steps }) => steps.length > 0);
+  const lines = renderWays(ways.toSpliced(firstCommand < 0 ? ways.length : firstCommand, 0, ...start), width);
   return `${[hasColour(output, env) ? head.replace(label, paint(label, problem.level)) : head, ...lines].join('\n')}\n`;
+}
+
+function describeStart(since: number, now: number): string {
+  return `it began ${humanDuration(Math.max(now - since, 0)).toLowerCase()} ago`;
 }
 
 /** Returns the indented lines of the ways on. */

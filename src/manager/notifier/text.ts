@@ -1,9 +1,10 @@
 /** The text of a message, safe for a chat. Pure. */
 import { Buffer } from 'node:buffer';
 import { listed } from '../../lib/listed.ts';
-import { ellipsis, plural, printable } from '../../lib/text.ts';
+import { ellipsis, minuteText, plural, printable } from '../../lib/text.ts';
 import type { Problem, Way } from '../../model/problem.ts';
 import { stepText, worstFirst } from '../../model/problem.ts';
+import { putOutagesFirst } from '../../model/problem-groups.ts';
 import { makeWay } from '../../model/problem-text.ts';
 import type { Message } from './decide.ts';
 
@@ -25,7 +26,7 @@ export function formatMessage(sender: string, { begun, worse, lasting, ended, mi
     ended.length > 0 && `${plural(ended.length, 'problem')} over`,
   ];
   const entries = [
-    ...worstFirst([...begun, ...worse, ...lasting]).map(formatEntry),
+    ...putOutagesFirst(worstFirst([...begun, ...worse, ...lasting])).map(formatEntry),
     ...(missed.length === 0 ? [] : [sanitise(`missed while no message arrived: ${listed(missed)}`)]),
     ...ended.map((title) => sanitise(`over: ${title}`)),
   ];
@@ -43,10 +44,11 @@ export function sign(sender: string, text: string): string {
 }
 
 /** Formats one problem. Its cause stays on the first line, which is all that a phone may show. */
-function formatEntry({ level, text, remedy, outline }: Problem): string {
+function formatEntry({ level, text, remedy, outline, since }: Problem): string {
   const { summary, ways } = outline ?? { summary: text, ways: [{ text: '', steps: remedy }] };
   const shown = ways.length > waysMax ? [...ways.slice(0, waysMax), makeWay('for more', 'tscluster doctor')] : ways;
-  return [`${level}: ${summary}`, ...shown.flatMap(formatWay)].map(sanitise).join('\n');
+  const start = since === undefined ? [] : [`since ${minuteText(since)}`];
+  return [`${level}: ${summary}`, ...start, ...shown.flatMap(formatWay)].map(sanitise).join('\n');
 }
 
 function formatWay({ text, steps, quotesTask }: Way): readonly string[] {

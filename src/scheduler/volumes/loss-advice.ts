@@ -62,7 +62,7 @@ export function adviseOnAbsentHosts(view: ClusterView, consumer: VolumeConsumer 
   const down = findHomes(view, consumer).filter(({ node }) => node.status.state === 'down');
   return [
     ...lost.flatMap(({ hostname }) => adviseAfterRemoval(view, hostname)),
-    ...down.flatMap(({ node }) => adviseOnReturn(node)),
+    ...down.flatMap(({ node }) => adviseOnReturn(view, node)),
   ];
 }
 

@@ -729,7 +729,7 @@ describe('the preview of a node', () => {
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([
-      'db.1 loses its volume "data" with node n1, and starts empty on another node; if host n1 still exists, join it again to keep all data: run "tscluster leave --force" there, and then the command that "tscluster join-token worker" prints',
+      'db.1 loses its volume "data" with node n1, and starts empty on another node; if host n1 still exists, join it again to keep all data: on that host, run "tscluster leave --force" and then the command that "tscluster join-token worker" prints',
       'The files of these volumes stay on the disk of n1: data.',
     ]);
     await keeps(world, 'n2');

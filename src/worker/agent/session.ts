@@ -113,7 +113,10 @@ export class ManagerSession {
 
   /** Sends a new description of this node. A session that is not open yet begins with it. */
   async describe(): Promise<void> {
-    const host = await this.#options.describe();
+    this.sendDescription(await this.#options.describe());
+  }
+
+  sendDescription(host: NodeDescription): void {
     this.send({ kind: 'describe', description: this.#completed(host) });
   }
 

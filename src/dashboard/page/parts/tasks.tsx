@@ -6,7 +6,7 @@ import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts'
 import { readPendingReason } from '../../../presentation/explain.ts';
 import { binarySize, percent } from '../../../presentation/figures.ts';
 import { taskStatus } from '../../../presentation/health.ts';
-import { sortedByName, taskName } from '../../../presentation/select.ts';
+import { hasEnded, sortedByName, taskName } from '../../../presentation/select.ts';
 import type { ClusterState, TaskRow } from '../../../presentation/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo, timeText } from '../format.ts';
@@ -28,6 +28,12 @@ export function usageColumns(rates: Readonly<Record<string, UsageRates>> = {}) {
     ({ id }: { id: string }) =>
       rates[id] ? { text: text(rates[id][key]), order: rates[id][key] } : '–';
   return { CPU: column('cpus', percent), Memory: column('memoryBytes', binarySize) };
+}
+
+/** Returns when the task got its shown state. That of a task on a dead node dates from the node's death. */
+function findStateStart({ problems }: ClusterState, task: TaskRow): number {
+  const death = problems.find(({ code, subject }) => code === 'node-down' && subject.id === task.nodeId);
+  return hasEnded(task) ? task.since : (death?.since ?? task.since);
 }
 
 export function TaskTable({
@@ -52,7 +58,7 @@ export function TaskTable({
         }),
         ...usageColumns(usage?.tasks),
         Image: ({ image }) => image,
-        Since: ({ since }) => ({ text: '', at: since }),
+        Since: (task) => ({ text: '', at: findStateStart(state, task) }),
       }}
     />
   );
