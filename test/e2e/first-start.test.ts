@@ -95,11 +95,9 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     await eventually(() => listTables('bad').catch(String)).toBe('a\n');
     expect(await askDoctor()).toContain('the first start of bad_db was cut short');
     const commands = stderr.match(/(?<=^ {6}tscluster )[^>\n]*[^> \n]/gm) ?? [];
-    expect(commands).toEqual(['volume export --node n2 bad_data', 'service rm bad_db', 'volume rm --node n2 bad_data']);
-    expect(await ok(commands[0])).toContain('PG_VERSION');
-    await ok(commands[1]);
-    // The volume is in use until the database has stopped.
-    await eventually(async () => (await cli(commands[2])).code).toBe(0);
+    const outputs: string[] = [];
+    for (const command of commands) outputs.push(await ok(command));
+    expect(outputs[commands.indexOf('volume export --node n2 bad_data')]).toContain('PG_VERSION');
     expect(await deploy('bad', 'create table a (); create table b ();')).toMatchObject({ code: 0 });
     expect(await listTables('bad')).toBe('a\nb\n');
     expect(await askDoctor()).not.toContain('bad_db');

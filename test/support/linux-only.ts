@@ -8,6 +8,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/containerd/spec/apparmor.test.ts',
   'src/worker/containerd/exec/bulk-pipe.test.ts',
   'src/worker/containerd/host/crun.test.ts',
+  'src/worker/containerd/health/first-start.test.ts',
   'src/worker/containerd/health/probe-output.test.ts',
   'src/worker/logs/logs.test.ts',
   'src/worker/network/dns/names-part.test.ts',

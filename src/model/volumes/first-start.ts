@@ -39,15 +39,18 @@ export function describeCutStart({ service, isInStack, node, firstStart }: CutSt
   const place = volume === undefined ? `the folder at ${target}` : `volume "${volume}"`;
   const work = hasScripts ? 'its init scripts' : 'its initialization';
   const summary = `the first start of ${service} was cut short, and has left files in ${place} on node ${node}: ${work} may not have finished, and will not run again`;
-  // The service must not start on the empty volume before the cause is corrected.
-  const end = `tscluster service ${isInStack ? 'rm' : 'stop'} ${service}`;
+  const stop = `tscluster service stop ${service}`;
+  // A deploy leaves a stopped service stopped, and creates one that is gone.
+  const removal = isInStack ? [`tscluster service rm ${service}`] : [];
   const last = `correct the cause, and ${isInStack ? 'deploy' : 'start the service'} again`;
-  if (volume === undefined)
-    return { summary, way: `to begin anew, run this, move the folder's files aside, ${last}`, commands: [end] };
-  const commands = [
-    `tscluster volume export --node ${node} ${volume} > ${volume}.tar`,
-    end,
-    `tscluster volume rm --node ${node} ${volume}`,
-  ];
-  return { summary, way: `to begin anew, save and remove the volume with these commands, ${last}`, commands };
+  if (volume === undefined) {
+    const way = `to begin anew, run what follows, move the folder's files aside, ${last}`;
+    return { summary, way, commands: [stop, ...removal] };
+  }
+  const onNode = `--node ${node} ${volume}`;
+  return {
+    summary,
+    way: `to begin anew, save and remove the volume with these commands, ${last}`,
+    commands: [stop, `tscluster volume export ${onNode} > ${volume}.tar`, `tscluster volume rm ${onNode}`, ...removal],
+  };
 }
