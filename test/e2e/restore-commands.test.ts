@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { lacks } from '../support/ability.ts';
 import { BackupSite } from './backup-site.ts';
 import { beCalm, formCluster, postponeBackups } from './cluster.ts';
-import { Hosts, tscluster } from './hosts.ts';
+import { Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let site: BackupSite;
@@ -86,5 +86,18 @@ describe.skipIf(lacks('restic'))('two services with one volume', () => {
     await follow(/app can only read .*: (tscluster .*)/.exec(stderr)?.[1].replace('COPY', folder('copy')), spare);
     await spare.ok(['exec', 'app.1', 'touch', '/share/trial']);
     expect([readdirSync(folder('share')), readdirSync(folder('copy'))]).toEqual([['upload'], ['trial']]);
+  });
+
+  test('a backup that fails at a path of over 4,096 bytes leaves no copy, and the volume can be removed', async () => {
+    const flags = '--constraint node.hostname==n1 --stop-grace-period 0s --update-monitor 100ms';
+    await ok(`service create ${flags} --mount source=deep,target=/d --name deep busybox sleep 1d`);
+    const deepen = `cd /d; mkdir a; for i in $(seq 30); do mkdir b; mv a b/${'x'.repeat(200)}; mv b a; done`;
+    await host(1).ok(['exec', 'deep.1', 'sh', '-ec', deepen]);
+    expect((await host(1).cli(['backups', 'run'])).stderr).toContain('cannot save deep');
+    const volumes = join(host(1).dir, 'data/worker/volumes');
+    await expect.poll(() => readdirSync(join(volumes, '.imports'))).toEqual([]);
+    await ok('service rm deep');
+    await until('the volume is free', () => ok('volume rm deep'));
+    expect(readdirSync(volumes)).not.toContain('deep');
   });
 });
