@@ -47,7 +47,8 @@ export function orderGroupsToSave(view: ClusterView): readonly SaveGroup[] {
  */
 export function watchStoppedStacks(view: ClusterView): () => readonly string[] {
   const before = readStoppedStacks(view);
-  return () => [...readStoppedStacks(view)].flatMap(([stack, specs]) => (before.get(stack) === specs ? stack : []));
+  return () =>
+    [...readStoppedStacks(view)].flatMap(([stack, versions]) => (before.get(stack) === versions ? stack : []));
 }
 
 /** Maps each stack in which nothing runs to a text that changes with any start of its services. */
