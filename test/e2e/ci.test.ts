@@ -18,11 +18,11 @@ const file = `services:
 `;
 const script = `set -e
 tscluster stack diff --prune -c shop.yml shop || [ $? = 1 ]
-tscluster stack deploy --prune --detach=false --timeout 15m -c shop.yml shop
+tscluster stack deploy --prune --detach=false -c shop.yml shop
 `;
 const goodEnd = 'shop_web: verify: Service shop_web converged';
 
-test('the job passes with a good release, and fails with a bad one, whose output it shows', async () => {
+test('the job passes with a good release, and fails with a bad one, whose output it shows, as a mistyped image does', async () => {
   const hosts = await Hosts.up({ prefix: 'pla', network: '10.202.10', count: 1 });
   onTestFinished(() => hosts.down());
   const host = hosts.host(1);
@@ -36,6 +36,7 @@ test('the job passes with a good release, and fails with a bad one, whose output
     );
   await release('good', 'echo hello > /index.html; exec httpd -f -h /');
   await release('bad', 'echo FATAL: DATABASE_URL is not set; exit 3');
+  await host.start(['--insecure-registry', new URL(registry).host]);
   await formCluster(hosts, 1);
   await host.ok(beCalm);
   const badEnd = blocksIn('docs/deploying.md', 'Waiting for the result')[0].text.replace('shop:1', 'shop:good');
@@ -43,6 +44,7 @@ test('the job passes with a good release, and fails with a bad one, whose output
   const env = { PATH: `${dirname(tscluster)}:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${host.socket}` };
   const job = (IMAGE: string) => execute('sh', ['-c', `cd ${hosts.dir}\n${script}`], { env: { ...env, IMAGE } });
 
+  const typo = host.cli(['service', 'create', '--exclusive', '--name', 'typo', `${new URL(registry).host}/ngnix`]);
   const good = await job('shop:good');
   expect([good.code, missingLines(goodEnd, good.stderr)], good.stderr).toEqual([0, []]);
   const ids = async () => (await running(host, 'shop_web')).map(({ id }) => id);
@@ -53,4 +55,5 @@ test('the job passes with a good release, and fails with a bad one, whose output
   expect(await job('shop:good')).toMatchObject({ code: 0, stdout: expect.stringContaining('shop_web: unchanged') });
   expect(await ids()).toEqual(before);
   expect((await job('')).code).toBe(1);
+  expect(await typo).toMatchObject({ code: 1, stderr: expect.stringContaining('ngnix:latest is missing or denied') });
 });
