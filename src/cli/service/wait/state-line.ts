@@ -23,8 +23,7 @@ export function renderStateLines(outcome: Outcome, style: LineStyle): StateLine[
 
 /** Undefined: it has not been looked at, or the report of its failure follows now. */
 function describeState({ verdict, stage, progress, service }: Outcome, style: LineStyle): string | undefined {
-  if (typeof verdict === 'object')
-    return style.goesOn ? 'failed; the cause follows when the others are done' : undefined;
+  if (typeof verdict === 'object') return style.goesOn ? 'failed (the cause follows at the end)' : undefined;
   if (stage !== undefined || progress === undefined || service === undefined) return stage;
   const { header, slowest } = progress;
   // The report of the task has its error, beside its output.
