@@ -21,6 +21,7 @@ const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
   template: 'A `--format` template cannot be parsed. A template that names an unknown field exits with 1.',
   flag: 'A flag is unknown, or its value is invalid.',
   interrupted: 'Ctrl-C ended `attach`, or a wait for work that the cluster continues.',
+  closedPipe: 'The reader of `exec` or `service run` has [closed the pipe](client.md#a-closed-pipe).',
 };
 
 /** Gives the paragraphs of the page. */

@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
-import type { ServiceDistribution } from '../../model/messages/api-types.ts';
+import type { ServiceDistribution } from '../../model/messages/distribution.ts';
 import { parseRegistryAuth, registryAuthFor } from '../../model/services/registry-auth.ts';
 import { pushedImage } from '../../tasks/images/cluster-images.ts';
 import { checkMayWrite } from '../access/limited.ts';
