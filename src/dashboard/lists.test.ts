@@ -64,10 +64,16 @@ test('an image has one row, with its version, its age, whether it has its tag, a
   });
   expect(rows).toMatchObject([
     {
-      name: 'app (was latest)',
-      cells: { Version: 'sha256:aaaaaaaaaaaa', 'Run by': { text: 'web' }, Stored: { at: 5_000 }, Nodes: { text: '2' } },
+      name: 'app',
+      cells: {
+        Tag: '(was latest)',
+        Version: 'sha256:aaaaaaaaaaaa',
+        'Run by': { text: 'web' },
+        Stored: { at: 5_000 },
+        Nodes: { text: '2' },
+      },
     },
-    { name: 'app:latest', cells: { 'Run by': { text: '' }, Nodes: { text: '1' } } },
-    { name: 'app' },
+    { name: 'app', cells: { Tag: 'latest', 'Run by': { text: '' }, Nodes: { text: '1' } } },
+    { name: 'app', cells: { Tag: '<none>' } },
   ]);
 });

@@ -79,8 +79,9 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       client.services.list(),
     ]);
     const rows = listImageRows(images, tasks, services).map((row) => {
-      const { repository, digest, first, tags, lostTags } = row;
+      const { repository, digest, first } = row;
       const cells = {
+        Tag: describeTags(row),
         Version: describeVersion(digest, first.kept?.commit),
         'Run by': links(row.runBy),
         Nodes: { text: String(row.nodeCount), order: row.nodeCount },
@@ -90,8 +91,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         Copies: copiesText(first),
         'Needed by': row.neededBy.join(', '),
       };
-      const suffix = tags.length > 0 ? `:${describeTags(row)}` : lostTags.length > 0 ? ` ${describeTags(row)}` : '';
-      return { id: `${repository}@${digest}`, name: repository + suffix, cells };
+      return { id: `${repository}@${digest}`, name: repository, cells };
     });
     return { rows, notes: warn(warnings) };
   },

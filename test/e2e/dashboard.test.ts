@@ -99,7 +99,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(page, 'link', 'Nodes');
     await sees(page.locator('[data-heading="Disk"]'), /\d[kMGT]B \/ [\d.]+[MGT]B/);
     await click(page, 'link', 'Images');
-    await sees(page.getByRole('row', { name: /nginx:latest .*\dMB/ }), 'web');
+    await sees(page.getByRole('row', { name: /nginx latest .*\dMB/ }), 'web');
     await screenshot(page, 'images');
   });
 
