@@ -90,7 +90,7 @@ export function describeNewClosedRoute(view: ClusterView, service: Service, now:
   return [describeClosedRoute({ view, service, now }, running) ?? []].flat();
 }
 
-/** Names a route that all of `running` refuse. A task whose node cannot check the port may serve. */
+/** Names a route that all of `running` refuse. A task whose node cannot check it may serve it. */
 function describeClosedRoute(
   { view, service: { id, spec }, now }: Pick<ServiceFacts, 'view' | 'service' | 'now'>,
   running: readonly Task[],
