@@ -39,8 +39,8 @@ export function listVolumeRisks(view: ClusterView, service: Service): readonly s
 }
 
 /**
- * Whether the service would miss what it has written to the volume on another node. A global service
- * means each node to have its own files, and files that need no backup may go.
+ * Whether the service would miss what it has written to the volume on another node. A global
+ * service means each node to have its own files, and files that need no backup may go.
  */
 function needsOneFolder(view: ClusterView, consumer: VolumeConsumer, volume: string): boolean {
   const mounts = listMounts(consumer.task, volume);

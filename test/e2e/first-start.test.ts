@@ -53,7 +53,7 @@ function deploy(stack: string, script: string | undefined, service: object = {},
 
 describe.skipIf(lacksPostgres)('a database on real hosts', () => {
   beforeAll(async () => {
-    hosts = await Hosts.up({ prefix: 'fst', network: '10.210.20', count: 2 });
+    hosts = await Hosts.up({ prefix: 'ini', network: '10.210.20', count: 2 });
     manager = hosts.host(1);
     hosts.mirrors = [await hosts.startRegistry()];
     await pushImage(hosts.mirrors[0], 'library/postgres:16', postgresImage(0, '/var/lib/postgresql/data', true));

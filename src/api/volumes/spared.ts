@@ -1,4 +1,6 @@
-/** The volumes that a plain `volume prune` leaves: each may have the only copy of some files. Pure. */
+/**
+ * The volumes that a plain `volume prune` leaves: each may have the only copy of some files. Pure.
+ */
 
 import type { ClusterView } from '../../model/view.ts';
 import { readReplacedAt, replacedKeepDays } from '../../model/volumes/replaced-copy.ts';
@@ -19,7 +21,9 @@ export function describeSparedCopies(volumes: readonly VolumeOnNode[], now: numb
   return new Map(recent.map(({ name, text }) => [name, text]));
 }
 
-/** Returns a sentence for each anonymous volume whose task is in its service's history, by its name. */
+/**
+ * Returns a sentence for each anonymous volume whose task is in its service's history, by its name.
+ */
 export function describeSparedAnonymous(
   view: ClusterView,
   volumes: readonly VolumeOnNode[],

@@ -38,7 +38,8 @@ export function define(command: Command, ctx: Context): void {
       }
       const rows = volumes.flatMap(toRows);
       const hasBackups = rows.some(({ onNode }) => onNode?.LastBackup !== undefined);
-      // That column is the only one to tell an old copy, a dead node's or an ended task's from the one in use.
+      // That column is the only one to tell an old copy, a dead node's or an ended task's from the
+      // one in use.
       const namesOwners = options.format === undefined && getWidth(ctx.stdout) !== undefined;
       const hasRemarks = rows.some(({ onNode }) => onNode?.Mark || onNode?.NodeDown || (namesOwners && onNode?.Owner));
       printList(ctx, columns(ctx.clock.now(), hasBackups, namesOwners), rows, {
@@ -53,7 +54,10 @@ function toRows(volume: ApiVolume): readonly Row[] {
   return copies.length === 0 ? [{ volume, onNode: undefined }] : copies.map((onNode) => ({ volume, onNode }));
 }
 
-/** Names the task of an anonymous volume also after its end. Scripts get only the tasks that use one. */
+/**
+ * Names the task of an anonymous volume also after its end. Scripts get only the tasks that use
+ * one.
+ */
 function describeUse(onNode: ApiVolumeOnNode | undefined, namesOwners: boolean): string {
   const owner = namesOwners ? onNode?.Owner : undefined;
   if (owner === undefined) return formatConsumers(onNode);

@@ -190,7 +190,10 @@ function addressMatches({ value, operator }: Constraint, addr: string): boolean 
   return block !== undefined && contains(block, addr) === (operator === '==');
 }
 
-/** Whether the constraints may name one particular node. A role or a platform does not, and a label may. */
+/**
+ * Whether the constraints may name one particular node. A role or a platform does not, and a label
+ * may.
+ */
 export function isTiedToNode(constraints: readonly string[] = []): boolean {
   return constraints.some((text) => /^\s*(node\.(id|hostname|ip)\s*==|(node|engine)\.labels\.[^=!]*==)/i.test(text));
 }

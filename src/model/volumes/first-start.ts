@@ -9,7 +9,10 @@ export interface FirstStart {
   readonly state: 'open' | 'over' | 'cut';
   /** Where the container has the database's mount. */
   readonly target: string;
-  /** The local volume that is mounted there. Absent: removing a volume would not be the way to empty it. */
+  /**
+   * The local volume that is mounted there. Absent: removing a volume would not be the way to empty
+   * it.
+   */
   readonly volume?: string;
   /** The mounts or the image have files in the folder for init scripts. */
   readonly hasScripts?: true;

@@ -1,4 +1,7 @@
-/** Some programs find their data by the hostname, which is new with each task unless the spec has one. Pure. */
+/**
+ * Some programs find their data by the hostname, which is new with each task unless the spec has
+ * one. Pure.
+ */
 
 import { replicasOf } from '../defaults.ts';
 import type { ServiceSpec } from '../spec.ts';

@@ -50,12 +50,14 @@ export function listLostFolders(
   return [...ofSpec, ...ofImage.map((target) => describe('image', target))];
 }
 
-/** Whether a database writes there, while its owner takes the named volume around it for its home. */
+/** Whether the lost folder is a database's, inside a named volume that was meant to keep it. */
 export function hidesDatabase({ target, hides }: LostFolder): boolean {
   return hides !== undefined && databaseAt(target) !== undefined;
 }
 
-/** Lists the spec's anonymous volumes. One inside a bound folder only uncovers the image's files. */
+/**
+ * Lists the spec's anonymous volumes. One inside a bound folder only uncovers the image's files.
+ */
 function listLostMounts(container: ContainerLayout): readonly string[] {
   const { Mounts = [] } = container;
   const bound = [...Mounts.flatMap(({ Type, Target }) => (Type === 'bind' ? Target : [])), ...listUploads(container)];

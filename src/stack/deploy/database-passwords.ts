@@ -1,4 +1,7 @@
-/** A database's image sets its passwords only on an empty volume, so a deploy cannot change them. Pure. */
+/**
+ * A database's image sets its passwords only on an empty volume, so a deploy cannot change them.
+ * Pure.
+ */
 
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
@@ -41,7 +44,9 @@ export function noteChangedPasswords({ services }: StackPlan, operations: readon
   });
 }
 
-/** Returns a text that changes with the password: its value, or the id of the secret that has it. */
+/**
+ * Returns a text that changes with the password: its value, or the id of the secret that has it.
+ */
 function identifyPassword(container: ContainerSpec, variable: string): string | undefined {
   const path = readVariable(container, `${variable}_FILE`);
   if (!path) return readVariable(container, variable) || undefined;

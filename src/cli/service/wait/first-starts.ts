@@ -65,8 +65,9 @@ export class FirstStarts {
 }
 
 /**
- * Finds when the command wrote the service, from the first look after that. Infinity: it has started
- * no task. The leader may have written the service again since, so the earliest new time counts.
+ * Finds when the command wrote the service, from the first look after that. Infinity: it has
+ * started no task. The leader may have written the service again since, so the earliest new time
+ * counts.
  */
 function findWriteTime({ before, isUnchanged, slots }: Target, service: ApiService): number {
   if (isUnchanged === true || slots !== undefined || service.Stopped) return Number.POSITIVE_INFINITY;

@@ -51,7 +51,9 @@ export async function findImageVolumes(
   });
 }
 
-/** Lists the image's lost folders. Unless a task has shown them all, the image's tag may add one. */
+/**
+ * Lists the image's lost folders. Unless a task has shown them all, the image's tag may add one.
+ */
 function listImageFolders(spec: ServiceSpec, shown: readonly AnonymousVolume[], isKnown: boolean): LostFolder[] {
   const { ContainerSpec: container } = spec.TaskTemplate;
   const target = isKnown ? undefined : predictImageVolume(container.Image);
@@ -60,7 +62,10 @@ function listImageFolders(spec: ServiceSpec, shown: readonly AnonymousVolume[], 
   return [...listLostFolders(container, shown), ...predicted].filter(({ kind }) => kind === 'image');
 }
 
-/** Keeps the containers of one replica: one that runs, and then the others as they come, newest first. */
+/**
+ * Keeps the containers of one replica: one that runs, and then the others as they come, newest
+ * first.
+ */
 function pickSlot(containers: readonly ApiContainer[]): readonly ApiContainer[] {
   const readSlot = ({ Labels }: ApiContainer): string | undefined =>
     Labels['com.docker.swarm.task.name']?.replace(/\.\w+$/, '');

@@ -16,7 +16,9 @@ export interface CheckedContainer {
   /** Settles when the process has ended. */
   readonly ended: () => Promise<unknown>;
   readonly onUnhealthy: (verdict: Verdict) => void;
-  /** Called before `onUnhealthy`, if no check has passed and the last one did not find this program. */
+  /**
+   * Called before `onUnhealthy`, if no check has passed and the last one did not find this program.
+   */
   readonly onMissingProgram: (program: string) => Promise<void>;
   /** Aborts when monitoring stops. */
   readonly stopped: AbortSignal;
@@ -78,7 +80,10 @@ export class ContainerHealth {
     return exitCode;
   }
 
-  /** Asks the container's own shell, which knows its built-in commands and what was installed since the start. */
+  /**
+   * Asks the container's own shell, which knows its built-in commands and what was installed since
+   * the start.
+   */
   async #findMissingProgram({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<string | undefined> {
     if (this.#isUnstarted) return args[0];
     const called = findShellProgram(args);
@@ -91,7 +96,10 @@ export class ContainerHealth {
     return exitCode === missingExitCode ? called.program : undefined;
   }
 
-  /** Decides for a database in its first start. A check that cannot run would never pass, so it spares nothing. */
+  /**
+   * Decides for a database in its first start. A check that cannot run would never pass, so it
+   * spares nothing.
+   */
   async #spare(plan: HealthPlan, signal: AbortSignal): Promise<boolean> {
     const exitCode = this.#log.results.at(-1)?.exitCode;
     if (exitCode === missingExitCode || exitCode === notExecutableExitCode) return false;

@@ -16,7 +16,9 @@ import type { FirstStartPlan, FirstStartRecord } from '../task-state.ts';
 
 /** A volume with this many files has a database, whatever its image brings. */
 const filesMax = 200;
-/** Without a health check nothing shows the end of a start, so a later crash is not held against it. */
+/**
+ * Without a health check nothing shows the end of a start, so a later crash is not held against it.
+ */
 const uncheckedStartMs = 600_000;
 
 type Context = Pick<ExecutorContext, 'clock' | 'log' | 'states' | 'volumes'>;
@@ -112,7 +114,9 @@ export class FirstStartWatch {
     if (this.isOpen) await this.#save('over');
   }
 
-  /** Judges the container's end, while its volume is still mounted. `wasStopped`: it got our signal. */
+  /**
+   * Judges the container's end, while its volume is still mounted. `wasStopped`: it got our signal.
+   */
   async noteExit(exitCode: number, wasStopped: boolean): Promise<void> {
     // The next task gets a new anonymous volume, and so begins anew.
     if (this.#record?.state !== 'open' || this.#plan.isAnonymous) return;
