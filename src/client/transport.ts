@@ -113,7 +113,9 @@ export abstract class Transport {
   }
 }
 
-/** Returns the path, unless an empty name has left a gap in it: it would lead to another endpoint. */
+/**
+ * Returns the path, unless an empty name has left a gap in it: it would lead to another endpoint.
+ */
 function refuseEmptyName(path: string): string {
   if (!/^[^?]*\/(\/|$)/.test(path)) return path;
   throw new ClusterError('not_found', 'the name or ID is empty: in a script, check that its variable is set');

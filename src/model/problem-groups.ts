@@ -1,4 +1,7 @@
-/** A dead node and what waits for it. Every view tells the outage before it offers the node's removal. Pure. */
+/**
+ * A dead node and what waits for it. Every view tells the outage before it offers the node's
+ * removal. Pure.
+ */
 
 import { type Problem, stepText, type Way } from './problem.ts';
 import { outlineProblem } from './problem-text.ts';

@@ -53,7 +53,9 @@ export function markLossy(advice: Advice): Advice {
   return { text, ways: ways.map((way) => ({ ...way, losesData: true })) };
 }
 
-/** Adds each piece of advice once, in the given order, except that what keeps all data comes first. */
+/**
+ * Adds each piece of advice once, in the given order, except that what keeps all data comes first.
+ */
 export function addAdvice(summary: string, advice: readonly Advice[]): Advised {
   const distinct = [...new Map(advice.map(expandAdvice).map((piece) => [piece.text, piece])).values()];
   const pieces = putSafeFirst(distinct, ({ ways }) => ways[0]);
@@ -74,7 +76,10 @@ export function isSafeWay({ steps, losesData }: Way): boolean {
   return steps.length > 0 && losesData !== true;
 }
 
-/** Moves the safe ways before the first way that loses data. A remark stays behind the way that it follows. */
+/**
+ * Moves the safe ways before the first way that loses data. A remark stays behind the way that it
+ * follows.
+ */
 function putSafeFirst<Item>(items: readonly Item[], getWay: (item: Item) => Way | undefined): readonly Item[] {
   const ways = items.map(getWay);
   const firstLoss = ways.findIndex((way) => way?.losesData);

@@ -41,7 +41,10 @@ export interface Issue {
 }
 
 const oid = { subjectKeyId: '2.5.29.14', authorityKeyId: '2.5.29.35' } as const;
-/** A certificate other than a root is valid this long before it was issued, for nodes whose clocks are behind. */
+/**
+ * A certificate other than a root is valid this long before it was issued, for nodes whose clocks
+ * are behind.
+ */
 export const backdateMs = 3600_000;
 
 export function issue({ issuer, signer, subject, publicKey, notBefore, notAfter, extensions }: Issue): string {

@@ -26,7 +26,9 @@ const detailBytesMax = 4096;
 /** grpc-js's messages for calls that failed before anything was sent. */
 const neverLeft =
   /^(No connection established|Name resolution|Stream refused by server|Channel closed before call started)/;
-/** OpenSSL's messages for a peer's certificate, or its root, that is not valid by this host's clock. */
+/**
+ * OpenSSL's messages for a peer's certificate, or its root, that is not valid by this host's clock.
+ */
 const outOfTime = /certificate (is not yet valid|has expired)/;
 /** grpc-js's message for a deadline that expired during name resolution. */
 const unresolved = /^Deadline exceeded after .*waiting for name resolution/;

@@ -12,7 +12,10 @@ export function isWindowsScript(content: Buffer): boolean {
   return /^#![^\n]*\r\n/.test(content.toString('latin1', 0, firstLineBytesMax));
 }
 
-/** Describes a script, or the scripts with these `names` in a folder. The text follows the name of the script or folder. */
+/**
+ * Describes a script, or the scripts with these `names` in a folder. The text follows the name of
+ * the script or folder.
+ */
 export function describeWindowsScripts(names: readonly string[]): Pick<Notice, 'kind' | 'text'> {
   const where = names.length === 0 ? '' : ` in ${listed(names)}`;
   const text = `has the line ends of Windows (CRLF)${where}. Starting such a script fails with "no such file or directory", because its "#!" line ends with CR. Save it with LF, as "dos2unix" does`;

@@ -40,7 +40,10 @@ export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): 
   return [{ text, ways: [offerStart(node, start), offerRemoval(view, node)] }];
 }
 
-/** Says how a node that is down comes back with its data: by a start or, if it has left, as a new node. */
+/**
+ * Says how a node that is down comes back with its data: by a start or, if it has left, as a new
+ * node.
+ */
 export function adviseOnReturn(view: ClusterView, node: Node): readonly Advice[] {
   const hostname = hostnameOf(node);
   if (node.description?.hasLeft) return hasLivingNode(view, hostname) ? [] : [offerJoining(hostname, [])];
@@ -48,7 +51,9 @@ export function adviseOnReturn(view: ClusterView, node: Node): readonly Advice[]
   return [{ text, ways: [offerStart(node, text)] }];
 }
 
-/** Says how the host of a removed node joins again, unless a host of that name is a member by now. */
+/**
+ * Says how the host of a removed node joins again, unless a host of that name is a member by now.
+ */
 export function adviseAfterRemoval(view: ClusterView, hostname: string): readonly Advice[] {
   // On such a host, `leave` would end a good membership.
   return hasLivingNode(view, hostname) ? [] : [offerRejoining(hostname)];
@@ -58,7 +63,10 @@ function hasLivingNode(view: ClusterView, hostname: string): boolean {
   return [...view.list('node')].some((node) => node.status.state !== 'down' && hostnameOf(node) === hostname);
 }
 
-/** Offers to join the host of a removed node again. Its daemon first has to give up the old identity. */
+/**
+ * Offers to join the host of a removed node again. Its daemon first has to give up the old
+ * identity.
+ */
 export function offerRejoining(hostname: string): Advice {
   return offerJoining(hostname, ['tscluster leave --force']);
 }

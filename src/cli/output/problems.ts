@@ -13,7 +13,10 @@ const textIndent = '  ';
 /** Only commands stand this far in, so no quoted text can pass for one. */
 const commandIndent = '      ';
 
-/** Returns the sentence, and below it the problem's start and the ways on. Commands stay whole, to be copied. */
+/**
+ * Returns the sentence, and below it the problem's start and the ways on. Commands stay whole, to
+ * be copied.
+ */
 export function renderProblem(
   { env, clock }: Pick<Context, 'env' | 'clock'>,
   output: Output,

@@ -114,8 +114,9 @@ async function find(client: Client, stack: string, services: readonly ApiService
 }
 
 /**
- * Finds the volumes that have the stack's label, and describes the others that its services mount. An import or
- * another stack has made those, so they stay, and the next stack of this name would start on their files.
+ * Finds the volumes that have the stack's label, and describes the others that its services mount.
+ * An import or another stack has made those, so they stay, and the next stack of this name would
+ * start on their files.
  */
 async function findVolumes(
   client: Client,

@@ -6,8 +6,9 @@ import { parseSlot } from '../../tasks/name.ts';
 import { listMounts } from '../../tasks/volumes/volumes.ts';
 
 /**
- * Keeps those slots of a volume's claim, such as `db.1`, whose service is among `services` and still mounts the volume.
- * A claim outlives both its service and that service's mount, for the next one of that name.
+ * Keeps those slots of a volume's claim, such as `db.1`, whose service is among `services` and
+ * still mounts the volume. A claim outlives both its service and that service's mount, for the next
+ * one of that name.
  */
 export function keepMountingSlots(
   slots: readonly string[],

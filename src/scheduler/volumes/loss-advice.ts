@@ -1,7 +1,7 @@
 /**
- * Advises a slot whose files are out of reach. The return of their host comes first, then the latest
- * files that are left, and an empty start last: never while a living node has a copy, and not for a
- * job that shares with a service. Pure.
+ * Advises a slot whose files are out of reach. The return of their host comes first, then the
+ * latest files that are left, and an empty start last: never while a living node has a copy, and
+ * not for a job that shares with a service. Pure.
  */
 
 import { sortByPreference } from '../../lib/compare.ts';

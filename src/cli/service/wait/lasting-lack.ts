@@ -22,13 +22,17 @@ export class LastingLack {
   /** When the service counts as failed, by the monotonic clock. */
   failsAt = Number.POSITIVE_INFINITY;
   readonly #awaitsImage: boolean;
-  /** The tasks that had ended before the command, which may have mended their cause, as by a login. */
+  /**
+   * The tasks that had ended before the command, which may have mended their cause, as by a login.
+   */
   #earlier: ReadonlySet<string> | undefined;
   /** A task has ended for another reason, or on a node or under a leader that records none. */
   #mayPass = false;
   #lack: Lack | undefined;
 
-  /** `isCreated`: the command has created the service. `awaitsImage`: the image may still be pushed. */
+  /**
+   * `isCreated`: the command has created the service. `awaitsImage`: the image may still be pushed.
+   */
   constructor({ isCreated, awaitsImage }: { readonly isCreated: boolean; readonly awaitsImage: boolean }) {
     this.#earlier = isCreated ? new Set() : undefined;
     this.#awaitsImage = awaitsImage;

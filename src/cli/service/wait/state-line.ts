@@ -12,7 +12,10 @@ export interface LineStyle {
   readonly goesOn: boolean;
 }
 
-/** Returns the service's line. A log gets the notice of a rollback before it, as a line that never changes. */
+/**
+ * Returns the service's line. A log gets the notice of a rollback before it, as a line that never
+ * changes.
+ */
 export function renderStateLines(outcome: Outcome, style: LineStyle): StateLine[] {
   const { name, verdict, rollbackNotice } = outcome;
   const render = (key: string, text: string | undefined): StateLine[] =>

@@ -30,7 +30,10 @@ export function usageColumns(rates: Readonly<Record<string, UsageRates>> = {}) {
   return { CPU: column('cpus', percent), Memory: column('memoryBytes', binarySize) };
 }
 
-/** Returns when the task got its shown state. That of a task on a dead node dates from the node's death. */
+/**
+ * Returns when the task got its shown state. That of a task on a dead node dates from the node's
+ * death.
+ */
 function findStateStart({ problems }: ClusterState, task: TaskRow): number {
   const death = problems.find(({ code, subject }) => code === 'node-down' && subject.id === task.nodeId);
   return hasEnded(task) ? task.since : (death?.since ?? task.since);

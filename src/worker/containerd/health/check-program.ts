@@ -4,7 +4,10 @@
 const simpleCommand = /^\s*([\w./][\w./+-]*)(?:[ \t](?:[^;|\n]|\|(?!\|))*?)?(?:\|\|\s*(?:exit(?: \d+)?|false))?\s*$/;
 const scriptCharsMax = 2_000;
 
-/** Returns the shell and that program. Undefined: `args` run no shell, or the command has other ways to pass. */
+/**
+ * Returns the shell and that program. Undefined: `args` run no shell, or the command has other ways
+ * to pass.
+ */
 export function findShellProgram(args: readonly string[]): { shell: readonly string[]; program: string } | undefined {
   const [shell, script = ''] = [args.slice(0, -1), args.at(-1)];
   if (shell.at(-1) !== '-c' || !/(^|\/)(a|ba|da)?sh$/.test(shell[0] ?? '') || script.length > scriptCharsMax)

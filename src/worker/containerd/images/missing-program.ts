@@ -12,7 +12,10 @@ export interface ProgramSearch {
   readonly mounted: readonly string[];
 }
 
-/** Whether the image at `root` has the program in none of the places searched, and no mount covers one of them. */
+/**
+ * Whether the image at `root` has the program in none of the places searched, and no mount covers
+ * one of them.
+ */
 export async function lacksProgram(root: string, program: string, search: ProgramSearch): Promise<boolean> {
   const { env, cwd, mounted } = search;
   const searchPath = env.find((entry) => entry.startsWith('PATH='))?.slice('PATH='.length) ?? '';
