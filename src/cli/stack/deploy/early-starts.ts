@@ -1,11 +1,17 @@
-/** No hold keeps a new service back, so it can start beside the old version of a dependency whose update fails. */
+/**
+ * No hold keeps a new service back, so it can start beside the old version of a dependency whose
+ * update fails.
+ */
 import { listed } from '../../../lib/listed.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
 import type { Context } from '../../context.ts';
 import { printWarnings } from '../../output/warnings.ts';
 import type { Target } from '../../service/wait/outcome.ts';
 
-/** Warns of each service that the deploy has added, and that runs although a required dependency is among `failed`. */
+/**
+ * Warns of each service that the deploy has added, and that runs although a required dependency is
+ * among `failed`.
+ */
 export async function warnOfEarlyStarts(
   ctx: Context,
   targets: readonly Target[],
