@@ -152,6 +152,26 @@ describe('a name that still means the content that was taken back', () => {
     expect(['web', 'worker'].flatMap((key) => rig.listServing(key))).toEqual(['web:1 first', 'worker:1 first']);
   });
 
+  test('is listed for a job that gives up a good password because another service has crashed with it', async () => {
+    const uses = { ...afterMigration, secrets: ['pw'] };
+    const cron = describeScheduledJob({ ...uses, 'x-schedule': '*/5 * * * *' });
+    const rig = await Rig.open({ migrate: describeMigration(), worker: describeServer('worker:1', uses), cron });
+    await rig.world.pass(301_000);
+    rig.refuse('second', 'worker');
+    await rig.run('secret update shop_pw -', 'second');
+    rig.writeFile('pw', 'second');
+    const text = await failAndRollBack(
+      rig,
+      { migrate: 'once:2', worker: 'bad:2', cron: 'once:102' },
+      '--rollback-on-failure',
+    );
+    expect(text).toMatch(/taken back from shop_cron and shop_worker\. .* run that command with the later content/);
+    rig.refused.clear();
+    expect((await rig.run('secret update shop_pw -', 'second')).code).toBe(0);
+    const parts = rig.readParts(rig.getService('cron').spec.TaskTemplate);
+    expect([parts, rig.listServing('worker')]).toEqual([['once:101', 'second'], ['worker:1 second']]);
+  });
+
   test('is not listed for content that the rollback keeps, or that the deploy has not changed', async () => {
     const rig = await Rig.open({ web: describeServer('web:1', files) });
     await rig.deploy({ web: 'web:2' });
