@@ -659,5 +659,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     large.backups.list = () => Promise.reject(new Error('wrong password'));
     await click(wide, 'link', 'Backups');
     await sees(wide.getByRole('alert'), 'The repository could not be read: wrong password');
+    large.backups.listWithOthers = async () => ({ Runs: [], Others: { Summary: 'it holds those of another cluster' } });
+    await wide.reload();
+    await sees(wide.getByRole('alert'), 'It holds those of another cluster');
   });
 });
