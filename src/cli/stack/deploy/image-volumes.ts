@@ -30,7 +30,7 @@ export async function findImageVolumes(
     const { spec = written, action, existing } = services.findLast(({ name }) => name === written.Name) ?? {};
     const ofSlot = pickSlot(containers.filter(({ Labels }) => Labels['com.docker.swarm.service.name'] === spec.Name));
     const named = [spec, existing?.Spec ?? spec, existing?.PreviousSpec ?? spec].flatMap(mountsOfSpec);
-    const listAnonymous = ({ Mounts = [] }: ApiContainer): readonly AnonymousVolume[] =>
+    const listAnonymous = ({ Mounts }: ApiContainer): readonly AnonymousVolume[] =>
       Mounts.flatMap(({ Name: name, Destination: target }) =>
         name && target !== undefined && !named.some(({ Source }) => Source === name) ? { name, target } : [],
       );

@@ -45,7 +45,7 @@ export async function planFirstStart(
   if (mount === undefined || bound === undefined) return undefined;
   const files = await listFiles(context, bound.source);
   if (files.length >= filesMax) return undefined;
-  const [imageFiles = [], imageScripts = []] = await withImage(async (root) => [
+  const [imageFiles, imageScripts] = await withImage(async (root) => [
     await listFiles(context, await resolveInRoot(root, mount.Target)),
     await listFiles(context, await resolveInRoot(root, initScriptsFolder)),
   ]);
