@@ -35,6 +35,7 @@ const firstProbeMs = 1_000;
 
 export class AgentHost {
   readonly name: string;
+  readonly #number: number;
   readonly #addr: string;
   readonly executor: MemoryExecutor;
   /** Set it before the start. Without one the agent samples nothing. */
@@ -62,8 +63,9 @@ export class AgentHost {
   #power = new AbortController();
   #process: { readonly clock: ProcessClock; readonly agent: Agent; stopped?: Promise<unknown> } | undefined;
 
-  constructor(world: World, number: number, name = `a${number}`) {
+  constructor(world: World, number: number, name = `a${number}`, disk?: HostVolumes['disk']) {
     this.name = name;
+    this.#number = number;
     this.#addr = `10.1.0.${number}`;
     this.#world = world;
     const { clock, random } = world;
@@ -91,7 +93,7 @@ export class AgentHost {
     this.programs = new Programs(clock, this.executor);
     this.#disk = new TaskDisk(clock, random);
     this.#watchdog = new HostWatchdog(clock, this.executor);
-    this.volumes = new HostVolumes(world, this.executor);
+    this.volumes = new HostVolumes(world, this.executor, disk);
     this.identity = world.root && new NodeIdentity(world, this.name, world.root);
     this.#managers = [1, 2, 3].map((manager) => ({ nodeId: `m${manager}`, addr: `m${manager}:2377` }));
   }
@@ -186,6 +188,14 @@ export class AgentHost {
   loseDisk(): void {
     this.crash();
     this.#disk.wipe();
+  }
+
+  /** Returns this host as a new node: with its address and its volumes, but under another name, which is the id here. */
+  makeSuccessor(): AgentHost {
+    const successor = new AgentHost(this.#world, this.#number, `${this.name}b`, this.volumes.disk);
+    successor.volumes.hasRsync = this.volumes.hasRsync;
+    for (const path of this.volumes.paths) successor.volumes.paths.add(path);
+    return successor;
   }
 
   slowDisk(slow: boolean): void {

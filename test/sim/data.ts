@@ -50,10 +50,10 @@ export class HostVolumes {
   readonly #world: World;
   readonly #containers: MemoryExecutor;
 
-  constructor(world: World, containers: MemoryExecutor) {
+  constructor(world: World, containers: MemoryExecutor, disk?: MemoryVolumes) {
     this.#world = world;
     this.#containers = containers;
-    this.disk = new MemoryVolumes({ clock: world.clock, description: memoryDescription });
+    this.disk = disk ?? new MemoryVolumes({ clock: world.clock, description: memoryDescription });
   }
 
   addTo(executor: Executor, process: ProcessClock): Executor {

@@ -64,7 +64,7 @@ test('a dead host gives one message within 90 s and one when it is back, whoever
   run.host('a1').powerOff();
   expect(await after(90_000)).toEqual([
     expect.stringMatching(
-      /2 new.*a1 is down\n.*a1# systemctl start.*\n {2}tscluster node rm a1\n.*db\.1 is waiting for node a1/s,
+      /2 new.*db\.1 is waiting for node a1.*a1 is down\n.*a1# systemctl start.*\n {2}tscluster node rm a1$/s,
     ),
   ]);
   await elect();

@@ -10,6 +10,7 @@ import { messageOf } from '../../src/lib/errors.ts';
 import type { Log, LogFields } from '../../src/lib/log.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { newNode } from '../../src/manager/ca/ca.ts';
 import { difference, impliedState } from '../../src/manager/dispatcher/testing/implied.ts';
 import { replicasOf } from '../../src/model/defaults.ts';
 import type { Service } from '../../src/model/objects.ts';
@@ -114,7 +115,7 @@ export class World {
   readonly #onTrace: ((line: string) => void) | undefined;
   readonly #skews = new Map<string, number>();
   readonly #hash = createHash('sha256');
-  readonly #agentLookup: ReadonlyMap<string, AgentHost>;
+  readonly #agentLookup: Map<string, AgentHost>;
   #failure: SimulationFailure | undefined;
 
   constructor(seed: number, options: WorldOptions = {}) {
@@ -181,6 +182,8 @@ export class World {
     await this.#operate((operator) => operator.startAll());
     await this.until(() => this.unfinished(), settleLimitMs);
     await this.#operate((operator) => operator.checkData());
+    await this.#operate((operator) => operator.removeWrongHost());
+    await this.until(() => this.unfinished(), settleLimitMs);
     this.trace('settled');
     await this.#rest();
     this.judge();
@@ -241,6 +244,17 @@ export class World {
     host.powerOff();
     this.network.boot(host.name); // it no longer counts as a fault
     this.agents = this.agents.filter((other) => other !== host);
+  }
+
+  /** The host of a removed node leaves, and joins again as a new node. */
+  async rejoin(host: AgentHost): Promise<void> {
+    const successor = host.makeSuccessor();
+    const { name } = successor;
+    await this.leader().process.store.transact((tx) => tx.create('node', newNode(name, 'worker', 'active', tx.now)));
+    this.scrap(host);
+    this.agents = [...this.agents, successor];
+    this.#agentLookup.set(name, successor);
+    successor.start();
   }
 
   /** Infinity: the cluster was never recovered or restored. */
@@ -314,12 +328,12 @@ export class World {
     return this.managers.find(({ group, process }) => group === this.#group && process?.raft.isLeader() === true);
   }
 
-  /** Nothing is wrong, and every agent is in a session. */
+  /** Nothing is wrong, and every agent is in a session or knows that its node was removed. */
   get calm(): boolean {
     return (
       this.faults.none &&
       this.network.healthy &&
-      this.agents.every((agent) => agent.connected && agent.clock?.frozen === false) &&
+      this.agents.every((agent) => (agent.connected || agent.removed) && agent.clock?.frozen === false) &&
       this.managers.every(({ process }) => process !== undefined)
     );
   }

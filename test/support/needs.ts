@@ -13,7 +13,12 @@ const tutorials = 'e2e/{docs,week,month}';
 const filesByProgram: Readonly<Record<string, readonly string[]>> = {
   'linux.uml': ['contract/{cgroups-v2,nfs}'],
   crun: ['contract/{isolation,protections}', 'e2e/{everyday-lines,upgrade}'],
-  restic: ['contract/restic{,-storage}', 'e2e/{backups,dashboard,restore-*,schedules}', tutorials, 'apps/*'],
+  restic: [
+    'contract/restic{,-storage}',
+    'e2e/{backups,dashboard,removed-host,restore-*,schedules}',
+    tutorials,
+    'apps/*',
+  ],
   buildah: ['e2e/{ci,compose,demo,own-images,planned-stops,release-order,releases,yesterday}', tutorials, 'apps/*'],
   faketime: ['e2e/wrong-clock'],
   pebble: ['contract/acme', 'e2e/https', tutorials, 'apps/limited-access'],

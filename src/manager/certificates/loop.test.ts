@@ -175,6 +175,16 @@ describe('an order', () => {
     expect([ca.orders.length, problem('web')]).toEqual([1, undefined]);
   });
 
+  test("shows all of a long error, at whose end Let's Encrypt has the link that unblocks a name", async () => {
+    const { deploy, clock, ca, problem } = await world();
+    const link = `https://portal.test/unpause?jwt=${'x'.repeat(700)}`;
+    const error = { type: 'urn:ietf:params:acme:error:rateLimited', detail: `issuance is paused: visit ${link}` };
+    ca.intercept = ({ url }) => (url.includes('order') ? answer(429, error) : undefined);
+    await deploy('web', `${host}:80`);
+    await clock.advance(minute);
+    expect(problem('web').text).toContain(link);
+  });
+
   test('shows why ZeroSSL is still processing it, and does not sleep for a day', async () => {
     const { deploy, clock, ca, served, problem } = await world();
     const challenges = [{ type: 'http-01', status: 'processing', error: { detail: 'port 80 is closed' } }];

@@ -3,7 +3,10 @@ import { sleep } from '../../../src/lib/clock.ts';
 import type { Availability } from '../../../src/model/spec.ts';
 import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { fetchState } from '../../../src/node/recovery/offsite.ts';
+import { findBackupRecord } from '../../../src/volumes/backups.ts';
+import { listClaimedCopies, listOwners } from '../../../src/volumes/claims.ts';
 import type { AgentHost } from '../agent-host.ts';
+import { mountsOf } from '../files.ts';
 import { ProcessClock } from '../process-clock.ts';
 import type { BackupCommands } from './backups.ts';
 import type { Outside } from './outside.ts';
@@ -121,6 +124,31 @@ export class HostCommands {
     const consents = unsaved.map((volume) => files.giveUp(volume, {}));
     const outcome = await this.#terminal.call(`forget ${id}`, 'node.remove', { id, force: true });
     if (outcome === 'refused') for (const consent of consents) consent.refused();
+  }
+
+  /**
+   * Removes the living node of a database by mistake, which gives no data up. Its volumes all have a
+   * backup, so their tasks wait. False: no node is like that.
+   */
+  async removeLivingHost(spared: string): Promise<boolean> {
+    const { world, view } = this.#terminal;
+    const isSuitable = ({ name, executor }: AgentHost) => {
+      const copies = listClaimedCopies(view, view.get('node', name)).filter(
+        (copy) => listOwners(view, copy).length > 0,
+      );
+      const tasks = executor.running().map((id) => view.get('task', id));
+      return tasks.some((task) => mountsOf(task).length > 0) && copies.every((copy) => findBackupRecord(view, copy));
+    };
+    const host = world.agents.find((one) => one.name.startsWith('a') && one.name !== spared && isSuitable(one));
+    if (host === undefined) return false;
+    return (await this.#terminal.call(`remove ${host.name}`, 'node.remove', { id: host.name, force: true })) === 'done';
+  }
+
+  /** False: that host no longer exists. */
+  rejoin(name: string): Promise<void> | false {
+    const { world } = this.#terminal;
+    const host = world.agents.find((one) => one.name === name && one.removed);
+    return host !== undefined && world.rejoin(host);
   }
 
   async backUp(): Promise<void> {

@@ -50,6 +50,7 @@ export class Operator {
   readonly #theme: Theme | undefined;
   /** Most clusters are never recovered, so four runs of seven have no command for that. */
   readonly #mayRecover: boolean;
+  readonly #removesWrongHost: boolean;
   #isActive = false;
   #steps = 0;
   /** Most commands are about the volume of the one before, so that they meet. */
@@ -61,6 +62,7 @@ export class Operator {
     this.#terminal = terminal;
     this.#theme = themes[seed % 50];
     this.#mayRecover = seed % 7 < 3;
+    this.#removesWrongHost = seed % 20 === 0;
     this.overlaps = new Overlaps(terminal);
     this.#outside = new Outside(terminal, this.overlaps);
     this.#services = new ServiceCommands(terminal);
@@ -298,6 +300,12 @@ export class Operator {
     }
     await this.#outside.endNotifications();
     await this.#backups.check(services.flatMap(volumesOf), (volume) => this.#remedies.mountDisk(volume));
+  }
+
+  /** In an eighth of the runs, once all is saved: removes a living node, and follows the advice. */
+  async removeWrongHost(): Promise<void> {
+    if (!this.#removesWrongHost || !(await this.#hosts.removeLivingHost(this.#services.commonHost))) return;
+    await this.startAll();
   }
 
   #beside(work: () => Promise<unknown>): void {

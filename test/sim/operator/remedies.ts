@@ -15,6 +15,7 @@ import type { Problem } from '../../../src/model/problem.ts';
 import { TaskState } from '../../../src/model/task-state.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
 import { isWanted } from '../../../src/tasks/task.ts';
+import { findUnsafeOrder } from '../advice-order.ts';
 import { mountsOf } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
 import type { HostCommands } from './hosts.ts';
@@ -68,6 +69,7 @@ export class Remedies {
   /** The patterns ignore case, which `reworded.test.ts` changes. */
   readonly #remedies: readonly (readonly [RegExp, Remedy])[] = [
     [/"(\S+)", whose folder is missing .* mount its disk/i, ([volume = '']) => this.mountDisk(volume)],
+    [/if host (\w+) still exists[^;]*tscluster join-token/i, ([name = '']) => this.#commands.hosts.rejoin(name)],
     [/tscluster node rm/i, () => this.#commands.hosts.listsDeadHost && this.#commands.hosts.removeDeadHost()],
     [/old copy on node (\S+), [^;]*delete worker\/volumes\/(\S+)\/mark\.json/i, (words) => this.#useOldCopy(words)],
     [/tscluster volume rm --node (\S+) ([\w-]+)/i, (words, service) => this.#removeCopy(words, service)],
@@ -161,11 +163,18 @@ export class Remedies {
     const printed = ({ text, remedy }: Problem) => [text, ...remedy.map(({ run }) => run)].join('\n');
     return [...view.list('service')].flatMap((service) =>
       problemsOf(service)
+        .map((problem) => this.#checkOrder(problem))
         .filter(({ code, text }) => blocking.includes(code) || (code === 'node-lost' && /node rm/i.test(text)))
         .filter(({ code }) => code !== 'crash-loop' || !this.#runsSteadily(service))
         // The age of a backup changes while the problem stays.
         .map((problem) => ({ service, code: problem.code, said: printed(problem).replace(/ from [\w ]+ ago/gi, '') })),
     );
+  }
+
+  #checkOrder(problem: Problem): Problem {
+    const fault = findUnsafeOrder(problem);
+    if (fault !== undefined) this.#terminal.world.fail(fault);
+    return problem;
   }
 
   #runsSteadily({ id }: Service): boolean {
