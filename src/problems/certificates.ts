@@ -1,5 +1,6 @@
-/** The certificates of the cluster, its nodes and its users that are near their end. Pure. */
+/** The certificates of the cluster, its nodes and its users that are near their end, or not valid yet. Pure. */
 
+import { minuteText } from '../lib/text.ts';
 import { chooseNextName, formatCreation, stateOf } from '../model/access.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
@@ -34,12 +35,30 @@ function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> 
   const pem = view.cluster()?.rootCa.certPem;
   if (pem === undefined) return;
   const { from, until } = validityOf(pem);
+  if (now < from) return yield describeEarlyRoot(manager, from, now);
   if (until - now > Math.min(rootMsMax, (until - from) * rootPart)) return;
   const summary = `the root certificate of the cluster expires on ${day(until)}`;
   const text = `${summary}: replace it before then with "tscluster ca --rotate"`;
   const remedy = on(manager, 'tscluster ca --rotate');
   const outline = { summary, ways: [{ text: 'replace it before then', steps: remedy }] };
   yield { code: 'root-expiring', check: 'certificates', text, remedy, outline };
+}
+
+/** Describes a root that begins in the future. A rotation under a wrong clock would make another bad one. */
+function describeEarlyRoot(manager: string, from: number, now: number): Found {
+  const summary = `the root certificate of the cluster is not valid yet: it begins at ${minuteText(from)}, and the clock says ${minuteText(now)}`;
+  const ways = [
+    { text: 'set the clock if it is wrong', steps: on(manager, 'timedatectl set-ntp true') },
+    { text: 'otherwise replace the root', steps: on(manager, 'tscluster ca --rotate') },
+  ];
+  return {
+    code: 'root-early',
+    level: 'critical',
+    check: 'certificates',
+    text: `${summary}. Set the clock if it is wrong, and otherwise replace the root with "tscluster ca --rotate"`,
+    remedy: ways.flatMap(({ steps }) => steps),
+    outline: { summary, ways },
+  };
 }
 
 function* findExpiringAccess({ view, manager }: ClusterFacts, now: number): Iterable<Found> {

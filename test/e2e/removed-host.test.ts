@@ -36,7 +36,7 @@ function readCommands(words: RegExp): Promise<readonly string[]> {
     const env = { TSCLUSTER_HOST: `unix://${manager.socket}`, NO_COLOR: '1' };
     await runCommand(['service', 'ls'], { env, clock: realClock, stdout: screen, stderr: screen });
     const [, block] = new RegExp(`${words.source}.*\\n((?: {6}.*\\n)+)`).exec(shown) ?? [];
-    return block?.trim().split(/\n +/);
+    return block?.trim().split(/\n +/) ?? expect.fail(shown);
   });
 }
 
@@ -51,8 +51,9 @@ async function follow(commands: readonly string[]): Promise<void> {
   }
 }
 
-/** The first way on, which stands right below the problem's sentence and its start. */
-const firstWay = /db\.1 .*\n(?: {2}It began .*\n)? {2}If host n2 still exists/;
+/** Matches a problem of the database up to its first way with commands, if that begins with these words. */
+const matchFirstWay = (words: string) => new RegExp(`db\\.1 .*\\n(?: {2}\\S.*\\n)* {2}${words}`);
+const joinAgain = matchFirstWay('If host n2 still exists');
 
 beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'tsrh', network: '10.210.51', count: 2 });
@@ -73,7 +74,7 @@ if (isAll)
     await ok('node rm --force n2');
     await eventually(listNodesOfDb).toEqual(['n1']);
     expect(await readRows()).toBe('');
-    await follow(await readCommands(firstWay));
+    await follow(await readCommands(joinAgain));
     await follow(await readCommands(/To return to that copy/));
     await expectAllRows();
     await eventually(async () => (await manager.cli('volume rm --node n1 data'.split(' '))).code).toBe(0);
@@ -88,7 +89,7 @@ test('after node rm --force, the first advice brings back the rows that no backu
   await write('later');
   const { stderr } = await manager.cli('node rm --force n2'.split(' '));
   expect(stderr).toMatch(/and waits; if host n2 still exists, join it again.*volume restore data/);
-  const commands = await readCommands(firstWay);
+  const commands = await readCommands(joinAgain);
   expect(JSON.stringify([stderr, await manager.cli(['doctor', '--format', 'json'])])).not.toContain('SWMTKN');
   await follow(commands);
   await expectAllRows();
@@ -98,12 +99,12 @@ test('after leave, the advice is to join again, and then to use the files that t
   await write('last');
   await manager.ok(beQuick);
   await home.ok(['leave']);
-  const commands = await readCommands(firstWay);
+  const commands = await readCommands(joinAgain);
   await manager.ok(beCalm);
   expect((await manager.cli(['doctor'])).stdout).toContain(
     'node n2 is down, because it has left the cluster. If host n2',
   );
   await follow(commands);
-  await follow(await readCommands(/db\.1 .*\n {2}It began .*\n {2}To use the copy on node n2/));
+  await follow(await readCommands(matchFirstWay('To use the copy on node n2')));
   await expectAllRows();
 });

@@ -179,7 +179,7 @@ describe('an order', () => {
     const { deploy, clock, ca, problem } = await world();
     const link = `https://portal.test/unpause?jwt=${'x'.repeat(700)}`;
     const error = { type: 'urn:ietf:params:acme:error:rateLimited', detail: `issuance is paused: visit ${link}` };
-    ca.intercept = ({ url }) => (url.includes('order') ? answer(429, error) : undefined);
+    ca.intercept = ({ url }) => (url.endsWith('/new') ? answer(429, error) : undefined);
     await deploy('web', `${host}:80`);
     await clock.advance(minute);
     expect(problem('web').text).toContain(link);
