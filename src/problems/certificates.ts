@@ -1,4 +1,7 @@
-/** The certificates of the cluster, its nodes and its users that are near their end, or not valid yet. Pure. */
+/**
+ * The certificates of the cluster, its nodes and its users that are near their end, or not valid
+ * yet. Pure.
+ */
 
 import { minuteText } from '../lib/text.ts';
 import { chooseNextName, formatCreation, stateOf } from '../model/access.ts';
@@ -44,7 +47,10 @@ function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> 
   yield { code: 'root-expiring', check: 'certificates', text, remedy, outline };
 }
 
-/** Describes a root that begins in the future. A rotation under a wrong clock would make another bad one. */
+/**
+ * Describes a root that begins in the future. A rotation under a wrong clock would make another bad
+ * one.
+ */
 function describeEarlyRoot(manager: string, from: number, now: number): Found {
   const summary = `the root certificate of the cluster is not valid yet: it begins at ${minuteText(from)}, and the clock says ${minuteText(now)}`;
   const ways = [
