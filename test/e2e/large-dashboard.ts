@@ -54,6 +54,7 @@ export async function largeDashboard() {
   const { nodes, services, tasks } = source;
   const rates = { ...noUsage, cpus: 3.96, memoryBytes: 2 ** 30, disk: { freeBytes: 2e9, totalBytes: 80e9 } };
   /** Empty until `sicken`. */
+  const images: object[] = [];
   const [usage, findings] = [{ nodes: {}, services: {}, tasks: {}, unreported: {}, history: [] }, [] as object[]];
   const route = { Service: 'app1', ServiceID: 'app1', Port: 80, TLS: 'auto', RunningTasks: 50, DesiredTasks: 50 };
   const Certificate = { Issuer: "Let's Encrypt", ExpiresAt: '2099-03-01T00:00:00Z' };
@@ -135,6 +136,7 @@ export async function largeDashboard() {
       },
       backups,
       volumes: { list: async () => ({ Volumes: [lostVolume] }), moves: async () => [] },
+      images: { list: async () => ({ images, warnings: [] }) },
       access: { list: async () => [] },
       usage: async () => usage,
       doctor: async () => ({ problems: [...findings] }),
@@ -152,7 +154,7 @@ export async function largeDashboard() {
   /** Runs a task in place of one on the node that `sicken` takes down. */
   const replace = () =>
     source.put('task', { ...task(98), ID: 'next', NodeID: 'n1', CreatedAt: '2099-01-01T00:00:00Z' });
-  return { dashboard, fail, replace, sicken, loseDatabase, backups, usage };
+  return { dashboard, fail, replace, sicken, loseDatabase, backups, usage, images };
 }
 
 /**

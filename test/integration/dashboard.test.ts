@@ -592,6 +592,31 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await wide.close();
   });
 
+  test('the builds of an image have one row each, which fits a laptop', async () => {
+    const large = await largeDashboard();
+    onTestFinished(() => large.dashboard.close());
+    for (const [build, digit] of [...'abcd'].entries())
+      for (const nodeId of ['n1', 'n2', 'n3']) {
+        const digest = `sha256:${digit.repeat(64)}`;
+        large.images.push({
+          name: `registry.example.com/shop/frontend:latest@${digest}`,
+          ...{ digest, nodeId, storedAt: Date.now() - (4 - build) * 600_000, usedAt: 0, sizeBytes: 123_456_789 },
+          neededBy: ['shop_frontend', 'shop_worker'],
+          kept: { origin: 'pushed', holders: ['n1'], managers: 1 },
+          ...(digit !== 'd' && { hasLostTag: true }),
+        });
+      }
+    const wide = await newPage(browser, errors);
+    await wide.setViewportSize({ width: 1280, height: 720 });
+    await wide.goto(large.dashboard.newLink());
+    await click(wide, 'link', 'Images');
+    await expect.poll(() => wide.locator('[data-heading="Nodes"]').allInnerTexts()).toEqual(['3', '3', '3', '3']);
+    expect(await wide.locator('tbody tr').first().innerText()).toMatch(/frontend\s+latest\s+sha256:dddd/);
+    await screenshot(wide, 'builds');
+    expect(await wide.locator('.table').evaluate((table) => table.scrollWidth - table.clientWidth)).toBe(0);
+    await wide.close();
+  });
+
   test('usage that is older than a minute stays in the graph, and is not shown as the present one', async () => {
     const large = await largeDashboard();
     onTestFinished(() => large.dashboard.close());
