@@ -11,11 +11,13 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';
+import { writeAtomically } from '../../../src/lib/atomic-file.ts';
 import { installedPath } from '../../../src/lib/installation.ts';
 import { releases } from '../../e2e/previous-version.ts';
 import type { Ending, List } from './list.ts';
@@ -27,6 +29,7 @@ const cacheFolder = '.cache/comparison';
 const playerFiles = ['comparison/player.ts', 'comparison/list.ts', 'releases/outside-vitest.ts'];
 /** A process keeps the worlds that it has played in memory. */
 const listsPerProcess = 100;
+const keptMs = 24 * 3_600_000;
 
 function hash(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 16);
@@ -87,6 +90,13 @@ async function bundlePlayer(root: string): Promise<string> {
   return outputFiles[0].text;
 }
 
+/** Removes the bundles and endings of other builds than `key`. Another run may still use the recent ones. */
+function removeStale(folder: string, key: string): void {
+  const others = readdirSync(folder).filter((name) => name.startsWith('player-') && !name.includes(key));
+  for (const path of others.map((name) => join(folder, name)))
+    if (Date.now() - statSync(path).mtimeMs > keptMs) rmSync(path);
+}
+
 /** Reads the endings by the hashes of their lists. A killed run may have left half a line. */
 function readEndings(path: string): Map<string, Ending> {
   const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
@@ -106,10 +116,9 @@ export class Build {
     const bundle = await bundlePlayer(root);
     const [folder, key] = [join(root, cacheFolder), hash(bundle + readFileSync(installedPath('package-lock.json')))];
     mkdirSync(folder, { recursive: true });
-    for (const name of readdirSync(folder))
-      if (name.startsWith('player-') && !name.includes(key)) rmSync(join(folder, name));
+    removeStale(folder, key);
     const stem = join(folder, `player-${key}`);
-    writeFileSync(`${stem}.mjs`, bundle);
+    if (!existsSync(`${stem}.mjs`)) await writeAtomically(`${stem}.mjs`, bundle, { durable: false, shared: true });
     return new Build(stem);
   }
 

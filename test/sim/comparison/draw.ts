@@ -166,7 +166,9 @@ class Drawing {
       night: () => [[{ does: 'pass the night' }]],
       'new service': () => [this.#addService()],
       'server that exits with 0': () => [this.#deploy(this.#pickFlags(), (tag) => ({ worker: `quits:${tag}` }))],
-      'deploy while the database restarts': () => [[{ does: 'crash the database' }, ...this.#deploy('--wait')]],
+      'deploy while the database restarts': () => [
+        [{ does: 'crash the database' }, wait(2), ...this.#deploy('--wait')],
+      ],
       election: () => [[{ does: 'change the leader' }]],
     };
   }
