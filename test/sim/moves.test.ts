@@ -430,7 +430,7 @@ test('no task starts on the old copy, even when the real one is gone', async () 
   await run.world.pass(20_000);
   expect(run.at()).toBeUndefined();
   expect(run.waits()).toMatch(
-    /only as a copy that a move left\); to use the old copy on node a1, .* worker\/volumes\/data\/mark.json/,
+    /only as a copy that a move left\); if host a2 still exists, .*; to use the old copy on node a1, .* worker\/volumes\/data\/mark.json/,
   );
 });
 
