@@ -40,9 +40,14 @@ export class AllParts {
   readonly #namespaces: DriverPart;
   readonly #parts: DriverParts;
   readonly #log: Log;
-  /** The tunnel's guards are missing, so nothing that sends VXLAN may be made. */
+  /**
+   * Whether the tunnel's guards are missing. While they are, nothing that sends VXLAN may be made.
+   */
   #isUnguarded = false;
-  /** After a reboot, the first sync makes the links of all sandboxes. */
+  /**
+   * Whether a sync has run with this node's own record. After a reboot, that first sync makes the
+   * links of all sandboxes.
+   */
   #hasSynced = false;
 
   constructor(namespaces: DriverPart, parts: DriverParts, log: Log) {
@@ -103,7 +108,8 @@ export class AllParts {
     const isBroken = problems.length > known;
     if (!this.#isUnguarded) {
       const overlays = attempt('overlay networks', overlay);
-      // Later syncs do not wait, because they may have to repair the host's firewall.
+      // The first sync makes the overlay links before the gateway links. Later syncs do not wait
+      // for the overlay networks, because they may have to repair the host's firewall.
       if (!this.#hasSynced) await overlays;
       await Promise.all([attempt("host's network", host), overlays]);
       this.#hasSynced ||= desired.state.self !== undefined;

@@ -14,7 +14,7 @@ export class Batches<I, O> {
   readonly #serve: (calls: readonly Call<I, O>[]) => Promise<void>;
   readonly #waiting: Call<I, O>[] = [];
 
-  /** `serve` settles every call. */
+  /** `serve` must resolve or reject every call that it gets. */
   constructor(queue: SerialQueue, max: number, serve: (calls: readonly Call<I, O>[]) => Promise<void>) {
     this.#queue = queue;
     this.#max = max;

@@ -1,10 +1,13 @@
 import { connect } from 'node:net';
 import type { PortState } from './network-driver.ts';
 
-/** As long as a proxy waits. */
+/** How long a check waits for the connection. A proxy waits as long. */
 const limitMs = 1_500;
 
-/** Only a refusal counts as closed: silence and other errors may be the host's firewall. */
+/**
+ * Checks whether a TCP port accepts connections. Only a refusal counts as closed, because the
+ * host's firewall may cause silence and other errors.
+ */
 export function checkPort(host: string, port: number): Promise<PortState> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: limitMs });

@@ -51,21 +51,21 @@ import { Tunnel } from './tunnel/index.ts';
 export interface NetworkDriverOptions {
   readonly stateDir: string;
   /**
-   * Distinguishes several daemons on one machine: prefix of namespaces. Letters, digits, `-`, `_`
-   * and `.`.
+   * The prefix of the namespaces' names, which tells several daemons on one machine apart. It may
+   * have letters, digits, `-`, `_` and `.`.
    */
   readonly prefix: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** The main process of the task's container, once its creation has ended. */
+  /** Finds the main process of the task's container, once the container's creation has ended. */
   readonly findMainProcess?: (taskId: string) => Promise<number | undefined>;
   readonly pastFolder?: ProxyOptions['pastFolder'];
-  /** Starts the DNS process; default: this installation's. */
+  /** The command that starts the DNS process. Default: `tscluster names` of this installation. */
   readonly namesCommand?: readonly string[];
 }
 
-/** Containers that are wired together. The first one waits for the last. */
+/** The most containers that are wired together. The first of a batch has to wait for the last. */
 const attachBatchMax = 16;
 
 interface Attach {
@@ -163,8 +163,8 @@ class Driver implements NetworkDriver {
   }
 
   async apply(state: NetworkState): Promise<readonly NetworkProblem[]> {
-    // A step of the data path changes MTUs and firewalls. After a power cut, the last one must
-    // hold.
+    // A step of the data path changes MTUs and firewalls, so it needs a full sync. It is written
+    // durably, because the node must come back in its last step after a power cut.
     const isStep = JSON.stringify(state.self?.tunnel) !== JSON.stringify(this.#known.current.self?.tunnel);
     this.#stateFile.save(state, { durable: isStep });
     this.#isFromDisk = false;
@@ -216,7 +216,10 @@ class Driver implements NetworkDriver {
     await this.#parts.close();
   }
 
-  /** The driver can be used afterwards: a node that leaves may join another cluster. */
+  /**
+   * Removes all networks and records. The driver can be used afterwards, because a node that leaves
+   * may join another cluster.
+   */
   async destroy(): Promise<void> {
     this.#known.cancelAll(stopping());
     this.#schedule.cancelRetry();
@@ -233,7 +236,10 @@ class Driver implements NetworkDriver {
     });
   }
 
-  /** Host networking needs only the task's /etc files, and nothing in the kernel. */
+  /**
+   * Attaches a task that uses the host's network. Such a task needs only its /etc files, and
+   * nothing in the kernel.
+   */
   async #attachHost(request: SandboxRequest): Promise<Sandbox> {
     const { taskId } = request;
     await this.#sandboxes.keep({ taskId, mode: 'host' });
@@ -304,7 +310,10 @@ class Driver implements NetworkDriver {
     }
   }
 
-  /** If the teardown fails, the next full sync finishes it. */
+  /**
+   * Tears a sandbox down and forgets its record. If the teardown fails, the next full sync finishes
+   * it.
+   */
   async #remove(record: SandboxRecord): Promise<void> {
     if (!(await this.#parts.unwire(record, this.#desired()))) this.#schedule.retryLater();
     await this.#sandboxes.forget(record.taskId);
@@ -355,7 +364,7 @@ function readHostFile(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(() => '');
 }
 
-/** False as well when the node's subnet has changed since. */
+/** Whether the sandbox was made for this request, and still lies in the node's gateway subnet. */
 function isSameRequest(record: SandboxRecord, request: SandboxRequest, self: SelfRecord | undefined): boolean {
   if (record.mode !== request.mode) return false;
   if (record.mode === 'none') return true;

@@ -21,7 +21,11 @@ export class KnownState {
     this.#changed.notify();
   }
 
-  /** Errors: `cancelled` when the signal aborts, and the reason of `cancel`. */
+  /**
+   * Waits until this node has a subnet and knows the task's networks, and returns the node's
+   * record.
+   * Errors: `cancelled` when the signal aborts, and the reason that was passed to `cancel`.
+   */
   async selfFor({ taskId, attachments }: SandboxRequest, signal: AbortSignal): Promise<SelfRecord> {
     const cancelled = new AbortController();
     this.#waiting.set(taskId, cancelled);

@@ -16,7 +16,7 @@ import {
 export interface NamespacesOptions {
   /** The prefix of the namespaces' names. Each daemon on a machine has its own. */
   readonly prefix: string;
-  /** The main process of the task's container, once its creation has ended. */
+  /** Finds the main process of the task's container, once the container's creation has ended. */
   readonly findMainProcess?: (taskId: string) => Promise<number | undefined>;
 }
 
@@ -32,8 +32,8 @@ export class Namespaces implements DriverPart {
   }
 
   /**
-   * Skips containers that have only a gateway link: the script for that link creates their
-   * namespace.
+   * Creates the namespaces of the sandboxes. Skips containers that have only a gateway link,
+   * because the script for that link creates their namespace.
    */
   async wire(sandboxes: readonly SandboxRecord[]): Promise<Failures> {
     const needed = sandboxes.filter(({ mode, attachments }) => mode === 'none' || attachments.length > 0);
@@ -54,7 +54,8 @@ export class Namespaces implements DriverPart {
     if (!full) return [];
     await this.#removeOthers(new Set([...sandboxes.values()].map(({ netns }) => netns)));
     for (const { netns, taskId } of sandboxes.values()) {
-      // The other parts must not depend on containerd. A later sync corrects the name.
+      // An error is ignored, because the other parts must not depend on containerd. A later sync
+      // corrects the name.
       const pid = await this.#options.findMainProcess?.(taskId).catch(() => undefined);
       await nameNetns(netns, pid);
     }

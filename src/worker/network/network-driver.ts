@@ -17,15 +17,15 @@ export interface SandboxRequest {
   readonly taskId: string;
   readonly hostname: string;
   /**
-   * `host`: the host's own namespace; `none`: loopback only; `own`: a gateway and, besides, the
+   * `host`: the host's own namespace. `none`: only a loopback. `own`: a gateway link and the
    * attachments.
    */
   readonly mode: 'own' | 'host' | 'none';
-  /** The networks it is on, in order: they become eth0, eth1, …, and the gateway comes last. */
+  /** The task's networks, in order. They become eth0, eth1, …, and the gateway link comes last. */
   readonly attachments: readonly NetworkAddresses[];
   /**
-   * Host-mode ports for `publish`. One with number 0 gets a free one, and keeps it while the
-   * sandbox is there.
+   * The host-mode ports that `publish` takes. A port with the number 0 gets a free number, and
+   * keeps it as long as the sandbox exists.
    */
   readonly hostPorts: readonly HostPort[];
   readonly dns: {
@@ -41,7 +41,9 @@ export interface Sandbox {
   readonly taskId: string;
   /** Path for the OCI spec's network namespace; empty: the host's. */
   readonly netnsPath: string;
-  /** On the node's gateway subnet; absent for `host` and `none`. */
+  /**
+   * The container's address on the node's gateway subnet. Absent for the modes `host` and `none`.
+   */
   readonly gateway?: string;
   /** The runtime must set these in the namespace before the container starts, or DNS fails. */
   readonly sysctls?: Readonly<Record<string, string>>;
@@ -51,18 +53,23 @@ export interface Sandbox {
   readonly hostnamePath: string;
 }
 
-/** What a node's HAProxy knows of tasks and requests. All is empty while none runs. */
+/**
+ * What a node's HAProxy knows of tasks and requests. The answers are empty while no HAProxy runs.
+ */
 export interface RouteProxy {
-  /** By `routeAddress`: how many tasks accept its connections. */
+  /** Counts, for each `routeAddress`, the tasks that accept the proxy's connections. */
   accepting(): Promise<Readonly<Record<string, number>>>;
   log(query: RouteLogQuery): Promise<RouteLog>;
   /**
-   * The tasks that have left their routes, and still have requests other than WebSockets and event
-   * streams.
+   * Lists the tasks that have left their routes, and still have requests other than WebSockets and
+   * event streams.
    */
   busyTasks(): readonly string[];
   onBusyTasks(handle: () => void): void;
-  /** Fails the checks of balancers, and gives them some seconds to move. It never rejects. */
+  /**
+   * Makes the health checks of load balancers fail, and gives the balancers some seconds to move
+   * their traffic away. Never rejects.
+   */
   announceShutdown(): Promise<void>;
 }
 
@@ -73,9 +80,12 @@ export type Reach = 'nothing' | 'handshake' | 'traffic';
 
 /** The node's end of the encrypted data path. */
 export interface NodeTunnel {
-  /** Of the last sync. Undefined: it has no tunnel. `onProblems` also tells when this changes. */
+  /**
+   * Returns the tunnel's state as of the last sync, or undefined if the node has no tunnel. The
+   * handlers of `onProblems` are also called when the report changes.
+   */
   report(): TunnelReport | undefined;
-  /** Tries the other nodes, and gives the best result. */
+  /** Tries to reach the other nodes through the tunnel, and returns the best result. */
   reach(): Promise<Reach>;
 }
 
@@ -88,28 +98,32 @@ export interface NetworkStateDriver {
    */
   apply(state: NetworkState): Promise<readonly NetworkProblem[]>;
   /**
-   * The last state that every part applied; undefined if none since the start. It lags behind
-   * `apply` while a failed sync is retried. Without this method, every `apply` counts as applied.
+   * Returns the last state that every part applied, or undefined if there was none since the start.
+   * That state lags behind `apply` while a failed sync is retried. Without this method, every
+   * `apply` counts as applied.
    */
   inPlace?(): NetworkState | undefined;
-  /** Connects to the gateway address of a task of this node. It never fails. */
+  /** Checks a port by connecting to the gateway address of a task of this node. Never rejects. */
   readonly checkPort?: (address: string, port: number) => Promise<PortState>;
-  /** Lists where the task with this process listens. It never fails. */
+  /** Lists where the task with this process listens. Never rejects. */
   readonly readListeners?: (pid: number) => Promise<readonly Listener[]>;
-  /** What this node's proxy has answered. */
+  /** Returns what this node's proxy has answered. */
   routeAnswers?(): Promise<RouteAnswers>;
   readonly routeProxy?: RouteProxy | undefined;
-  /** Absent: it never answers an order for the data path. */
+  /** Absent: the driver never answers an order for the data path. */
   readonly tunnel?: NodeTunnel | undefined;
-  /** Serves these until the first `apply`, unless a proxy still runs. Errors: `invalid`. */
+  /**
+   * Serves the sites of `records` until the first `apply`, unless a proxy still runs.
+   * Errors: `invalid`.
+   */
   assumeSites?(records: ProxyRecords): void;
-  /** Ends the proxy, with its keys, because no manager will send another state. */
+  /** Ends the proxy and forgets its keys, because no manager will send another state. */
   dropSites?(): void;
-  /** Called when problems come or go by themselves, and when `inPlace` catches up. */
+  /** Calls `handle` when problems come or go by themselves, and when `inPlace` catches up. */
   onProblems(handle: (problems: readonly NetworkProblem[]) => void): void;
   /**
-   * Removes everything of this driver from the kernel, because the node has left its cluster. It
-   * can be used again.
+   * Removes everything of this driver from the kernel, because the node has left its cluster. The
+   * driver can be used again.
    */
   destroy(): Promise<void>;
 }
@@ -119,20 +133,21 @@ export interface NetworkDriver extends NetworkStateDriver {
   /** Reconciles the host with the persisted sandboxes and state. Idempotent. */
   start(): Promise<void>;
   /**
-   * Idempotent per task. Waits until the networks it is on are known here. Errors: `invalid` for a
-   * malformed address, name or port; `cancelled` on `signal`; `exhausted` when the node has no
-   * gateway address left.
+   * Creates the task's sandbox, once the task's networks are known on this node. Idempotent per
+   * task.
+   * Errors: `invalid` for a malformed address, name or port; `cancelled` on `signal`; `exhausted`
+   * when the node has no gateway address left.
    */
   attach(request: SandboxRequest, signal: AbortSignal): Promise<Sandbox>;
   /**
    * Takes the host ports of an attached task, just before it starts: until then the task that it
-   * replaces may have them. Idempotent. Errors: `failed_precondition` when one is taken, naming the
-   * port.
+   * replaces may have them. Idempotent. Errors: `failed_precondition` when a port is taken. The
+   * message names the port.
    */
   publish(taskId: string): Promise<readonly PortConfig[]>;
-  /** Idempotent; unknown task = fine. */
+  /** Removes the task's sandbox. Idempotent, and an unknown task is no error. */
   detach(taskId: string): Promise<void>;
-  /** Ids of the tasks that have a sandbox here. */
+  /** Lists the ids of the tasks that have a sandbox on this node. */
   list(): Promise<readonly string[]>;
   /** Stops watching and serving in this process; containers keep their networks and their names. */
   close(): Promise<void>;

@@ -22,7 +22,9 @@ export interface SandboxRecord {
   readonly netns: string;
   /** The container's address on the node's gateway subnet, without prefix. Only with mode `own`. */
   readonly gateway?: string;
-  /** The name of the gateway link in the container. Absent up to 0.6.0: `gw0`. */
+  /**
+   * The name of the gateway link in the container. Records up to 0.6.0 lack it, which means `gw0`.
+   */
   readonly gatewayDevice?: string;
   readonly attachments: readonly NetworkAddresses[];
   /** The published ports. Empty until `publish`. */
@@ -74,14 +76,17 @@ export interface DriverPart {
   destroy(): Promise<void>;
 }
 
-/** It has nothing of any sandbox, and works before and after the other parts. */
+/**
+ * The part for the tunnel, which has nothing to do for single sandboxes. A sync calls `open` before
+ * the host and overlay parts, and `tidy` after them.
+ */
 export interface TunnelPart extends NodeTunnel, Pick<DriverPart, 'close' | 'destroy'> {
   /**
-   * Adds what this step needs, guards first. A device that does not work is a problem. If it
-   * throws, packets might leave in clear.
+   * Adds what the current step of the data path needs, guards first. A device that does not work is
+   * returned as a problem. If `open` throws, packets might leave in clear.
    */
   open(desired: Desired, full: boolean): Promise<readonly NetworkProblem[]>;
-  /** Removes what only the last step needed. */
+  /** Removes what only the previous step of the data path needed. */
   tidy(desired: Desired): Promise<void>;
 }
 
@@ -91,7 +96,7 @@ export function without(gone: readonly { readonly taskId: string }[], desired: D
   return { ...desired, sandboxes };
 }
 
-/** Calls `work` for all at once, and returns the errors. */
+/** Calls `work` for all items at once, and returns the errors by task id. */
 export async function failuresOf<T extends { readonly taskId: string }>(
   all: readonly T[],
   work: (one: T) => Promise<unknown>,

@@ -33,7 +33,7 @@ export async function admitCommands(kernel: Kernel, needs: readonly Need[]): Pro
   };
 }
 
-/** Other programs' tables, without their rules. */
+/** Reads the tables and chains of other programs, without their rules. */
 async function readChains(kernel: Kernel): Promise<readonly Ruleset[]> {
   const chains = entries(await kernel.read('nft', ['-j', 'list', 'chains'])).flatMap((item) => {
     const { family, table, name, hook, type } = field(item, 'chain') ?? {};

@@ -27,20 +27,27 @@ export interface ProbePlan {
   readonly self: SelfRecord;
   readonly peers: readonly PeerRecord[];
   readonly underlay: Underlay;
-  /** Without the policies that encrypt, nothing would guard a device on the encrypted port. */
+  /**
+   * Whether the probe also tries the path of encrypted networks. That needs the IPsec policies,
+   * without which nothing would guard a device on the encrypted port.
+   */
   readonly isEncrypted: boolean;
 }
 
-/** No network has it. */
+/** The VXLAN id of the probe's devices. No network has this id. */
 const probeVni = ingressVni - 1;
 
 /**
- * No container gets the first or the last address of a node's subnet, so the host routes those. The
- * other two exist only on the probes' own VXLAN devices.
+ * Where each of a probe's addresses lies in its node's gateway subnet. No container gets the first
+ * or the last address, so the host can route those to the probe. The other two addresses exist only
+ * on the probes' own VXLAN devices.
  */
 const offsets = { ingress: 0n, overlay: 2n, encrypted: 3n, server: -1n } as const;
 
-/** The source of a node's packets on a path. `server` answers those of `ingress`. */
+/**
+ * Returns the source address of a node's probe on a path. The address for the role `server` answers
+ * the packets of the path `ingress`.
+ */
 export function addressOf({ gatewaySubnet }: PeerRecord, role: keyof typeof offsets): string {
   const block = parseBlock(gatewaySubnet);
   if (block === undefined) throw new RangeError(`invalid gateway subnet "${gatewaySubnet}"`);
@@ -52,8 +59,8 @@ export function mtuOf({ underlay }: ProbePlan, path: Path): number {
 }
 
 /**
- * The script that wires the namespace of process `pid`. All that it makes is in that namespace or
- * hangs on a link to it, so the kernel removes it when the process ends.
+ * Builds the script that wires the namespace of process `pid`. Everything that the script makes is
+ * in that namespace or hangs on a link to it, so the kernel removes it when the process ends.
  */
 export function wiringScript(plan: ProbePlan, pid: number): string {
   const { self, peers, underlay } = plan;
@@ -79,7 +86,8 @@ export function wiringScript(plan: ProbePlan, pid: number): string {
     ),
   ];
   const own = [
-    // Packets to its own addresses leave too, and come back if the host forwards them.
+    // Packets to the probe's own addresses leave its namespace too, and come back if the host
+    // forwards them.
     ...['rule add pref 1 iif lo lookup main', 'rule add pref 2 lookup local', 'rule delete pref 0'],
     ...[server, client].map((address) => `addr add ${address}/32 dev ${containerLink}`),
     ...['lo', containerLink, ...tunnels].map((link) => `link set ${link} up`),
@@ -105,14 +113,14 @@ export function wiringScript(plan: ProbePlan, pid: number): string {
   ].join('\n')}\n`;
 }
 
-/** Those of a container's link. */
+/** The settings of the host's end of the link. They are the same as for a container's link. */
 const hostSettings = new Map([
   [`ipv4/conf/${probeLink}/rp_filter`, '1'],
   [`ipv4/conf/${probeLink}/route_localnet`, '1'],
   [`ipv6/conf/${probeLink}/disable_ipv6`, '1'],
 ]);
 
-/** A new namespace inherits these from the host. */
+/** The settings of the probe's namespace, which would otherwise inherit the host's values. */
 const ownSettings = new Map([
   ['ipv4/ip_forward', '0'],
   ...['all', 'default'].flatMap((links) => [
@@ -125,12 +133,15 @@ const ownSettings = new Map([
 ]);
 
 const smallBytes = 100;
-/** What fits through common tunnels and clouds. The largest that passes gives the remedy. */
+/**
+ * Packet sizes that fit through common tunnels and clouds. The remedy is based on the largest size
+ * that passes.
+ */
 const usualBytes = [1450, 1410, 1370, 1350, 1300, 1230, 950];
-/** Of IPv4 and UDP. */
+/** The size of the IPv4 and UDP headers together. */
 const headerBytes = 28;
 
-/** The packets for one node and path by their size, the largest first. */
+/** Returns the test packets for one node and path, keyed by their size, the largest first. */
 export function echoQuestions(plan: ProbePlan, path: Path, to: PeerRecord): ReadonlyMap<number, Question> {
   const mtu = mtuOf(plan, path);
   const less = usesTunnel(plan.self.tunnel) ? tunnelBytes(plan.self.underlay) : 0;
@@ -143,10 +154,13 @@ export function echoQuestions(plan: ProbePlan, path: Path, to: PeerRecord): Read
   return new Map(sizes[path].map((size) => [size, { ...ends, port: echoPort, hex: '', bytes: size - headerBytes }]));
 }
 
-/** Connections take the tasks in turn. */
+/** The most connections to one port. Each connection reaches the port's next task in turn. */
 const connectionsMax = 4;
 
-/** Connections through this node to each published TCP port that has a task on another one. */
+/**
+ * Plans test connections through this node to each published TCP port that has a task on another
+ * node.
+ */
 export function portQuestions(
   self: SelfRecord,
   { services, tasks }: NetworkState,

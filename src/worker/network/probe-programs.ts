@@ -18,11 +18,14 @@ export interface Question {
   readonly to: string;
   readonly port: number;
   readonly hex?: string;
-  /** Zeros fill the packet up to this. */
+  /** The size to which the packet is padded with zeros. */
   readonly bytes?: number;
 }
 
-/** For each question the first bytes of its answer, or null. */
+/**
+ * Sends the questions from a network namespace. Returns the first bytes of each question's answer,
+ * or null if none came.
+ */
 export async function ask(netnsPath: string, questions: readonly Question[]): Promise<readonly (Buffer | null)[]> {
   if (questions.length === 0) return [];
   const output = await run('nsenter', [`--net=${netnsPath}`, ...node, askProgram], {

@@ -1,6 +1,7 @@
 /**
  * Sends the packets of `tscluster doctor` from a network namespace that is wired like a
- * container's. The namespace has no name: it goes with its process, and that with the daemon.
+ * container's. The namespace has no name: it ends with its process, and the process ends with the
+ * daemon.
  */
 import { createSocket } from 'node:dgram';
 import { encode } from 'dns-packet';
@@ -31,12 +32,12 @@ import { ask, echoCommand, type Question } from './probe-programs.ts';
 
 export interface ProbeOptions {
   readonly network: Pick<NetworkDriver, 'inPlace' | 'list'>;
-  /** That of the driver. */
+  /** The prefix that the network driver gives to the names of its namespaces. */
   readonly prefix: string;
   readonly clock: Clock;
 }
 
-/** How long the records of a node that has just joined may take. */
+/** How long the probe waits for the records of a node that has just joined. */
 const recordWaits = { count: 40, ms: 250 };
 const paths: readonly Path[] = ['overlay', 'encrypted', 'ingress'];
 
@@ -44,7 +45,10 @@ export class Probe {
   readonly #options: ProbeOptions;
   readonly #kernel = createKernel();
   #echo: Running | undefined;
-  /** Undefined: the namespace does not exist, and another process may have its pid. */
+  /**
+   * The process that holds the probe's namespace. Undefined while no such process runs, because
+   * another process may then have its pid.
+   */
   #pid: number | undefined;
   #plan: ProbePlan | undefined;
   readonly #senders = new Set<string>();
@@ -56,7 +60,10 @@ export class Probe {
     this.#options = options;
   }
 
-  /** Call `close` afterwards, also if it fails. */
+  /**
+   * Creates and wires the probe's namespace, and returns the facts of this node's network. Call
+   * `close` afterwards, even if `open` fails.
+   */
   async open(nodeIds: readonly string[]): Promise<NetworkFacts> {
     const state = await this.#records(nodeIds);
     const { self } = state ?? {};
@@ -102,7 +109,7 @@ export class Probe {
     const ports = [...(state === undefined ? [] : portQuestions(self, state))];
     const names = nameQuestion('doctor.invalid');
     const questions = [...ways.flatMap(({ sizes }) => sizes.map(([, one]) => one)), ...ports.flatMap(([, all]) => all)];
-    // The DNS process starts with the first network or container.
+    // The DNS process starts with the node's first network or container, so it may not run yet.
     const endStandIn = state?.networks.size === 0 ? await standIn(plan) : undefined;
     const [isNameKnown] = await Promise.all([this.#askOwnName(), this.#ask([names, ...questions])]).finally(endStandIn);
     const hasPassed = (question: Question) => this.#passed.has(JSON.stringify(question));
@@ -118,10 +125,11 @@ export class Probe {
     };
   }
 
-  /** Never throws. */
+  /** Removes the probe's links and ends its process. Never throws. */
   async close(): Promise<void> {
     if (this.#echo === undefined) return;
-    // The kernel removes a namespace some time later. The next probe needs the VXLAN id at once.
+    // The VXLAN devices are deleted first, because the kernel removes a namespace only some time
+    // later, and the next probe needs the VXLAN id at once.
     const tunnels = ['-force', '-batch', '-'];
     if (this.#pid !== undefined) {
       const lines = 'link delete overlay\nlink delete encrypted\n';
@@ -161,7 +169,10 @@ export class Probe {
     return `/proc/${this.#pid}/ns/net`;
   }
 
-  /** A question that is there several times has passed when each was answered. */
+  /**
+   * Sends the questions that have not passed yet, and notes which pass now. A question that is
+   * listed several times passes only if every copy is answered.
+   */
   async #ask(all: readonly Question[]): Promise<void> {
     const open = all.filter((question) => !this.#passed.has(JSON.stringify(question)));
     const answers = await ask(this.#netns(), open);
@@ -177,8 +188,10 @@ export class Probe {
   }
 
   /**
-   * The resolver refuses the probe, which shows the way to it. This asks for a real name, in a real
-   * container's namespace. Silence means nothing there: the container may have its own firewall.
+   * Asks for a local task's name from that task's namespace, and returns false if the resolver
+   * answers with an error. The probe's own query is always refused, which shows only that the
+   * resolver can be reached. Silence counts as success here, because the container may have its own
+   * firewall.
    */
   async #askOwnName(): Promise<boolean> {
     const [task] = await this.#ownTasks();
@@ -204,7 +217,8 @@ function nameQuestion(name: string): Question {
 }
 
 /**
- * Answers the probe once in place of the DNS process, unless that runs. The result ends it.
+ * Answers one query of the probe in place of the DNS process, unless that process has the port.
+ * Returns a function that stops listening.
  */
 function standIn({ self }: ProbePlan): Promise<() => void> {
   const stop = new AbortController();

@@ -56,8 +56,8 @@ export class SandboxRecords {
     const found: StoredSandbox[] = [];
     for (const taskId of (await readdir(this.#directory)).toSorted()) {
       const record = parse(await readOrUndefined(join(this.#directory, taskId, 'sandbox.json')));
-      // The daemon was killed before the record was complete. What it has in the kernel is removed
-      // as garbage.
+      // Without a complete record, the daemon was killed while writing it. A sync removes what the
+      // task has in the kernel as garbage.
       if (record?.taskId === taskId) found.push(record);
       else await removeTree(join(this.#directory, taskId));
     }
@@ -78,7 +78,8 @@ export class SandboxRecords {
   async writeFiles(taskId: string, texts: TaskFileTexts): Promise<TaskFilePaths> {
     const path = (name: string) => join(this.#directory, taskId, name);
     const paths = { hostsPath: path('hosts'), resolvConfPath: path('resolv.conf'), hostnamePath: path('hostname') };
-    // The files are mounted into the container, which would keep the old one after a rename.
+    // The files are written in place. They are mounted into the container, which would keep seeing
+    // the old file after a rename.
     await Promise.all([
       writeSmallFile(paths.hostsPath, texts.hosts, { mode: 0o644 }),
       writeSmallFile(paths.resolvConfPath, texts.resolvConf, { mode: 0o644 }),
@@ -87,12 +88,15 @@ export class SandboxRecords {
     return paths;
   }
 
-  /** The gateway address that was given out last. */
+  /** Reads the gateway address that was given out last. */
   async lastGateway(): Promise<string | undefined> {
     return (await readOrUndefined(this.#lastPath))?.trim() || undefined;
   }
 
-  /** Not atomic: if the file is lost, allocation merely restarts at the first address. */
+  /**
+   * Saves the gateway address that was given out last. The write is not atomic: if the file is
+   * lost, allocation merely restarts at the first address.
+   */
   async saveLastGateway(address: string): Promise<void> {
     await writeSmallFile(this.#lastPath, `${address}\n`, { mode: 0o600 });
   }
@@ -114,8 +118,9 @@ function parse(text: string | undefined): StoredSandbox | undefined {
 }
 
 /**
- * A daemon that was killed applies the state on disk until it has a manager again. The older that
- * is, the likelier it cuts off a new task. So only large states wait long between writes.
+ * Returns the pause after writing a state of this size. A daemon that was killed applies the state
+ * on disk until it has a manager again, and the older that state is, the likelier it cuts off a new
+ * task. So only large states wait long between writes.
  */
 const writePauseMs = (bytes: number) => Math.min(1_000, Math.max(20, bytes / 200));
 
@@ -212,7 +217,10 @@ interface StoredState {
   readonly services: readonly ServiceRecord[];
 }
 
-/** Omits the encryption keys and the sites, so that they never reach this file. */
+/**
+ * Encodes the state for the file. Omits the encryption keys and the sites, so that they never reach
+ * the disk.
+ */
 export function encodeState(state: NetworkState): string {
   const stored: StoredState = {
     format: 1,

@@ -34,18 +34,21 @@ export class Sandboxes {
     return this.#records.get(taskId);
   }
 
-  /** All sandboxes except those with host networking. */
+  /** Returns all sandboxes except those with host networking. */
   inKernel(): ReadonlyMap<string, SandboxRecord> {
     const records = [...this.#records.values()].flatMap((record) => (record.mode === 'host' ? [] : [record]));
     return new Map(records.map((record) => [record.taskId, record]));
   }
 
-  /** The host ports recorded for all containers, whether or not they are bound yet. */
+  /** Lists the host ports recorded for all containers, whether or not they are bound yet. */
   hostPorts(): readonly HostPort[] {
     return [...this.inKernel().values()].flatMap(({ hostPorts }) => hostPorts);
   }
 
-  /** A record with a free gateway address. `self` is absent for mode `none`. */
+  /**
+   * Creates and saves a sandbox's record, with a free gateway address. `self` is absent for the
+   * mode `none`.
+   */
   async add(request: SandboxRequest, netns: string, self: SelfRecord | undefined): Promise<SandboxRecord> {
     const { taskId, attachments, hostPorts, dns } = request;
     const gateway = self === undefined ? undefined : this.#freeGateway(self.gatewaySubnet);
@@ -59,7 +62,7 @@ export class Sandboxes {
       wantedPorts: self === undefined ? [] : hostPorts,
       nameservers: dns.nameservers,
     };
-    // Before the write, so that concurrent calls get other addresses.
+    // The record is kept before it is written, so that concurrent calls get other addresses.
     this.#records.set(taskId, record);
     this.#lastGateway = gateway ?? this.#lastGateway;
     await this.#files.save(record).catch((error: unknown) => {
@@ -85,7 +88,9 @@ export class Sandboxes {
     await this.#files.clear();
   }
 
-  /** Call once after a batch of `add` calls. */
+  /**
+   * Saves the gateway address that was given out last. Call it once after a batch of `add` calls.
+   */
   async saveLastGateway(): Promise<void> {
     if (this.#lastGateway !== undefined) await this.#files.saveLastGateway(this.#lastGateway);
   }
@@ -106,8 +111,8 @@ export class Sandboxes {
 }
 
 /**
- * The next free address after `last`. Round robin delays reuse, because conntrack may still have
- * entries for a released address. The node itself has the subnet's first address.
+ * Finds the next free address after `last`. Round robin delays reuse, because conntrack may still
+ * have entries for a released address. The node itself has the subnet's first address.
  */
 export function nextAddress(subnet: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
   const block = parseBlock(subnet);

@@ -7,7 +7,10 @@ export interface SyncScheduleOptions {
   readonly clock: Clock;
   /** Serialises all kernel changes. */
   readonly queue: SerialQueue;
-  /** `full`: compare everything. Returns false when it has to be tried again. */
+  /**
+   * Runs one sync, which compares everything if `full` is set. Returns false if the sync has to be
+   * tried again.
+   */
   readonly sync: (full: boolean) => Promise<boolean>;
 }
 
@@ -26,7 +29,7 @@ export class SyncSchedule {
     this.#options = options;
   }
 
-  /** Begins with a full comparison. */
+  /** Runs a full sync, and then starts the periodic ones. */
   async start(): Promise<void> {
     await this.request(true);
     this.#startPeriod();

@@ -14,7 +14,8 @@ export interface HostFiles {
   readonly hosts: string;
   readonly resolvConf: string;
   /**
-   * Where the container reaches its host. Absent: it is in the host's network, or reaches nothing.
+   * The address at which the container reaches its host. Absent: the container is in the host's
+   * network, or reaches nothing.
    */
   readonly gateway?: string;
 }
@@ -47,7 +48,10 @@ export function taskFiles(request: SandboxRequest, host: HostFiles, gateway: str
   return { hosts: hostsFile(addresses, request.hostname, extraHosts), resolvConf: resolv, hostname };
 }
 
-/** `extra` has lines `IP host [alias…]`. As in Docker, a hostname also has its short form. */
+/**
+ * Builds the text of /etc/hosts. `extra` has lines `IP host [alias…]`. As in Docker, a hostname
+ * also has its short form.
+ */
 export function hostsFile(addresses: readonly string[], hostname: string, extra: readonly string[]): string {
   const [short = ''] = hostname.split('.');
   const names = short === hostname ? hostname : `${hostname} ${short}`;
@@ -72,7 +76,10 @@ function hostsLine(line: string): string {
   return line.trim().replace(/\s+/, '\t');
 }
 
-/** The task's own settings, or else the host's, without resolvers that only the host can reach. */
+/**
+ * Builds the text of resolv.conf from the task's own settings, or else from the host's. Leaves out
+ * the host's loopback resolvers, which a container cannot reach.
+ */
 export function resolvConf(hostFile: string, dns: SandboxRequest['dns']): string {
   const nameservers =
     dns.nameservers.length > 0
@@ -89,7 +96,7 @@ function conf(
 ): string {
   const search = dns.search.length > 0 ? dns.search : searchOf(hostFile);
   const given = dns.options.length > 0 ? dns.options : linesOf(hostFile, 'options').flatMap(([, ...values]) => values);
-  // The last `ndots` counts.
+  // Only the last `ndots` counts, so ours replaces any other.
   const options = [...(more.length > 0 ? given.filter((option) => !option.startsWith('ndots:')) : given), ...more];
   return [
     ...nameservers.map((server) => `nameserver ${server}`),
@@ -99,13 +106,16 @@ function conf(
   ].join('\n');
 }
 
-/** `domain` is a search list of one name, and the last list counts (resolv.conf(5)). */
+/**
+ * Returns the search list of a resolv.conf. `domain` is a search list of one name, and the last
+ * list counts (resolv.conf(5)).
+ */
 function searchOf(file: string): readonly string[] {
   const [keyword, ...names] = linesOf(file, 'search', 'domain').at(-1) ?? [];
   return keyword === 'domain' ? names.slice(0, 1) : names;
 }
 
-/** The words of the lines that give one of these keywords a value. */
+/** Finds the lines that give one of these keywords a value, and returns the words of each line. */
 function linesOf(file: string, ...keywords: readonly string[]): readonly (readonly string[])[] {
   const lines = file.split('\n').map((line) =>
     line

@@ -18,11 +18,13 @@ import { Silence } from './silence.ts';
 const upstreamsMax = 3;
 export const upstreamLimitMs = 4_000;
 /**
- * After this time, the resolver that follows a silent one is asked too. The silent one keeps its
- * place, because it may be back, and be the only one that knows private names.
+ * After this time, the next resolver is asked in addition to a silent one. The silent resolver is
+ * still asked first, because it may be back, and may be the only one that knows private names.
  */
 export const headStartMs = 200;
-/** The most concurrent queries, in total and per container, so that none starves the others. */
+/**
+ * The most concurrent queries, in total and per container, so that no container starves the others.
+ */
 export const forwardLimits = { total: 1_024, perAsker: 256 } as const;
 
 export interface ForwarderOptions {
@@ -54,7 +56,10 @@ export class Forwarder {
     this.#silence = new Silence(options.clock);
   }
 
-  /** Undefined: no resolver answered, or too many questions are open. Never rejects. */
+  /**
+   * Forwards a query and returns the answer. Returns undefined if no resolver answered, or if too
+   * many queries are open. Never rejects.
+   */
   async forward(request: ForwardRequest): Promise<Buffer | undefined> {
     const { asker } = request;
     const own = this.#perAsker.get(asker) ?? 0;

@@ -48,7 +48,10 @@ export interface Query {
   readonly udpBytes: number;
 }
 
-/** `drop`: no answer. Otherwise the code of the refusal. */
+/**
+ * What to do with a query that cannot be read: `drop` it without an answer, or refuse it with this
+ * code.
+ */
 export type Unreadable = { readonly refuse: Rcode | 'drop' };
 
 export function readQuery(packet: Buffer): Query | Unreadable {
@@ -87,7 +90,10 @@ function decoded(packet: Buffer, flags: number): Query | Unreadable {
   return { ...base, udpBytes, edns: { version: opt.ednsVersion, wantsDnssec: opt.flag_do } };
 }
 
-/** The end offset of the question. Its name is the packet's first, so it cannot be compressed. */
+/**
+ * Finds the offset at which the question ends. The question's name is the packet's first, so it
+ * cannot be compressed.
+ */
 function questionEnd(packet: Buffer): number | undefined {
   let at = headerBytes;
   for (let length = packet[at]; length !== 0; length = packet[at]) {
@@ -127,7 +133,7 @@ export function writeReply(query: Query, reply: Reply, bytesMax: number): Buffer
   return Buffer.concat([header, ...parts]);
 }
 
-/** The answer to a query that could not be read: its header alone. */
+/** Encodes the answer to a query that could not be read. The answer has only a header. */
 export function writeRefusal(packet: Buffer, code: Rcode): Buffer {
   return headerOf(packet.readUInt16BE(0), packet.readUInt16BE(2), code);
 }
@@ -140,7 +146,9 @@ export function addressData(address: string): Rdata | undefined {
   return { type: parsed.family === 4 ? recordType.a : recordType.aaaa, data };
 }
 
-/** Undefined: it does not fit into a DNS name. */
+/**
+ * Encodes a name as the data of a PTR record. Returns undefined if the name is no valid DNS name.
+ */
 export function pointerData(name: string): Rdata | undefined {
   const labels = name.split('.').map((label) => Buffer.from(label));
   if (labels.some(({ length }) => length === 0 || length > 63)) return undefined;
@@ -148,7 +156,7 @@ export function pointerData(name: string): Rdata | undefined {
   return data.length > 255 ? undefined : { type: recordType.ptr, data };
 }
 
-/** Whether this is the answer to the question that was asked with this id. */
+/** Whether the packet answers the question that was asked with this id. */
 export function answers(packet: Buffer, id: number, question: Buffer): boolean {
   if (packet.length < headerBytes + question.length || packet.readUInt16BE(0) !== id) return false;
   if ((packet.readUInt16BE(2) & flag.response) === 0 || packet.readUInt16BE(4) !== 1) return false;
@@ -172,7 +180,7 @@ export function withId(packet: Buffer, id: number): Buffer {
   return copy;
 }
 
-/** Over TCP each message is preceded by its length. */
+/** Puts the message's length in front of it, as DNS over TCP requires. */
 export function withLength(message: Buffer): Buffer {
   const length = Buffer.alloc(2);
   length.writeUInt16BE(message.length, 0);

@@ -27,11 +27,11 @@ import { Deriver, type NameRecords } from './records.ts';
 import { defaultCommand, killStale, type NamesPaths, namesPaths, startProcess } from './spawn.ts';
 
 export interface NamesPartOptions {
-  /** The directory of its socket, pid file and log. */
+  /** The directory of the process's socket, pid file and log. */
   readonly stateDir: string;
   /**
-   * Starts the process; `--socket PATH --pid-file PATH` is added. Default: `tscluster names` of
-   * this installation.
+   * The command that starts the process; `--socket PATH --pid-file PATH` is added. Default:
+   * `tscluster names` of this installation.
    */
   readonly command?: readonly string[];
   /** This program's version. A process of another version is replaced. */
@@ -79,7 +79,10 @@ class NamesPart implements DriverPart {
     this.#version = options.version ?? programVersion;
   }
 
-  /** A DNS failure fails only containers on networks. The others start, and `sync` reports it. */
+  /**
+   * Sends the records with the new sandboxes to the DNS process. A failure fails only containers on
+   * networks. The others start, and `sync` reports the failure.
+   */
   async wire(sandboxes: readonly SandboxRecord[], desired: Desired): Promise<Failures> {
     const onNetworks = sandboxes.filter(({ attachments }) => attachments.length > 0);
     try {
@@ -133,7 +136,8 @@ class NamesPart implements DriverPart {
   }
 
   /**
-   * Sends the desired records and returns the process's problem, if any. Throws without a process.
+   * Sends the desired records and returns the process's problem, if any. Throws if a process is
+   * needed and none can be started.
    */
   #reconcile(desired: Desired): Promise<string | undefined> {
     const { records } = this.#want(desired);
@@ -232,7 +236,9 @@ class NamesPart implements DriverPart {
     return link;
   }
 
-  /** The running process, if it has this program's version. */
+  /**
+   * Connects to the running process. Returns undefined if none runs, or if it has another version.
+   */
   async #adopt(): Promise<Link | undefined> {
     const { clock, log } = this.#options;
     const link = await Link.open(this.#paths.socket, clock).catch(() => undefined);

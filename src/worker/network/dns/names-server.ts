@@ -26,9 +26,9 @@ export interface NamesServerOptions {
   readonly resolvConf: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Unpredictable, for ids of forwarded queries. */
+  /** An unpredictable source, for the ids of forwarded queries. */
   readonly random: Random;
-  /** Quick, for the order of addresses. */
+  /** A fast source, for the order of addresses. */
   readonly shuffle: Random;
   /** Called when the daemon asks the process to end. */
   readonly onEnd: () => void;
@@ -91,7 +91,7 @@ export class NamesServer {
   }
 
   #take(socket: Socket, order: Order): void {
-    // Not queued: a commit may wait for its address.
+    // A ping is not queued, because a commit ahead of it may be waiting to bind its address.
     if (order.kind === 'ping') return say(socket, { kind: 'pong' });
     void this.#orders.run(async () => {
       // Ignore commands from a daemon that has been replaced.
@@ -141,7 +141,8 @@ class Listener {
   }
 
   /**
-   * Returns the bind error if it persists for `listenWaitMs`. Retries continue in the background.
+   * Listens on `listen` in place of the previous address. Returns the bind error if it persists for
+   * `listenWaitMs`. Retries continue in the background.
    */
   want(listen: Listen | undefined): Promise<string | undefined> {
     this.#wanted = listen;

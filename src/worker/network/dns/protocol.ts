@@ -71,7 +71,10 @@ export function onMessages<M extends Order | Report>(socket: Socket, handle: (me
   });
 }
 
-/** Both ends have the same version, so a message is known by its kind. */
+/**
+ * Parses a line, and checks only that it has a `kind`. That is enough, because both ends have the
+ * same version.
+ */
 function parse(line: string): unknown {
   try {
     const message: unknown = JSON.parse(line);

@@ -69,7 +69,10 @@ export const recordKinds = ['askers', 'networks', 'services', 'endpoints'] as co
 export type RecordKind = (typeof recordKinds)[number];
 type RecordOf<K extends RecordKind> = NameRecords[K] extends ReadonlyMap<string, infer R> ? R : never;
 
-/** Removed ids come first, then records that are new or different. */
+/**
+ * What changed in each kind of record. The `removed` ids are applied first, and then the records in
+ * `put`, which are new or different.
+ */
 export type Changes = {
   readonly [K in RecordKind]?: { readonly put?: readonly RecordOf<K>[]; readonly removed?: readonly string[] };
 };
@@ -105,8 +108,8 @@ export function changesBetween(before: NameRecords, after: NameRecords): Changes
 }
 
 /**
- * The same changes in parts of at most this many records, so that a large state does not block the
- * process.
+ * Splits the changes into parts of at most `recordsMax` records, so that a large state does not
+ * block the process.
  */
 export function* parts(changes: Changes, recordsMax: number): Generator<Changes> {
   for (const kind of recordKinds) {
@@ -128,7 +131,7 @@ class Derived<S extends object, R> {
     this.#make = make;
   }
 
-  /** Returns the same map while nothing changes. */
+  /** Derives the records of `sources`. Returns the same map while no source changes. */
   of(sources: ReadonlyMap<string, S>): ReadonlyMap<string, R> {
     if (this.#isCurrent(sources)) return this.#result;
     const result = new Map<string, R>();
@@ -161,7 +164,9 @@ function keepEqual<R>(before: ReadonlyMap<string, R>, after: ReadonlyMap<string,
   );
 }
 
-/** The same function made both, so equal text means equal records. */
+/**
+ * Whether two records are equal. The same function made both, so comparing their JSON is enough.
+ */
 function same(old: unknown, record: unknown): boolean {
   return old === record || JSON.stringify(old) === JSON.stringify(record);
 }
@@ -181,7 +186,10 @@ function askersOf(
   return askers;
 }
 
-/** A loopback address is the container's own, which the DNS process cannot reach. */
+/**
+ * Whether the DNS process can reach a container's resolver. It cannot reach a loopback address,
+ * which is the container's own.
+ */
 function isReachable(nameserver: string): boolean {
   return parseAddress(nameserver) !== undefined && !/^127\.|^::1$/.test(nameserver);
 }

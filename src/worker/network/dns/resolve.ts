@@ -4,16 +4,19 @@ import { addressData, pointerData, type Query, type Reply, rcode, recordType } f
 import type { AskerRecord } from './records.ts';
 import { type Addresses, ttl, type Zone } from './zone.ts';
 
-/** What mail servers and ACME clients ask about a public name. None of them gives an address. */
+/**
+ * The record types that mail servers and ACME clients ask about a public name. None of them gives
+ * an address.
+ */
 const publicTypes: readonly number[] = [recordType.txt, recordType.soa, recordType.ns, recordType.caa];
 
-/** `forward`: the outside resolver has the answer. */
+/** Returns the reply to a query, or `forward` if an outside resolver has to answer it. */
 export function resolve(zone: Zone, asker: AskerRecord, query: Query, random: Random): Reply | 'forward' {
   if (query.edns !== undefined && query.edns.version > 0) return { rcode: rcode.badVersion };
   if (!query.isInternet) return 'forward';
   if (publicTypes.includes(query.type) && zone.isPublicName(asker, query.name)) return 'forward';
   const found = zone.addresses(asker, query.name);
-  // For the rest the zone is authoritative: other record types get an empty answer.
+  // The zone is authoritative for a name that it has: other record types get an empty answer.
   if (found !== undefined) return addressReply(found, query.type, random);
   const pointer = zone.pointer(asker, query.name);
   if (pointer === undefined) return 'forward';
@@ -33,7 +36,9 @@ function addressReply({ v4, v6, ttlSeconds }: Addresses, type: number, random: R
   return { rcode: rcode.ok, records, ttlSeconds, authoritative: true };
 }
 
-/** Spreads clients, since most take the first address. */
+/**
+ * Returns the values in random order. That spreads the clients, since most take the first address.
+ */
 function shuffled<T>(values: readonly T[], random: Random): T[] {
   const left = [...values];
   const drawn: T[] = [];

@@ -26,7 +26,7 @@ import type { Zone } from './zone.ts';
 export const tcpLimits = {
   connections: 512,
   perAsker: 32,
-  /** Open queries of one connection. More are read when there is room. */
+  /** The most open queries of one connection. More are read when there is room. */
   pipelined: 16,
   idleMs: 10_000,
   /** The most response bytes buffered for a client that does not read. */
@@ -36,7 +36,7 @@ export const tcpLimits = {
 export interface ServerOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** Order of addresses. */
+  /** Shuffles the addresses of an answer. */
   readonly random: Random;
   readonly forwarder: Forwarder;
   /** The current zone. */
@@ -60,8 +60,8 @@ export class NameServer {
   }
 
   /**
-   * Rejects with the system's error if it cannot listen on the address. Port 0: a free one for both
-   * protocols.
+   * Starts a server on the address, or rejects with the system's error. With port 0, it takes a
+   * free port for both protocols.
    */
   static async listen(options: ServerOptions, address: string, port: number): Promise<NameServer> {
     const server = new NameServer(options, address.includes(':') ? 6 : 4);
@@ -114,7 +114,7 @@ export class NameServer {
     else send(answer);
   }
 
-  /** Undefined: no answer. Never rejects. */
+  /** Returns the answer to a packet, or undefined if the packet gets none. Never rejects. */
   #answer(packet: Buffer, source: string, transport: Transport): Buffer | Promise<Buffer> | undefined {
     const { random, zone } = this.#options;
     const query = readQuery(packet);

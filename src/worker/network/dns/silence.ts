@@ -1,15 +1,21 @@
 /** Knows which resolvers have stopped answering. */
 import type { Clock } from '../../../lib/clock.ts';
 
-/** Less than the shortest `timeout:` of resolv.conf, so that a client's second try profits. */
+/**
+ * A resolver counts as silent after this time. It is less than the shortest `timeout:` of
+ * resolv.conf, so that a client's second try already gets to the next resolver quickly.
+ */
 export const silentAfterMs = 750;
-/** Each has a socket, also after another resolver has answered the client. */
+/**
+ * A silent resolver with this many open queries is asked last. Each open query holds a socket, even
+ * after another resolver has answered the client.
+ */
 export const openPerSilentMax = 64;
 const resolversMax = 256;
 
 interface Queries {
   open: number;
-  /** When the first one after the resolver's last answer was sent. */
+  /** When the first query after the resolver's last answer was sent. */
   unansweredSince: number | undefined;
 }
 
@@ -26,7 +32,10 @@ export class Silence {
     return since !== undefined && this.#clock.monotonic() - since >= silentAfterMs;
   }
 
-  /** Keeps the order, except that a silent resolver with many open queries comes last. */
+  /**
+   * Returns the resolvers in their order, except that a silent one with many open queries comes
+   * last.
+   */
   sort(resolvers: readonly string[]): readonly string[] {
     const rank = (one: string) =>
       Number(this.isSilent(one) && (this.#byResolver.get(one)?.open ?? 0) >= openPerSilentMax);

@@ -11,8 +11,9 @@ import { type Block, contains, formatAddress, parseAddress, parseBlock } from '.
 import type { AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
 
 /**
- * Seconds. Another task may get a freed address after a minute (`quarantineMs`), so no answer may
- * live that long. Answers that change with every task live for a few seconds.
+ * How long answers live, in seconds. Another task may get a freed address after a minute
+ * (`quarantineMs`), so no answer may live that long. Answers that change with every task live for a
+ * few seconds.
  */
 export const ttl = { virtual: 30, task: 5 } as const;
 
@@ -23,7 +24,10 @@ export interface Addresses {
   readonly ttlSeconds: number;
 }
 
-/** `undefined`: the address is on a network of the asker and not in use. */
+/**
+ * The result of a reverse lookup. `name` is undefined if the address is on a network of the asker
+ * and not in use.
+ */
 export interface Pointer {
   readonly kind: 'pointer';
   readonly name: string | undefined;
@@ -31,7 +35,7 @@ export interface Pointer {
 
 interface ServiceEntry {
   readonly id: string;
-  /** In lower case, with the aliases. */
+  /** The service's name and aliases, in lower case. */
   readonly names: readonly string[];
   readonly name: string;
   readonly mode: 'vip' | 'dnsrr';
@@ -78,7 +82,10 @@ export class Zone {
     return this.#askers.get(address);
   }
 
-  /** Undefined: no network of the asker has the name. Names without an address have empty lists. */
+  /**
+   * Looks up a name on the asker's networks. Returns undefined if none of them has the name, and
+   * empty lists if the name has no address.
+   */
   addresses(asker: AskerRecord, name: string): Addresses | undefined {
     const plain = canonicalName(name);
     const networks = this.#networksOf(asker);
@@ -98,7 +105,7 @@ export class Zone {
     return plain.includes('.') && this.#networksOf(asker).some((network) => network.isChosenName(plain));
   }
 
-  /** Undefined: the address is on no network of the asker. */
+  /** Looks up a reverse name. Returns undefined if the address is on no network of the asker. */
   pointer(asker: AskerRecord, name: string): Pointer | undefined {
     const address = reverseAddress(canonicalName(name));
     if (address === undefined) return undefined;
@@ -125,7 +132,7 @@ export class Zone {
     const old = this.#askersById.get(id);
     if (old === undefined) return;
     this.#askersById.delete(id);
-    // Another container may have its address already.
+    // Another container may already have the removed container's address.
     if (this.#askers.get(old.gateway) === old) this.#askers.delete(old.gateway);
   }
 
@@ -163,7 +170,10 @@ export class Zone {
     this.#endpoints.delete(id);
   }
 
-  /** Services and tasks may come before their network. */
+  /**
+   * Changes the names of a network. Creates its entry if needed, because services and tasks may
+   * arrive before their network.
+   */
   #change(networkId: string, run: (names: NetworkNames) => void): void {
     const names = this.#networks.get(networkId) ?? new NetworkNames();
     run(names);
@@ -174,7 +184,7 @@ export class Zone {
 
 /** The names of one network. */
 class NetworkNames {
-  /** In lower case. Undefined until the network's record comes. */
+  /** The network's name, in lower case. Undefined until the network's record comes. */
   name: string | undefined;
   #label = '';
   #blocks: readonly Block[] = [];
@@ -240,8 +250,8 @@ class NetworkNames {
     }
     const endpoints = this.#endpointsByName.get(name);
     if (endpoints.length === 0) return undefined;
-    // Members of a quorum need each other to become healthy. But tasks can share a hostname, and
-    // then its clients are better off with a healthy one.
+    // A starting task has its name, because members of a quorum need each other to become healthy.
+    // But tasks can share a hostname, and then the clients are better off with an active task.
     const hasActive = endpoints.some(({ active }) => active);
     const visible = endpoints.filter(({ active, starting, id }) => (hasActive ? active : starting) || id === askerId);
     return answer(
@@ -257,8 +267,8 @@ class NetworkNames {
   }
 
   /**
-   * Includes the network's name, so that it resolves to this address even for a container on
-   * several networks.
+   * Returns the name that has this address. The result ends with the network's name, so that it
+   * resolves to this address even for a container on several networks.
    */
   nameOf(address: string): string | undefined {
     const [first] = this.#byAddress.get(address);
@@ -310,12 +320,15 @@ class Index<V> {
   }
 }
 
-/** Lower case, without the dot at the end. Names are compared in this form. */
+/** Returns the name in lower case, without the dot at the end. Names are compared in this form. */
 export function canonicalName(name: string): string {
   return name.replace(/\.+$/, '').toLowerCase();
 }
 
-/** `a.b.c` may be that name on any network, or `a.b` on network `c`, or `a` on network `b.c`. */
+/**
+ * Lists the ways to read a name: `a.b.c` may be that name on any network, or `a.b` on network `c`,
+ * or `a` on network `b.c`.
+ */
 function splits(name: string): { readonly base: string; readonly suffix?: string }[] {
   const found: { base: string; suffix?: string }[] = [{ base: name }];
   for (let dot = name.lastIndexOf('.'); dot > 0; dot = name.lastIndexOf('.', dot - 1)) {
@@ -333,7 +346,9 @@ function answer(families: readonly Family[], ttlSeconds: number): Addresses {
   };
 }
 
-/** Addresses are in canonical form, as reverse lookups produce them. */
+/**
+ * Sorts addresses by family, and writes them in canonical form, as reverse lookups produce them.
+ */
 function byFamily(addresses: readonly string[]): Family {
   const parsed = addresses.flatMap((address) => parseAddress(address) ?? []);
   const of = (wanted: 4 | 6) =>
@@ -345,7 +360,10 @@ function all({ v4, v6 }: Family): readonly string[] {
   return [...v4, ...v6];
 }
 
-/** `5.1.0.10.in-addr.arpa` → `10.0.1.5`. Undefined: it is not a complete address. */
+/**
+ * Turns `5.1.0.10.in-addr.arpa` into `10.0.1.5`. Returns undefined unless the name stands for a
+ * complete address.
+ */
 function reverseAddress(name: string): string | undefined {
   const [, labels = '', zone] = /^(.*)\.(in-addr|ip6)\.arpa$/.exec(name) ?? [];
   const turned = labels.split('.').toReversed();

@@ -1,4 +1,6 @@
-/** Tracks the backends of published ports, and deletes the conntrack entries that miss them. */
+/**
+ * Tracks the backends of published ports, and deletes the conntrack entries that lead elsewhere.
+ */
 
 import type { PeerRecord, SelfRecord } from '../../../model/networks/network.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
@@ -13,14 +15,17 @@ export class Backends {
   /** Current backends, plus former local ones whose container still exists. */
   readonly #used = new Set<string>();
   #udpPorts: readonly UdpPort[] = [];
-  /** By binding: the UDP ports that were published since the flows were last compared. */
+  /** The UDP ports that were published since the flows were last compared, by `bindingKey`. */
   readonly #former = new Map<string, UdpPort>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
   }
 
-  /** Call after writing the table. */
+  /**
+   * Tells `Connections` which addresses have become backends and which no longer are. Call it after
+   * writing the table.
+   */
   changed(
     before: TableView | undefined,
     { backends: now, silent }: HostTable,
@@ -45,7 +50,10 @@ export class Backends {
     }
   }
 
-  /** Call after writing the table. */
+  /**
+   * Schedules the deletion of stale UDP flows, if the published UDP ports have changed or their
+   * rules were missing. Call it after writing the table.
+   */
   published(before: TableView | undefined, udpPorts: readonly UdpPort[]): void {
     // Another program may have removed the rules for a while.
     const hadRules = (before?.rules.get('published') ?? 0) > 0 || udpPorts.length === 0;
@@ -59,7 +67,7 @@ export class Backends {
     });
   }
 
-  /** The container of the address is gone. */
+  /** Has the connections to a former backend deleted, because its container is gone. */
   removed(address: string): void {
     if (this.#used.delete(address)) this.#connections.isGone(address);
   }

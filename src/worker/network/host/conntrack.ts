@@ -9,7 +9,10 @@ import { ingressLink, linkPrefix } from './names.ts';
 
 export const untrackedSet = ['untracked', { kind: 'set', type: 'type inet_service;' }] as const;
 
-/** VXLAN gives each inner connection a source port, so tracking it would triple the entries. */
+/**
+ * The chains that exempt VXLAN in the tunnel from tracking. VXLAN gives each inner connection its
+ * own source port, so tracking it would triple the entries.
+ */
 export const untracking: TablePlan['chains'] = new Map([
   ['untrack_in', ['type filter hook prerouting priority raw;', `iifname ${tunnelLinks} udp dport @untracked notrack`]],
   ['untrack_out', ['type filter hook output priority raw;', `oifname ${tunnelLinks} udp dport @untracked notrack`]],
@@ -22,8 +25,9 @@ export function untrackedPorts(self: SelfRecord, isUntracked = false): readonly 
 const brief = 'meta l4proto tcp ct timeout set "brief"';
 
 /**
- * The connections to tasks stay tracked, because the firewalls admit their answers by that. The
- * proxy ends each with a reset, whose entry Linux would keep for ten seconds.
+ * Shortens the life of a reset connection's entry to one second. The proxy ends each connection to
+ * a task with a reset, and Linux would keep the entry for ten seconds. These connections have to
+ * stay tracked, because firewalls admit their answers by their entries.
  */
 export const briefEntries = {
   objects: ['ct timeout brief { protocol tcp; policy = { close: 1 }; }'],

@@ -27,7 +27,7 @@ export interface GatewayLink {
   readonly alias: string;
 }
 
-/** Undefined for a sandbox without a gateway. */
+/** Describes the sandbox's gateway link. Returns undefined for a sandbox without a gateway. */
 export function gatewayLink(
   sandbox: SandboxRecord,
   gateway: string,
@@ -40,7 +40,10 @@ export function gatewayLink(
   return { taskId, name: linkName(taskId), netns, device, address, gateway, internal: internal.has(taskId), alias };
 }
 
-/** A container of 0.6.0 or earlier keeps its link, since its own rules may name it. */
+/**
+ * Returns the name of the gateway link in the container. A container of 0.6.0 or earlier keeps
+ * `gw0`, since its own rules may name that link.
+ */
 function getDevice({ gatewayDevice = 'gw0' }: SandboxRecord): string {
   return gatewayDevice;
 }
@@ -52,9 +55,10 @@ export function isInternal({ attachments }: SandboxRecord, { networks }: Network
   return known.length > 0 && known.every((network) => network?.internal);
 }
 
-/** The state of a gateway link in the host's namespace. */
+/** Returns the desired state of a gateway link in the host's namespace. */
 export function linkState({ name, netns, device, address, gateway, alias }: GatewayLink, mtu: number): NamespaceState {
-  // udev would replace a random address, after the container may have learnt it.
+  // The hardware address is fixed, because udev would replace a random one after the container may
+  // have learnt it.
   const add = `address ${macOf(gateway)} mtu ${mtu} type veth peer name ${device} mtu ${mtu} netns ${netns}`;
   const peer = { netns, device };
   const attributes = new Map([
@@ -80,7 +84,8 @@ interface HowToMake {
 }
 
 /**
- * Creates all links with one script, since spawning takes milliseconds. Falls back to one by one.
+ * Creates all links with one script, since spawning takes milliseconds. If the script fails,
+ * creates each link alone, so that each task gets its own error.
  */
 export async function makeLinks(kernel: Kernel, links: readonly GatewayLink[], how: HowToMake): Promise<Failures> {
   if (links.length === 0) return new Map();
@@ -131,18 +136,24 @@ function containerSettings(device: string): Settings {
   ]);
 }
 
-/** The settings of the container's end, by their names in an OCI spec. */
+/** Returns the settings of the container's end of the link, by their names in an OCI spec. */
 export function containerSysctls(sandbox: SandboxRecord): Readonly<Record<string, string>> {
   const settings = [...containerSettings(getDevice(sandbox))];
   return Object.fromEntries(settings.map(([path, value]) => [`net.${path.replaceAll('/', '.')}`, value]));
 }
 
-/** Settings in the container's namespace, then lines from standard input. */
+/**
+ * Builds a script that writes the settings in the container's namespace, and then runs the `ip`
+ * commands on its standard input.
+ */
 function containerScript({ device }: GatewayLink): string {
   return [...settingLines(containerSettings(device)), 'exec ip -batch -'].join('\n');
 }
 
-/** A route sends 127.0.0.11 to the host, so containers need no nftables rules. */
+/**
+ * Lists the `ip` commands for the container's end of the link. A route sends 127.0.0.11 to the
+ * host, so containers need no nftables rules.
+ */
 function containerLines({ device, address, gateway, internal }: GatewayLink): readonly string[] {
   return [
     'link set lo up',

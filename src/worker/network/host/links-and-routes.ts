@@ -75,7 +75,7 @@ function nodeState({ gatewaySubnet, ingressPool }: SelfRecord): NamespaceState {
   };
 }
 
-/** The link between nodes that carries published ports. */
+/** Returns the desired state of the link between nodes that carries published ports. */
 function ingressState(
   { ingressAddress, gatewaySubnet }: SelfRecord,
   {
@@ -135,7 +135,10 @@ function routingRules(marks: readonly number[], gatewaySubnet: string): readonly
   ].map((rule) => ruleEntry(rule));
 }
 
-/** The kernel's number for the route to an address of the host. A /32 has no other. */
+/**
+ * The kernel's number for the type of a route to the host's own address. An address with the prefix
+ * /32 has no other route.
+ */
 const localType = '2';
 /** How `ip` names a link that is deleted while it lists the routes, such as an ending task's. */
 const deletedLink = /^if\d+$/;

@@ -7,7 +7,7 @@ import { firstPreference, hash8 } from '../kernel/names.ts';
 
 /** The port of the DNS process, UDP and TCP, on the node's gateway address. */
 export const dnsPort = 10_053;
-/** The host's end of a gateway link is this and 8 hex digits. */
+/** The name of the host's end of a gateway link is this prefix and 8 hex digits. */
 export const linkPrefix = 'tscg';
 /** The host's end of the link of `tscluster doctor`. Firewalls take it for a container's. */
 export const probeLink = `${linkPrefix}probe`;
@@ -27,14 +27,17 @@ const entryIndexMax = 0xf_ffff;
 /** Marks a connection for masquerading on the node where it enters the cluster. */
 export const masqueradeMark = 0x546_00000;
 
-/** Routing rules. Packets without a mark, which are most, skip those of the peers in one step. */
+/**
+ * The preferences of our routing rules. Most packets have no mark, and skip the rules of all peers
+ * in one step.
+ */
 export const rulePreference = {
   skip: firstPreference + 6,
   own: firstPreference + 7,
   peers: firstPreference + 8,
   end: firstPreference + 9,
 } as const;
-/** Those of the releases up to 0.2.0, which came after the rules of VPNs. */
+/** The preferences that releases up to 0.2.0 used. Their rules came after those of VPNs. */
 export const earlierPreferences = [5450, 5451, 5452, 5453];
 
 export function linkName(taskId: string): string {
@@ -45,7 +48,7 @@ export function isGatewayLink(name: string): boolean {
   return new RegExp(`^${linkPrefix}[0-9a-f]{8}$`).test(name);
 }
 
-/** The node's own address on its gateway subnet: the first one. */
+/** Returns the node's own address on its gateway subnet, which is the first one. */
 export function gatewayAddress(gatewaySubnet: string): string {
   const block = parseBlock(gatewaySubnet);
   if (block === undefined) throw new RangeError(`invalid gateway subnet "${gatewaySubnet}"`);
@@ -53,8 +56,8 @@ export function gatewayAddress(gatewaySubnet: string): string {
 }
 
 /**
- * Mark and routing table of a peer. Undefined: its address is not in the pool, or its offset
- * exceeds 20 bits.
+ * Returns a peer's mark, which is also the number of its routing table. Returns undefined if the
+ * peer's address is not in the pool, or if its offset exceeds 20 bits.
  */
 export function markOf(ingressAddress: string, ingressPool: string): number | undefined {
   const block = parseBlock(ingressPool);
