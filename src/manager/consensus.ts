@@ -10,12 +10,16 @@ export const noLeaderMessage = `The swarm does not have a leader. It's possible 
 
 const demotedMessage =
   'This node is not a swarm manager: it was demoted, and is becoming a worker. Please run this command on a manager node.';
-/** A demoted manager stops within seconds. One that runs longer may lack a majority for that. */
+/**
+ * A demoted manager stops within seconds. If it still runs after this time, the cluster may lack
+ * the majority that the demotion needs.
+ */
 const demotionMs = 60_000;
 
 /**
- * Says why a manager knows no leader. A demoted one leaves the group before it stops, while the
- * others are well. `leaderlessMs` is infinite if it never knew one.
+ * Says why a manager knows no leader. A demoted manager leaves the Raft group before it stops, so
+ * it knows no leader although the other managers are well. `leaderlessMs` is infinite if the
+ * manager has never known a leader.
  */
 export function explainNoLeader(desiredRole: NodeRole | undefined, leaderlessMs: number): string {
   return desiredRole === 'worker' && leaderlessMs <= demotionMs ? demotedMessage : noLeaderMessage;
@@ -23,9 +27,14 @@ export function explainNoLeader(desiredRole: NodeRole | undefined, leaderlessMs:
 
 /** What is wrong with a manager's own copy of the state. */
 export interface ManagerHealth {
-  /** With the step to take; empty when nothing is wrong. It begins with "manager NAME". */
+  /**
+   * Describes the problem and the step to take, in a text that begins with "manager NAME". The text
+   * is empty when nothing is wrong.
+   */
   problem(): string;
-  /** The problem keeps changes from this copy, so reads must not use it. */
+  /**
+   * Whether the problem keeps changes from reaching this copy, so that reads must not use the copy.
+   */
   isOutdated(): boolean;
   onChange(handle: () => void): () => void;
 }
@@ -39,25 +48,34 @@ export interface Leader {
 export interface Consensus {
   readonly health: ManagerHealth;
   isLeader(): boolean;
-  /** As far as this member knows; undefined during an election or behind a partition. */
+  /**
+   * Returns the leader that this member knows. Undefined during an election or behind a partition.
+   */
   leader(): Leader | undefined;
   /**
-   * Called on every change of leader or of this member's role. Handlers must defer any real work.
+   * Calls `handle` on every change of the leader or of this member's role. Handlers must defer any
+   * real work.
    */
   onLeadership(handle: (isLeader: boolean, leader: Leader | undefined) => void): () => void;
   /** Resolves once everything committed before the call is applied here. Errors: `unavailable`. */
   readBarrier(): Promise<void>;
   /** Resolves once the local store shows `version`. Errors: `deadline`. */
   waitApplied(version: number, limitMs: number): Promise<void>;
-  /** On the leader: lets followers apply what is committed now, rather than a few ms later. */
+  /**
+   * Makes the leader tell its followers now what is committed, so that they apply it a few ms
+   * sooner.
+   */
   announceCommit(): void;
   members(): readonly RaftMemberInfo[];
   /** How long the changes took that this manager proposed as the leader. */
   readonly commitSeconds: Histogram;
-  /** The last entry of this member's log, committed or not. */
+  /** Returns the position of the last entry in this member's log, whether committed or not. */
   logEnd(): { readonly term: number; readonly index: number };
   addMember(nodeId: string, addr: string): Promise<{ raftId: number }>;
-  /** Errors: `failed_precondition` when the quorum would be lost. */
+  /**
+   * Removes the node from the Raft group. Errors: `failed_precondition` when the quorum would be
+   * lost.
+   */
   removeMember(nodeId: string): Promise<void>;
   transferLeadership(): Promise<void>;
 }

@@ -15,7 +15,7 @@ import type { LeaderLoop } from './store/port.ts';
 export interface GroupOptions {
   readonly view: ClusterView;
   readonly consensus: Consensus;
-  /** See `Group`. */
+  /** When a recovery or restore began this Raft group. See `Group`. */
   readonly recoveredAt: number;
 }
 
@@ -31,9 +31,12 @@ export function groupStateOf(options: GroupOptions): GroupState {
   return { ...groupOf(options), ...defined({ leader }), ...known };
 }
 
-/** Shorter than the shortest election timeout. */
+/** The time between two rounds of calls. It is shorter than the shortest election timeout. */
 const callEveryMs = 900;
-/** While Raft reaches all members. It takes about as long to miss one. */
+/**
+ * The time between two checks while Raft reaches all members. Raft takes about as long to notice
+ * that a member is missing.
+ */
 const checkEveryMs = 3_000;
 const workersPerRound = 10;
 /** Removed managers rarely return later than this after a recovery, so the calls then slow down. */
@@ -44,7 +47,7 @@ export interface GroupDiscoveryOptions extends GroupOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly hasSession: (nodeId: string) => boolean;
-  /** The cluster has a later group. */
+  /** Called when another manager reports that the cluster has a later Raft group. */
   readonly onLaterGroup: (group: Group) => void;
 }
 
@@ -65,7 +68,10 @@ export class GroupDiscovery implements LeaderLoop {
     this.#options = options;
   }
 
-  /** The first calls come before anything else that this leader does. */
+  /**
+   * Makes one round of calls, and schedules the next. The first round comes before anything else
+   * that this leader does.
+   */
   start(): void {
     const { consensus, recoveredAt } = this.#options;
     const missing = consensus.members().filter(({ reachability }) => reachability === 'unreachable');
@@ -79,7 +85,11 @@ export class GroupDiscovery implements LeaderLoop {
     this.#cancel();
   }
 
-  /** A node's role may have changed since the backup, and a call reaches only one role. */
+  /**
+   * Tells the nodes that may not know this group about it. Each address is called both as a manager
+   * and as a worker, because a node's role may have changed since the backup, and a call reaches
+   * only one role.
+   */
   #announce(): void {
     for (const addr of new Set([...this.#managers(), ...this.#workers()])) {
       void this.#call(addr, 'manager');
@@ -100,7 +110,10 @@ export class GroupDiscovery implements LeaderLoop {
     }
   }
 
-  /** The managers of earlier groups that have not joined this one, including removed ones. */
+  /**
+   * Lists the addresses of the managers of earlier groups that have not joined this group,
+   * including removed managers.
+   */
   #managers(): readonly string[] {
     const { view, consensus, recoveredAt, clock } = this.#options;
     const members = consensus.members();
@@ -114,8 +127,9 @@ export class GroupDiscovery implements LeaderLoop {
   }
 
   /**
-   * The next few workers to call. They use the manager port (`node/member/rediscovery.ts`). The
-   * call must come before a worker counts as down, or its running tasks would be replaced.
+   * Returns the addresses of the next few workers without a session. Such workers listen on the
+   * managers' port (`node/member/rediscovery.ts`). The call must come before a worker counts as
+   * down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {
     const { view, consensus, hasSession } = this.#options;

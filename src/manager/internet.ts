@@ -2,14 +2,15 @@ import type { ResticEnv } from '../model/backups/restic-env.ts';
 import type { Repository } from './backups/repository.ts';
 
 /**
- * What is outside the cluster: the CA, the hosts of routes, the receivers of messages, and backups.
+ * The port for everything outside the cluster: the CA, the hosts of routes, the receivers of
+ * notifications, and the repository of backups.
  */
 export interface Internet {
-  /** Follows no redirect. Fails if no answer came. */
+  /** Sends an HTTP request, and follows no redirect. Fails if no answer comes. */
   send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>;
-  /** Of both families. Fails if there is none. */
+  /** Resolves a host name to its IPv4 and IPv6 addresses. Fails if the host has no address. */
   addresses(host: string): Promise<readonly string[]>;
-  /** Absent: no backups are made. */
+  /** Returns the restic repository that `env` names. Absent: no backups are made. */
   readonly repositoryOf?: (env: ResticEnv) => Repository;
 }
 

@@ -61,7 +61,7 @@ async function describe(
   return { nodeId, hostname, addr, isSelf: nodeId === selfId, ...known };
 }
 
-/** Why the cluster must not continue with this manager alone. Empty: it may. */
+/** Says why the cluster must not continue with this manager alone. Returns '' if it may. */
 function refusalOf(own: GroupState, managers: readonly Found[]): string {
   const answering = managers.flatMap(({ state }) => state ?? []);
   const leader = answering.flatMap((state) => state.leader ?? [])[0];

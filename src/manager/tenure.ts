@@ -2,13 +2,17 @@ import type { Cancel, Clock } from '../lib/clock.ts';
 import type { LeaderLoop, Store } from './store/port.ts';
 
 const checkMs = 5_000;
-/** A longer pause is a break. Shorter ones fit into the spare minute of a stop deadline. */
+/**
+ * A longer pause of the leader is a break in its tenure. A shorter pause fits into the spare minute
+ * of a stop deadline.
+ */
 const pauseMaxMs = 15_000;
 
 /**
- * Knows since when this manager has led without a break. A stop reaches its node only through a
- * leader that works, so stop deadlines count from no earlier. A leader can keep its term although
- * its process stands still or its disk hangs, above all if it is the only manager.
+ * Records since when this manager has led without a break. The order to stop a task reaches the
+ * node only through a working leader, so the deadline of a stop counts from that time at the
+ * earliest. A new Raft term is not the only kind of break: a leader can keep its term although its
+ * process stands still or its disk hangs, above all if it is the only manager.
  */
 export class Tenure implements LeaderLoop {
   readonly name = 'tenure';
@@ -26,16 +30,21 @@ export class Tenure implements LeaderLoop {
     this.#checkedAt = this.#since;
   }
 
-  /** By the wall clock, like the deadlines. A jump forward therefore counts as a break. */
+  /**
+   * When the unbroken tenure began. The time is by the wall clock, like the deadlines, so a jump of
+   * the clock forward counts as a break.
+   */
   get since(): number {
-    // After a pause, another timer may fire before the one of this class.
+    // After a pause, the caller's timer may fire before the timer of this class has noticed the
+    // pause.
     this.#check();
     return this.#since;
   }
 
   start(): void {
     this.#since = this.#clock.now();
-    // A stop has the time of its proposal, and no node hears of it before the commit.
+    // A slow commit counts as a break too. The order to stop a task carries the time of its
+    // proposal, but no node hears of the order before the commit.
     this.#unsubscribe = this.#store.subscribe(({ at }) => this.#noteWait(at ?? this.#clock.now()));
     this.#watch();
   }
@@ -55,7 +64,7 @@ export class Tenure implements LeaderLoop {
     this.#checkedAt = this.#clock.now();
   }
 
-  /** Begins the tenure anew if a wait that ends now has lasted too long. */
+  /** Begins the tenure anew if the wait from `beganAt` until now has lasted too long. */
   #noteWait(beganAt: number): void {
     const now = this.#clock.now();
     if (now - beganAt > pauseMaxMs) this.#since = now;

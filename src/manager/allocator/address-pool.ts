@@ -1,8 +1,8 @@
 /**
  * The addresses in use on each network: those in the store, and those that are being written. Each
  * reservation has an owner: a service, a task, a quarantined address or a decision. A new
- * reservation replaces the owner's old one, so an event may be recorded twice. The work is per
- * address, never per network or task.
+ * reservation replaces the owner's old one, so recording an event twice does no harm. The cost of a
+ * change depends on its addresses, never on the number of networks or tasks.
  */
 import { checkStored } from '../../lib/assert.ts';
 import { DueQueue } from '../../lib/due.ts';
@@ -37,7 +37,10 @@ export class AddressPool {
     this.#onFree = onFree;
   }
 
-  /** The subnets of a network never change. */
+  /**
+   * Adds the network's subnets, unless the pool has them already: the subnets of a network never
+   * change.
+   */
   addNetwork({ id, spec }: Pick<Network, 'id' | 'spec'>, { subnets }: NetworkAllocation): void {
     if (this.#networks.has(id)) return;
     const rings = subnets.map((subnet) => new Ring(subnet));
@@ -54,7 +57,10 @@ export class AddressPool {
     return this.#networks.has(networkId);
   }
 
-  /** How many addresses are free; undefined: the network has no subnet yet. */
+  /**
+   * Counts the network's free addresses, in the family that has fewest. Undefined: the network has
+   * no subnet yet.
+   */
   free(networkId: string): number | undefined {
     const rings = this.#networks.get(networkId);
     if (rings === undefined) return undefined;
@@ -62,7 +68,7 @@ export class AddressPool {
     return Math.min(...families.map((family) => family.reduce((sum, ring) => sum + ring.free, 0)));
   }
 
-  /** Replaces the owner's old reservation. */
+  /** Reserves the addresses for `owner`, in place of the owner's old reservation. */
   reserve(owner: string, wanted: readonly NetworkAddresses[], until?: number): void {
     const old = this.#reservations.get(owner);
     const reserved = wanted.flatMap(({ networkId, addresses }) =>
@@ -113,8 +119,8 @@ export class AddressPool {
   }
 
   /**
-   * One address of each family that the network has; undefined: none is free. They stay free until
-   * they are reserved.
+   * Finds one free address of each family that the network has. Undefined: a family has no free
+   * address. The addresses stay free until they are reserved.
    */
   next(networkId: string): NetworkAddresses | undefined {
     const rings = this.#networks.get(networkId);
@@ -129,14 +135,15 @@ export class AddressPool {
     return { networkId, addresses };
   }
 
-  /** The search for free addresses continues after these. */
+  /** Makes the search for free addresses continue after the addresses in `used`. */
   advance(used: readonly NetworkAddresses[]): void {
     for (const { networkId, addresses } of used)
       for (const ring of this.#ringsOf(networkId)) for (const address of addresses) ring.advance(address);
   }
 
   /**
-   * The error message for a failed `next`. It has no changing counts, so it is written only once.
+   * Returns the error message for a failed `next`. The message has no counts that change, so the
+   * allocator stores it only once.
    */
   shortage(networkId: string): string {
     const rings = this.#networks.get(networkId);

@@ -28,7 +28,7 @@ export class Backlog {
   readonly #waiting = new Waiting();
   /** Causes that changed since their waiters were last woken. */
   readonly #changed = new Set<string>();
-  /** Networks whose waiters were woken in this round. */
+  /** The causes of those networks whose waiters were woken in this round. */
   readonly #woken = new Set<string>();
 
   get hasWork(): boolean {
@@ -43,7 +43,7 @@ export class Backlog {
     this.#dirty[table].add(id);
   }
 
-  /** Call when the object is deleted or fully allocated. */
+  /** Forgets an object that is deleted or fully allocated. */
   remove(table: Kind, id: string): void {
     this.#dirty[table].delete(id);
     if (table === 'network' || table === 'node') this.#unserved[table].delete(id);
@@ -77,7 +77,7 @@ export class Backlog {
     this.#unserved[table].clear();
   }
 
-  /** This service or task waits until `cause` changes. */
+  /** Makes the service or task wait until `cause` changes. */
   wait(table: 'service' | 'task', id: string, cause: string): void {
     this.#waiting.add(keyOf({ table, id }), cause);
   }
@@ -94,7 +94,10 @@ export class Backlog {
     for (const cause of changed) this.#wakeWaiters(cause, addresses);
   }
 
-  /** Wakes more waiters where addresses remain because the woken ones failed for another reason. */
+  /**
+   * Prepares to wake more waiters on networks that still have free addresses, which happens when
+   * the woken waiters have failed for another reason.
+   */
   wakeNext(addresses: AddressPool): void {
     for (const cause of this.#woken) {
       const isLeft = (addresses.free(parseCause(cause).id) ?? 0) > 0;

@@ -1,6 +1,6 @@
 /**
- * Decisions as data, and how they are written. Writing decides nothing, so a retry allocates the
- * same.
+ * The allocator's decisions as data, and the functions that write them to the store. Writing
+ * decides nothing, so a repeated write allocates the same addresses and ports.
  */
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -20,7 +20,7 @@ export type Decision =
   | { readonly table: 'network'; readonly id: string; readonly err: string }
   | { readonly table: 'node'; readonly id: string; readonly network: NodeNetwork }
   | { readonly table: 'node'; readonly id: string; readonly err: string }
-  /** Undefined: the service needs no endpoint any more. */
+  /** `endpoint` is undefined if the service needs no endpoint any more. */
   | { readonly table: 'service'; readonly id: string; readonly endpoint: ServiceEndpoint | undefined }
   | { readonly table: 'service'; readonly id: string; readonly err: string }
   | { readonly table: 'task'; readonly id: string; readonly attachments: readonly NetworkAddresses[] }
@@ -108,13 +108,14 @@ function writeService(tx: Transaction, decision: Of<'service'>): boolean {
   const isRight = endpoint === undefined ? !needsEndpoint(service, network) : fits(service, endpoint, network);
   if (!isRight) throw outdated(decision);
   quarantineAddresses(tx, freedBy(old, endpoint));
-  // A decision for an earlier spec may fit the current one, too.
+  // The endpoint gets the current spec version, because a decision for an earlier spec may fit the
+  // current spec too.
   const own = endpoint === undefined ? {} : { endpoint: { ...endpoint, specVersion: service.specVersion } };
   tx.update('service', { ...draft, ...own });
   return true;
 }
 
-/** Virtual IPs that the service no longer has. */
+/** Lists the virtual IPs that the endpoint `old` has and `next` lacks. */
 function freedBy(old: ServiceEndpoint | undefined, next: ServiceEndpoint | undefined): readonly NetworkAddresses[] {
   return (old?.vips ?? []).filter((vip) => !next?.vips.some((kept) => sameSpec(kept, vip)));
 }

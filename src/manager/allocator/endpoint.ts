@@ -27,8 +27,8 @@ export function needsEndpoint({ spec }: Pick<Service, 'spec'>, network: LookUp):
 }
 
 /**
- * The networks on which a service has a virtual IP. On macvlan and ipvlan networks nothing would
- * answer for one.
+ * Lists the networks on which a service has a virtual IP. Only overlay networks count: on macvlan
+ * and ipvlan networks nothing would answer for a virtual IP.
  */
 function vipNetworks(spec: ServiceSpec, network: LookUp): readonly string[] {
   if (spec.EndpointSpec?.Mode === 'dnsrr') return [];
@@ -67,7 +67,10 @@ export function fits({ spec }: Pick<Service, 'spec'>, endpoint: ServiceEndpoint,
   });
 }
 
-/** Reuses the addresses and ports of the current endpoint `old` that the spec still needs. */
+/**
+ * Chooses the service's virtual IPs and published ports. Those of the current endpoint `old` are
+ * reused if the spec still needs them.
+ */
 export function decideEndpoint(
   service: Service,
   old: ServiceEndpoint | undefined,
@@ -139,7 +142,10 @@ function decidePorts(
   return allocated;
 }
 
-/** A service keeps an automatic port as long as it publishes the same target. */
+/**
+ * Finds the automatic port that the service already has for this target. A service keeps an
+ * automatic port as long as it publishes the same target.
+ */
 function keptPort(port: PortConfig, old: readonly PortConfig[], own: ReadonlySet<string>): number | undefined {
   const { first, last } = dynamicPorts;
   return old.find(({ PublishedPort: published = 0, ...other }) => {

@@ -46,7 +46,8 @@ export class AllocatorLoop extends CommitLoop {
   }
 
   /**
-   * Builds only once: the pools follow every commit, so a failed write does not invalidate them.
+   * Builds the pools from the store, but only once: the pools follow every commit, so a failed
+   * write does not invalidate them.
    */
   *#build(): Generator<undefined, void> {
     if (!this.#isBuilt) yield* this.#pools.build();

@@ -16,7 +16,10 @@ export class NetworkPool {
   readonly #allocations = new Map<string, NetworkAllocation>();
   readonly #quarantine = new DueQueue<number>();
 
-  /** Idempotent: a network's allocation never changes. */
+  /**
+   * Reserves the network's subnets and VXLAN id. A second call does nothing, because a network's
+   * allocation never changes.
+   */
   reserve(networkId: string, allocation: NetworkAllocation): void {
     if (this.#allocations.has(networkId)) return;
     this.#allocations.set(networkId, allocation);

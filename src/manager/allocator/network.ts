@@ -82,14 +82,14 @@ function cut(config: ClusterNetwork, { networks: { subnets } }: NetworkPools): B
   return undefined;
 }
 
-/** Blocks that the cluster itself uses. */
+/** Lists the address blocks that the cluster itself uses. */
 function reservedBlocks({ gatewayPools, ingressPool }: ClusterNetwork): readonly Block[] {
   return [...gatewayPools, ingressPool].map(parseBlock).filter((block) => block !== undefined);
 }
 
 /**
- * A /64 of the unique local addresses (RFC 4193), derived from the network's id. If it is in use,
- * the next free one.
+ * Derives a /64 of the unique local addresses (RFC 4193) from the network's id. If that block is in
+ * use, returns the next free one.
  */
 function uniqueLocal(id: string, { networks: { subnets } }: NetworkPools): Block {
   const size = 1n << 64n;

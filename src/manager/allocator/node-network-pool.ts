@@ -40,7 +40,7 @@ export class NodeNetworkPool {
     this.#addresses = new Numbers(1, Number(this.#ingress?.size ?? 0n) - 1);
   }
 
-  /** Replaces the owner's old reservation. */
+  /** Reserves the subnet and the address for `owner`, in place of the owner's old reservation. */
   reserve(owner: string, { gatewaySubnet, ingressAddress }: NodeNetwork, until?: number): void {
     const numbers = { subnet: this.#subnetNumber(gatewaySubnet), address: this.#addressNumber(ingressAddress) };
     const reservation: Reservation = until === undefined ? numbers : { ...numbers, until };
@@ -76,7 +76,7 @@ export class NodeNetworkPool {
     if (reservation.address !== undefined) this.#addresses.release(reservation.address);
   }
 
-  /** The next free subnet and address, or why there is none. */
+  /** Returns the next free subnet and address, or a message that says which of them has run out. */
   next(): NodeNetwork | string {
     const subnet = this.#subnets.next();
     const address = this.#addresses.next();

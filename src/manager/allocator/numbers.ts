@@ -15,7 +15,7 @@ export class Numbers {
     this.#low = first;
   }
 
-  /** The smallest free one; it stays free until it is reserved. */
+  /** Returns the smallest free number, which stays free until it is reserved. */
   next(): number | undefined {
     while (this.#reserved.has(this.#low)) this.#low += 1;
     return this.#low < this.#limit ? this.#low : undefined;

@@ -46,7 +46,10 @@ export class Planner {
     for (const id of this.#backlog.take('network')) yield this.#decideNetwork(id);
   }
 
-  /** Services and tasks need the subnets of their networks, so `decideNetworks` comes first. */
+  /**
+   * Decides on nodes, services and tasks. Call `decideNetworks` first, because services and tasks
+   * need the subnets of their networks.
+   */
   *decideOthers(): Generator<readonly Decision[], void> {
     for (const id of this.#backlog.take('node')) yield this.#decideNode(id);
     for (const id of this.#backlog.take('service')) yield this.#decideService(id);
@@ -69,11 +72,14 @@ export class Planner {
       for (const { table, id } of decisions) this.#backlog.add(table, id);
       return;
     }
-    // A later proposal is in the store, so the outcome of all earlier ones is known.
+    // Once a proposal of this batch is in the store, the outcome of all earlier proposals is known.
     for (const decision of isStored ? [...this.#pending.values()] : decisions) this.#end(decision);
   }
 
-  /** Releases the decision's reservations. If it committed, its object now has its own. */
+  /**
+   * Releases the decision's reservations. If the decision was committed, its object has
+   * reservations of its own by now.
+   */
   #end(decision: Decision): void {
     const { table, id } = decision;
     this.#pending.delete(keyOf(decision));
@@ -137,7 +143,7 @@ export class Planner {
     }
     const decision = { table, id, endpoint };
     this.#backlog.remove(table, id);
-    // The earlier proposal may still commit.
+    // The ports of the earlier proposal stay reserved too, because that proposal may still commit.
     ports.reserve(ownerOf(decision), id, [...endpoint.ports, ...(before?.ports ?? [])]);
     const found = endpoint.vips.filter((vip) => !old?.vips.includes(vip));
     return addresses.take(ownerOf(decision), found, old?.vips) ? [decision] : [];
@@ -178,8 +184,9 @@ export class Planner {
   }
 
   /**
-   * A task of the current spec waits for the service's endpoint. A task of an earlier spec does
-   * not: it replaces one that ran without.
+   * Says why the task has to wait for its service's endpoint. Undefined: it need not wait. Only a
+   * task of the current spec waits. A task of an earlier spec replaces a task that ran without that
+   * endpoint.
    */
   #serviceFailure(task: Task): AllocationFailure | undefined {
     const service = this.#view.get('service', task.serviceId);
@@ -191,19 +198,19 @@ export class Planner {
     return { err: service.endpointError ?? '' };
   }
 
-  /** The pending decision that allocates something to this object. */
+  /** Returns the pending decision that allocates something to this object, if there is one. */
   #pendingFor(table: Decision['table'], id: string): Decision | undefined {
     const pending = this.#pending.get(keyOf({ table, id }));
     return pending === undefined || 'err' in pending ? undefined : pending;
   }
 
-  /** Skips the write if the object already has this error. */
+  /** Returns the failed decision for writing, unless the object already has this error. */
   #report(decision: Decision): readonly Decision[] {
     return isReported(this.#view, decision) ? [] : [decision];
   }
 }
 
-/** The owner key for a pending decision's reservations. */
+/** Returns the key under which a pending decision owns its reservations. */
 function ownerOf(decision: Pick<Decision, 'table' | 'id'>): string {
   return `+${keyOf(decision)}`;
 }

@@ -171,7 +171,7 @@ export class Pools {
     }
   }
 
-  /** A task keeps its addresses until it terminates. They are then quarantined. */
+  /** Reserves a task's addresses until the task terminates, and then quarantines them. */
   #reserveForTask(before: Task | undefined, after: Task | undefined): void {
     const task = after ?? before;
     if (task?.attachments === undefined) return;
@@ -196,7 +196,7 @@ export class Pools {
   }
 }
 
-/** The service's allocated ports, plus the host-mode ports of its spec. */
+/** Lists the service's allocated ports, and the host-mode ports of its spec. */
 function portsOf({ spec, endpoint }: Service) {
   const hostPorts = (spec.EndpointSpec?.Ports ?? []).filter((port) => publishMode(port) === 'host');
   return [...(endpoint?.ports ?? []), ...hostPorts];

@@ -13,7 +13,10 @@ export interface Claim {
 }
 
 export class PortPool {
-  /** `tcp/8080` → owner → claims: several where the port is published on several addresses. */
+  /**
+   * The claims by port (such as `tcp/8080`) and then by owner. An owner has several claims on a
+   * port that it publishes on several addresses.
+   */
   readonly #claims = new Map<string, Map<string, readonly Claim[]>>();
   readonly #keys = new Map<string, readonly string[]>();
   readonly #next = new Map<string, number>();
@@ -23,7 +26,7 @@ export class PortPool {
     this.#onFree = onFree;
   }
 
-  /** Replaces the owner's old reservation. */
+  /** Reserves the ports for `owner`, in place of the owner's old reservation. */
   reserve(owner: string, serviceId: string, ports: readonly PortConfig[]): void {
     const wanted = new Map<string, Claim[]>();
     for (const port of ports) {
@@ -55,7 +58,7 @@ export class PortPool {
     if (old.length > 0) this.#onFree();
   }
 
-  /** Another service's claim that rules this port out. */
+  /** Finds a claim of another service that conflicts with this port. */
   conflict(serviceId: string, port: PortConfig, published: number): Claim | undefined {
     for (const claims of this.#claims.get(portKey(port, published))?.values() ?? []) {
       const found = claims.find((claim) => claim.serviceId !== serviceId && collide(claim.port, port));
@@ -65,8 +68,8 @@ export class PortPool {
   }
 
   /**
-   * A free port of the range for automatic ports. `also`: ports that the same service gets in this
-   * decision.
+   * Chooses a free port from the range for automatic ports. `also` has the ports that the same
+   * service gets in this decision.
    */
   choose(port: PortConfig, also: ReadonlySet<string>): number | undefined {
     const { first, last } = dynamicPorts;

@@ -15,7 +15,7 @@ export class SubnetPool {
   /** Where the search in a pool begins: everything below is in use. */
   readonly #low = new Map<string, bigint>();
 
-  /** Idempotent. */
+  /** Records that `owner` uses the block. Adding the same block again changes nothing. */
   add(owner: string, block: Block): void {
     const added = { owner, block };
     const list = this.#owned[block.family];
@@ -52,7 +52,7 @@ export class SubnetPool {
     this.#covered.set(keyOf(entry), entry);
   }
 
-  /** The owner of a block that overlaps this one. */
+  /** Returns the owner of a block that overlaps `block`, if there is one. */
   overlapping(block: Block): string | undefined {
     const list = this.#owned[block.family];
     const entry = list[firstEndingAfter(list, block.base)];
@@ -60,8 +60,8 @@ export class SubnetPool {
   }
 
   /**
-   * The first block of this prefix length in the pool that overlaps neither a block in use nor one
-   * of `reserved`.
+   * Finds the first block of this prefix length in the pool that overlaps neither a block in use
+   * nor a block of `reserved`.
    */
   firstFree(pool: Block, prefix: number, reserved: readonly Block[]): Block | undefined {
     const size = 1n << BigInt((pool.family === 4 ? 32 : 128) - prefix);
@@ -89,8 +89,8 @@ export class SubnetPool {
 }
 
 /**
- * When two blocks overlap, the larger covers the other. Between equal blocks, the lower owner id
- * wins.
+ * Whether `one` covers the overlapping block `other`. The larger block covers the smaller. Of two
+ * equal blocks, the one with the lower owner id covers the other.
  */
 function covers(one: Owned, other: Owned): boolean {
   if (one.block.prefix !== other.block.prefix) return one.block.prefix < other.block.prefix;
@@ -105,7 +105,7 @@ function aligned(value: bigint, size: bigint): bigint {
   return ((value + size - 1n) / size) * size;
 }
 
-/** Index of the first block that ends after this address. */
+/** Returns the index of the first block that ends after the address `value`. */
 function firstEndingAfter(list: readonly Owned[], value: bigint): number {
   let low = 0;
   let high = list.length;

@@ -25,7 +25,7 @@ export class Waiting {
     if (waiters?.size === 0) this.#byCause.delete(cause);
   }
 
-  /** The oldest waiters for a cause. Does not dequeue them. */
+  /** Lists up to `limit` of the oldest waiters for a cause, without removing them. */
   first(cause: string, limit: number): readonly string[] {
     const found: string[] = [];
     for (const waiter of this.#byCause.get(cause) ?? []) {

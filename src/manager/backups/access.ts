@@ -1,4 +1,4 @@
-/** What any manager does with the repository itself, whether it leads or not. */
+/** The work on the restic repository that any manager does itself, whether it leads or not. */
 
 import { type Clock, deadline } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf, refused } from '../../lib/errors.ts';
@@ -26,7 +26,10 @@ export interface AccessOptions {
 export class RepositoryAccess implements ClusterBackups {
   readonly #options: AccessOptions;
   readonly #stopped = new AbortController();
-  /** The id of the repository that it has made last. The update that follows may be repeated. */
+  /**
+   * The id of the repository that this manager has created last. The update of the cluster that
+   * follows may be repeated, and the repository then still counts as new.
+   */
   #madeId: string | undefined;
 
   constructor(options: AccessOptions) {
@@ -62,7 +65,10 @@ export class RepositoryAccess implements ClusterBackups {
     return [...ofContent, ...adviseOnResticEnv(text, env)];
   }
 
-  /** Warns of other clusters' backups. A listing that fails or is slow refuses no repository. */
+  /**
+   * Warns if the repository has backups of other clusters. If the listing fails or is slow, the
+   * result is a warning too, and the repository is not refused.
+   */
   async #warnOfOtherBackups(env: ResticEnv): Promise<readonly string[]> {
     const { view, clock } = this.#options;
     const ended = new AbortController();
@@ -86,7 +92,8 @@ export class RepositoryAccess implements ClusterBackups {
         const { response } = await peer.call('backups.open', { text });
         return response.id === id ? undefined : 'it has another repository there';
       } catch (error) {
-        // A manager that is down is no reason to go without backups on a server.
+        // A manager that is down does not make a repository on a server unusable. Only for a local
+        // folder must every manager answer.
         return isLocal || isKind(error, 'failed_precondition') ? messageOf(error) : undefined;
       } finally {
         peer.close();
@@ -105,8 +112,9 @@ export class RepositoryAccess implements ClusterBackups {
   }
 
   /**
-   * Creates the repository unless it exists, and opens it. Opening first could not tell that there
-   * is none: restic 0.14 says so only in words, and 0.18 asks for a missing bucket for minutes.
+   * Creates the repository unless it exists, and opens it. Creating comes first, because a failed
+   * opening does not show that there is no repository: restic 0.14 says so only in words, and 0.18
+   * keeps asking for a missing bucket for minutes.
    */
   async #openOrCreate(env: ResticEnv): Promise<{ readonly id: string; readonly isNew: boolean }> {
     const repository = this.#options.repositoryOf(env);

@@ -11,14 +11,20 @@ import type { RunMark, SavedClaim } from '../../model/backups/backup.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { Snapshot } from './repository.ts';
 
-/** Snapshots without it are another program's, or a later format's, and are left alone. */
+/**
+ * The tag of every snapshot in this format. Snapshots without the tag belong to another program or
+ * a later format, and are left alone.
+ */
 const formatTag = 'tscluster=1';
 const hostPrefix = 'tscluster-';
 const statePath = '/cluster.tar';
 const imagesPath = '/images.tar';
 /** The value of the tag `images` in a run that has saved none. */
 const noImages = 'none';
-/** Of one volume. Tags travel on restic's command line, and every listing has them all. */
+/**
+ * The most characters that the labels of one volume may take up in tags. Tags travel on restic's
+ * command line, and every listing contains all of them.
+ */
 const labelCharsMax = 4_096;
 
 /** What a manifest says of one snapshot of its run. */
@@ -35,10 +41,13 @@ export interface Part extends PartNote {
 }
 
 export interface VolumeNote extends SavedClaim {
-  /** When its folder was made. A move keeps that, and an empty start or an import does not. */
+  /**
+   * When the volume's folder was made. A move keeps this time, and an empty start or an import does
+   * not.
+   */
   readonly createdAt: number;
   readonly hostname: string;
-  /** Absent: it has none, or 0.2.0 has saved it. */
+  /** Absent: the volume has no labels, or 0.2.0 has saved it. */
   readonly labels?: Labels;
 }
 
@@ -48,18 +57,29 @@ export interface SavedVolume extends VolumeNote, Part {
 
 export interface Run extends RunMark {
   readonly clusterId: string;
-  /** It orders a cluster's runs, because a leader's clock may have been wrong. */
+  /**
+   * The run's position among its cluster's runs. Times cannot order the runs, because a leader's
+   * clock may have been wrong.
+   */
   readonly number: number;
   readonly failed: number;
   /**
-   * How many snapshots that its manifest names are gone. Retention removes none of the newest run.
+   * How many of the snapshots that the run's manifest names are gone. Retention removes no snapshot
+   * of the newest run.
    */
   readonly removed: number;
-  /** Whether the images are among those. Only a run that may lose its images can tell. */
+  /**
+   * Whether the snapshot of the images is among the removed ones. This is only known for a run with
+   * `mayLoseImages`.
+   */
   readonly hasLostImages: boolean;
-  /** Whether its manifest has the tag `images`. Releases up to 0.6.0 wrote none. */
+  /**
+   * Whether the run's manifest has the tag `images`. Releases up to 0.6.0 did not write that tag.
+   */
   readonly mayLoseImages: boolean;
-  /** The stacks that were stopped while it saved the volumes. Releases up to 0.7.0 name none. */
+  /**
+   * The stacks that were stopped while the run saved the volumes. Releases up to 0.7.0 name none.
+   */
   readonly stoppedStacks: readonly string[];
   /** The manifest. */
   readonly state: Snapshot;
@@ -92,7 +112,10 @@ export class RunWriter {
     return this.#header(imagesPath, { part });
   }
 
-  /** `imagesPart`: the part that has the pushed images, if any. */
+  /**
+   * Makes the header of the run's manifest. `imagesPart` is the part that has the pushed images, if
+   * there is one.
+   */
   manifest(
     parts: readonly PartNote[],
     failed: number,

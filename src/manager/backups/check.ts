@@ -45,8 +45,9 @@ export async function check(context: BackupContext, run: Run | undefined): Promi
 }
 
 /**
- * Reads an archive entry by entry. One that was cut on its way to restic has the right hashes and
- * length, and may even end with a file's zeros.
+ * Reads a tar archive entry by entry, which fails if the archive is incomplete. An archive that was
+ * cut on its way to restic has the right hashes and length, and may even end with zeros that belong
+ * to a file.
  */
 async function readToEnd(archive: AsyncGenerator<Uint8Array>): Promise<void> {
   try {

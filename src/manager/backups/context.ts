@@ -34,7 +34,9 @@ export interface LeaderPorts {
   readonly ask: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
 }
 
-/** All that one backup, restore or check needs. `signal` aborts when it has to end. */
+/**
+ * Everything that one backup, restore or check needs. `signal` aborts when that work has to end.
+ */
 export interface BackupContext extends LeaderPorts {
   readonly clusterId: string;
   readonly repository: Repository;

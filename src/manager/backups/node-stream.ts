@@ -4,8 +4,8 @@ import type { NodeStream } from '../../model/messages/node-stream.ts';
 import type { BackupContext } from './context.ts';
 
 /**
- * Runs `use` with a stream to the node. It ends the stream when `signal` aborts, and when the node
- * goes down, which may close no connection.
+ * Runs `use` with a stream to the node. The stream is closed when `signal` aborts, and when the
+ * node goes down, because a node that goes down may leave its connection open.
  */
 export async function withNodeStream<T>(
   { store, openStream, signal }: BackupContext,

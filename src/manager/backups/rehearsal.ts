@@ -1,16 +1,23 @@
-/** The repository as a rehearsal has it: read-only, with the real cluster's backups as its own. */
+/**
+ * A rehearsal's view of the repository: it is read-only, and the real cluster's backups appear as
+ * the rehearsal's own.
+ */
 
 import { ClusterError } from '../../lib/errors.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Repository, Snapshot } from './repository.ts';
 
-/** Restricts the repository if the cluster is a rehearsal. Any other gets it as it is. */
+/**
+ * Restricts the repository if the cluster is a rehearsal. Any other cluster gets the repository
+ * unchanged.
+ */
 export function restrictInRehearsal(view: ClusterView, repository: Repository): Repository {
   const { id = '', rehearsalOf: realId } = view.cluster() ?? {};
   if (realId === undefined) return repository;
   const refuse = (): Promise<never> =>
     Promise.reject(new ClusterError('failed_precondition', 'a rehearsal only reads the repository'));
-  // With the real lineage, a restored copy would outrank the real one if its host joined later.
+  // The lineage is renamed too. With the real lineage, a restored copy would outrank the real copy
+  // if its host joined the real cluster later.
   const adopt = (snapshot: Snapshot): Snapshot => ({
     ...snapshot,
     host: snapshot.host.replace(realId, id),

@@ -1,6 +1,7 @@
 /**
- * Lets the replicas of a service start in the order of their restores, for the reason at
- * `sortNewestFirst`. A node that is slow to fetch the image would otherwise be overtaken.
+ * Lets the replicas of a service start in the order of their restores; `sortNewestFirst` explains
+ * why the order matters. Without the wait, a replica whose node is slow to fetch the image would
+ * start after later ones.
  */
 
 import type { Node, Task } from '../../model/objects.ts';
@@ -14,13 +15,17 @@ import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { listTasksInTheWay } from './restore-plan.ts';
 
-/** A task that has no node by then waits for something else, such as room. */
+/**
+ * How long to wait for a task to get a node. A task that has none by then waits for something else,
+ * such as room.
+ */
 const placementLimitMs = 10_000;
 const startLimitMs = 10 * 60_000;
 
 /**
  * Waits until the replica with this restored volume is starting, if a `later` volume belongs to
- * another replica. It cannot wait for health, which may need the others.
+ * another replica. Waiting until the replica is healthy would not work, because its health may
+ * depend on the other replicas.
  */
 export async function letReplicaStart(
   context: BackupContext,
@@ -51,7 +56,10 @@ function goesFirst(view: ClusterView, { spec, own }: VolumeConsumer, later: read
   return later.some((next) => listRestoredOwners(view, next).some((other) => other.spec.Name === spec.Name));
 }
 
-/** Returns whether the task got one. Its failure ends the wait, so a bad image delays nothing. */
+/**
+ * Waits for the task's container, and returns whether the task got one. The task's failure ends the
+ * wait, so a bad image delays nothing.
+ */
 async function waitForContainer(context: BackupContext, placed: Task | undefined): Promise<boolean> {
   if (placed === undefined) return false;
   const { view } = context.store;

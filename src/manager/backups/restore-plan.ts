@@ -44,8 +44,9 @@ export interface RestorePlan {
 }
 
 /**
- * Chooses the newest backup of each lost volume, and names each other volume that has one. It goes
- * by the store's records, so that a volume which a user has deleted stays deleted.
+ * Chooses the newest backup of each lost volume, and names as skipped each other volume that has a
+ * backup. The store's records decide what is lost, so that a volume which a user has deleted stays
+ * deleted.
  */
 export function chooseAll(view: ClusterView, runs: readonly Run[], now: number, at?: string): RestorePlan {
   const lacks = at === undefined ? 'no complete backup has it' : `backup ${at} does not have it: leave out --at`;
@@ -107,7 +108,10 @@ function describeUnrecorded(view: ClusterView, saved: SavedClaim): string {
   return 'the cluster does not count it as lost, as after "volume rm" or "stack rm --volumes"';
 }
 
-/** Gives the command that restores a volume which `--all` leaves out. It ends the line. */
+/**
+ * Words the offer of the command that restores a volume which `--all` leaves out. The command comes
+ * last in the line.
+ */
 function offerSkipped(view: ClusterView, saved: SavedVolume, now: number): string {
   const { volume, run, hostname } = saved;
   const home = findUsableCopy(view, saved)?.node;
@@ -130,12 +134,12 @@ function sortNewestFirst(volumes: readonly SavedVolume[], runs: readonly Run[]):
 }
 
 /**
- * Chooses the newest backup of one volume. Of several copies under the name, it takes the one for
- * `reference`, a node, or else the one that is lost.
+ * Chooses the newest backup of one volume. If several copies have the volume's name, prefers the
+ * copy for the node that `reference` names, and then the copy that is lost.
  */
 export function chooseOne(view: ClusterView, runs: readonly Run[], volume: string, reference?: string): RestorePlan {
   const known = listBackupRecords(view, volume);
-  // The record has the slots and the generation of today.
+  // The store's record has the current slots and generation, so it overrides what the backup says.
   const all = listNewestBackups(runs)
     .filter((saved) => saved.volume === volume)
     .map((saved) => ({ ...saved, ...known.find(({ lineage }) => lineage === saved.lineage) }));
@@ -158,7 +162,10 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
   throw new ClusterError('invalid', `volume "${volume}" has a backup each for ${owners}: choose with --node`);
 }
 
-/** Suggests names from the repository, which alone knows a volume that is gone with its stack. */
+/**
+ * Suggests names of saved volumes. The names come from the repository, because only the repository
+ * knows a volume that was removed with its stack.
+ */
 function suggestSavedNames(view: ClusterView, runs: readonly Run[], volume: string): string {
   const names = [...new Set(listNewestBackups(runs).map((saved) => saved.volume))].sort();
   if (names.length === 0) return stackVolumeHint(view, volume);
@@ -169,8 +176,8 @@ function suggestSavedNames(view: ClusterView, runs: readonly Run[], volume: stri
 }
 
 /**
- * Returns the node that the user has named, or else the best one. Errors: `failed_precondition`,
- * `not_found`.
+ * Returns the node to restore to: the one that the user has named, or else the best one. Errors:
+ * `failed_precondition`, `not_found`.
  */
 export function resolveTarget(view: ClusterView, saved: SavedClaim, reference: string | undefined, now: number): Node {
   const node = reference === undefined ? chooseRestoreTarget(view, saved, now) : lookUpNode(view, reference);
@@ -180,7 +187,10 @@ export function resolveTarget(view: ClusterView, saved: SavedClaim, reference: s
   throw new ClusterError('failed_precondition', `${node ? '' : 'no node can take it: '}${reasons.join('; ')}`);
 }
 
-/** Lists the nodes that are not down. Those that run tasks come first, as they have remedies. */
+/**
+ * Lists the nodes that are not down. Nodes that can run tasks come first, because the reasons for
+ * which they refuse a restore have remedies.
+ */
 function listCandidates(view: ClusterView): readonly Node[] {
   const runsTasks = ({ status, spec }: Node) => status.state === 'ready' && spec.Availability === 'active';
   const nodes = [...view.list('node')].filter(({ status }) => status.state !== 'down');
@@ -188,8 +198,8 @@ function listCandidates(view: ClusterView): readonly Node[] {
 }
 
 /**
- * Looks a node up, and prefers a living one: a new host often has the name of the one that it
- * replaces.
+ * Looks a node up, and prefers a node that is not down: a new host often has the name of the host
+ * that it replaces.
  */
 function lookUpNode(view: ClusterView, reference: string): Node {
   const [node, second] = view.nodesByHostname(reference).filter(({ status }) => status.state !== 'down');
@@ -218,8 +228,8 @@ export function isStartedJob(view: ClusterView, { desired, serviceId, serviceLab
 }
 
 /**
- * Returns the labels for the restored volume. A backup of 0.2.0 has none, so they include those
- * of its mounts.
+ * Returns the labels for the restored volume. A backup of 0.2.0 has no labels, so the result
+ * includes the labels of the volume's mounts.
  */
 export function collectLabels(view: ClusterView, saved: SavedVolume): Labels {
   const { volume } = saved;
@@ -230,7 +240,7 @@ export function collectLabels(view: ClusterView, saved: SavedVolume): Labels {
   return Object.fromEntries(all.flatMap((labels) => Object.entries(labels ?? {})));
 }
 
-/** Lists the volumes of the service that no node can give it. */
+/** Lists the service's volumes that are not available on any node. */
 export function listMissingVolumes(view: ClusterView, service: Service): readonly string[] {
   return listOwningSlots(view, service)
     .flatMap((consumer) => [

@@ -21,10 +21,13 @@ type DueGroup = SaveGroup & { readonly dueAt: number };
 
 export const patienceMs = 10 * 60_000;
 const lookAgainMs = 5_000;
-/** Only a request tells whether a node's export has ended. The gap doubles each time. */
+/**
+ * The first gap before a node is asked again; the gap doubles each time. Only a request can tell
+ * whether a node's export has ended.
+ */
 const askAgainMs = 5_000;
 
-/** Hands out the groups of one run. Its times are monotonic. */
+/** Hands out the groups of volumes that one run saves. All times in this class are monotonic. */
 export class SaveQueue {
   readonly #awayPatienceMs: number;
   /** Each copy that has had its first try, by node and name. */
@@ -32,7 +35,7 @@ export class SaveQueue {
   readonly #postponed = new Map<string, Postponed>();
   /** The copies that are left of this round, in their order. */
   readonly #round = new Map<string, { readonly nodeId: string; readonly volume: string }>();
-  /** When the first group got its second try. All share the patience from there. */
+  /** When the second tries began. The patience of all groups counts from this moment. */
   #waitingSince: number | undefined;
 
   constructor(awayPatienceMs: number) {
@@ -40,9 +43,10 @@ export class SaveQueue {
   }
 
   /**
-   * Returns the group to try next, and when, or undefined if none is left. The group is formed anew
-   * each time, since a volume may have joined it. All nodes are searched only between two rounds,
-   * which finds a volume that has moved to a node that was done.
+   * Returns the group to try next and the time of the try, or undefined if no group is left. The
+   * group is formed anew each time, since a volume may have joined it. Only between two rounds are
+   * all nodes searched, which finds a volume that has moved to a node whose volumes were already
+   * saved.
    */
   next(view: ClusterView, now: number): DueGroup | undefined {
     for (const [key, { nodeId, volume }] of this.#round) {
@@ -55,21 +59,22 @@ export class SaveQueue {
   }
 
   /**
-   * Plans the first tries that are left, or else the further ones that are due soon. Returns the
-   * first of them.
+   * Begins a round with the groups that have had no try, or else with the postponed groups that are
+   * due soon. Returns the first group.
    */
   #beginRound(view: ClusterView, now: number): DueGroup | undefined {
     const left = orderGroupsToSave(view).flatMap((group) => this.#findDue(group, now) ?? []);
     const untried = left.filter((group) => this.#isUntried(group));
     if (untried.length === 0 && left.length > 0) this.#waitingSince ??= now;
     const ordered = untried.length > 0 ? untried : left.sort((one, other) => one.dueAt - other.dueAt);
-    // A group that is postponed from now on is due after these.
+    // The round takes the groups that are due within `lookAgainMs`. A group that is postponed from
+    // now on is due after them.
     for (const { node, names } of ordered.filter(({ dueAt }) => dueAt <= now + lookAgainMs))
       for (const volume of names) this.#round.set(toKey(node, volume), { nodeId: node.id, volume });
     return ordered[0];
   }
 
-  /** Adds the time of the group's next try. Undefined: it needs none. */
+  /** Returns the group with the time of its next try. Undefined: the group needs no further try. */
   #findDue(group: SaveGroup, now: number): DueGroup | undefined {
     if (this.#isUntried(group)) return { ...group, dueAt: now };
     const times = listKeys(group).flatMap((key) => this.#postponed.get(key)?.dueAt ?? []);
@@ -81,8 +86,8 @@ export class SaveQueue {
   }
 
   /**
-   * Notes that the group needs no further try. The names in `gone` were no longer on its node, and
-   * get another if they come back.
+   * Notes that the group needs no further try. The volumes in `gone` were no longer on the group's
+   * node, and get another try if they come back.
    */
   end(group: SaveGroup, gone: readonly string[] = []): void {
     for (const key of listKeys(group)) {
@@ -93,7 +98,7 @@ export class SaveQueue {
     for (const key of listKeys({ ...group, names: gone })) this.#tried.delete(key);
   }
 
-  /** Schedules another try of the group. Returns false if it has had its last. */
+  /** Schedules another try of the group. Returns false if the group has had its last try. */
   postpone(group: SaveGroup, { kind, wasAsked }: Obstacle, now: number): boolean {
     const keys = listKeys(group);
     const requests = Math.max(...keys.map((key) => this.#postponed.get(key)?.requests ?? 0)) + (wasAsked ? 1 : 0);

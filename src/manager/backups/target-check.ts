@@ -9,8 +9,8 @@ import type { SavedVolume } from './catalogue.ts';
 import type { BackupContext } from './context.ts';
 
 /**
- * Refuses a restore that is sure to fail on this node, so one that is older or silent passes.
- * Errors: `failed_precondition`; those of the repository.
+ * Refuses a restore that is sure to fail on this node. A node that does not answer, or whose
+ * release cannot check, passes. Errors: `failed_precondition`; those of the repository.
  */
 export async function refuseUnfitTarget(context: BackupContext, saved: SavedVolume, node: Node): Promise<void> {
   const { refusal, room } = (await context.ask(node.id, { kind: 'checkImport', name: saved.volume }))?.target ?? {};
@@ -26,9 +26,9 @@ export async function refuseUnfitTarget(context: BackupContext, saved: SavedVolu
 }
 
 /**
- * Whether the backup's files have more than `bytesMax`. An archive has 1.5 kB of headers for each
- * file, so it can be far larger than its files. One that seems too large is therefore read until
- * the answer is certain.
+ * Whether the backup's files have more than `bytesMax` bytes. An archive has 1.5 kB of headers for
+ * each file, so it can be far larger than its files. An archive that seems too large is therefore
+ * read until the answer is certain.
  */
 async function hasFilesOver(
   { repository, progress, signal }: BackupContext,
@@ -46,7 +46,8 @@ async function hasFilesOver(
       if (fileBytes > bytesMax) return true;
     }
   } catch (error) {
-    // The node's tar has the last word on the format.
+    // An archive that this reader cannot parse passes, because the node's tar decides what is
+    // valid.
     if (!isKind(error, 'invalid')) throw error;
   } finally {
     await archive.return(undefined);

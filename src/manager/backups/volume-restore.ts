@@ -51,9 +51,15 @@ import { describeWayBack } from './way-back.ts';
 
 const stopLimitMs = 15 * 60_000;
 const listedLimitMs = 30_000;
-/** After this, the command returns while its hold still waits for the node. */
+/**
+ * How long a failed restore waits for its abandoned hold to end. After this time the command
+ * returns, although the hold still waits for the node.
+ */
 const releaseLimitMs = 10_000;
-/** A cancelled backup keeps the volume locked while the node deletes its local copy, so retry. */
+/**
+ * How a restore retries while the node is busy. A cancelled backup keeps the volume locked while
+ * the node deletes its local copy.
+ */
 const busy = { tries: 20, afterMs: 3_000 };
 
 export class VolumeRestore {
@@ -62,7 +68,10 @@ export class VolumeRestore {
   readonly #node: Node;
   readonly #isForced: boolean;
   readonly #hold: VolumeHold;
-  /** `unknown`: the node has the whole archive, and has not said what became of it. */
+  /**
+   * The state of the node's files. `unknown`: the node has the whole archive, and has not said what
+   * became of it.
+   */
   #files: 'unchanged' | 'unknown' | 'restored' = 'unchanged';
   #hadFiles = false;
   #oldCopy: string | undefined;
@@ -78,7 +87,7 @@ export class VolumeRestore {
     this.#hold = { id, by: 'restore', volume, to: node.id, ...defined({ from }) };
   }
 
-  /** Restores the volume. Errors: each says what state the files are in. */
+  /** Restores the volume. Errors: the message of each says what state the files are in. */
   async run(): Promise<void> {
     const { store, progress } = this.#context;
     const { volume } = this.#saved;
@@ -110,8 +119,8 @@ export class VolumeRestore {
   }
 
   /**
-   * Waits for the jobs on the volume to end, since one that was stopped would run a second time. A
-   * job may need the other tasks, so they go on meanwhile.
+   * Waits for the jobs on the volume to end, because a job that was stopped would run a second
+   * time. The volume's other tasks go on meanwhile, because a job may need them.
    */
   async #waitForJobs(): Promise<void> {
     const { store, progress } = this.#context;
@@ -157,7 +166,7 @@ export class VolumeRestore {
       try {
         return await this.#send();
       } catch (error) {
-        // These come from the node, which has then dropped the archive.
+        // Errors of these kinds come from the node, which has then dropped the archive.
         if (['conflict', 'failed_precondition', 'invalid'].includes(toClusterError(error).kind))
           this.#files = 'unchanged';
         if (!isKind(error, 'conflict') || tries === busy.tries) throw error;
@@ -167,8 +176,8 @@ export class VolumeRestore {
   }
 
   /**
-   * Waits for the volume's tasks to stop. It asks them again, because a task may have got its node
-   * in the same moment as the hold began.
+   * Waits for the volume's tasks to stop, and asks them again to leave, because a task may have got
+   * its node at the moment when the hold began.
    */
   async #stopTasks(): Promise<void> {
     const { store, progress } = this.#context;
@@ -187,8 +196,8 @@ export class VolumeRestore {
   }
 
   /**
-   * Streams the archive to the node. The node takes the files only after the empty bytes, which
-   * follow restic's success.
+   * Streams the archive to the node. The node accepts the files only after an empty chunk, which is
+   * sent once restic has succeeded.
    */
   async #send(): Promise<void> {
     const { store, repository, progress } = this.#context;
@@ -236,8 +245,8 @@ export class VolumeRestore {
   }
 
   /**
-   * Abandons the hold, and waits a little for its end. If the write fails, the backups' loop of
-   * this leader or of the next makes it.
+   * Abandons the hold, and waits a little for its end. If that write fails, the `BackupLoop` of
+   * this leader or of the next abandons the hold.
    */
   async #abandon(): Promise<void> {
     const { store } = this.#context;
