@@ -11,9 +11,9 @@ export interface FlagInfo {
   readonly names: readonly string[];
   readonly takesValue: boolean;
   readonly description: string;
-  /** What the parser takes when the flag is absent. */
+  /** The value that the parser uses when the flag is absent. */
   readonly fallback?: unknown;
-  /** Its heading in the help, without the colon. */
+  /** The heading under which the help lists the flag, without the colon. */
   readonly group: string;
 }
 
@@ -25,7 +25,7 @@ export interface CommandInfo {
   /** What follows the path: `[OPTIONS] IMAGE`. */
   readonly usage: string;
   readonly args: readonly { readonly name: string; readonly variadic: boolean }[];
-  /** Without hidden flags and `--help`. */
+  /** The command's flags, without hidden flags and `--help`. */
   readonly flags: readonly FlagInfo[];
   readonly examples: readonly string[];
   /** Words after the first argument belong to a container. */
@@ -43,7 +43,7 @@ export async function commandTree(): Promise<CommandInfo> {
   return { ...root, commands: await Promise.all([...ofNouns, ...topVerbs.map((verb) => describeVerb(root, verb))]) };
 }
 
-/** The command and all below it, parents first. */
+/** Lists the command and all commands below it, parents first. */
 export function allCommands(command: CommandInfo): readonly CommandInfo[] {
   return [command, ...command.commands.flatMap(allCommands)];
 }

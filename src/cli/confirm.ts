@@ -1,4 +1,7 @@
-/** Asks before a command costs data. Scripts are never asked. */
+/**
+ * Whether a user is at a terminal, and can be asked before a command costs data. Scripts are never
+ * asked.
+ */
 
 import { printable } from '../lib/text.ts';
 import type { Context } from './context.ts';
@@ -7,7 +10,10 @@ export function isInteractive({ terminal, stdout, stderr }: Context): boolean {
   return terminal.isTTY && stdout.isTTY === true && stderr.isTTY === true;
 }
 
-/** Errors: a `CliError` unless the answer is yes. */
+/**
+ * Warns of each of the `losses`, and asks the user `question`.
+ * Errors: a `CliError` unless the answer is yes.
+ */
 export async function confirm(
   ctx: Context,
   losses: readonly string[],

@@ -17,7 +17,7 @@ export interface Output {
 /** The local terminal, for interactive commands. */
 export interface Terminal {
   readonly isTTY: boolean;
-  /** Until its end, or until `signal` aborts. */
+  /** Yields the input until it ends, or until `signal` aborts. */
   read(signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Passes on every key, Ctrl-C too, until the returned function is called. */
   setRaw(): Cancel;
@@ -35,9 +35,11 @@ export interface World {
   readonly clock: Clock;
   /** Says what the command's output is from now on, which decides what a closed pipe does. */
   setOutputKind?(kind: OutputKind): void;
-  /** Everything on standard input. Errors: `invalid` beyond the limit of its kind. */
+  /**
+   * Reads all of standard input. Errors: `invalid` if the input exceeds the size limit of `kind`.
+   */
   readStdin(kind: FileKind): Promise<Buffer>;
-  /** The first line of standard input. On a terminal it shows `prompt` and hides the input. */
+  /** Reads the first line of standard input. On a terminal, shows `prompt` and hides the input. */
   readLine(prompt: string): Promise<string>;
   readonly terminal: Terminal;
   createClient(endpoint: Endpoint): Promise<Client>;
@@ -57,16 +59,19 @@ export interface DaemonStart {
 export interface DaemonStarted {
   readonly pid: number;
   readonly logFile: string;
-  /** Resolves when the daemon has ended. */
+  /** Stops the daemon, and resolves when it has ended. */
   stop(): Promise<void>;
 }
 
 export interface Context extends World {
-  /** A client for the daemon that flags or environment name. */
+  /** Returns a client for the daemon that the flags or the environment name. */
   client(): Promise<Client>;
-  /** The file that has the client's key, once `client` has read one. */
+  /** Returns the file that has the client's key, once `client` has read such a file. */
   getAccessFile?(): string | undefined;
-  /** Counts the client's own lines on stderr. Each has moved what a command has drawn. */
+  /**
+   * Counts the notices that the client has written to stderr. A notice moves the cursor, so a
+   * command can no longer redraw in place what it drew before the notice.
+   */
   countNotices?(): number;
   /** Sets the one function that is called before the client or its ssh writes to stderr. */
   beforeNotice?(makeRoom: () => void): void;

@@ -2,7 +2,10 @@ import { ConnectionError, DaemonError } from '../client/errors.ts';
 import { messageOf } from '../lib/errors.ts';
 import { printableLines } from '../lib/text.ts';
 
-/** The text of an error. Messages from the daemon are marked, like in Docker's client. */
+/**
+ * Returns the text of an error for the user. Messages from the daemon are marked, like in Docker's
+ * client.
+ */
 export function describeError(error: unknown): string {
   const message = printableLines(messageOf(error));
   if (error instanceof DaemonError) return `Error response from daemon: ${sayCluster(message)}${adviceFor(error)}`;
@@ -14,12 +17,15 @@ export function causeText(error: unknown): string {
   return error instanceof DaemonError ? `Error response from daemon: ${sayCluster(error.message)}` : messageOf(error);
 }
 
-/** A daemon answers so to a route of a later version. */
+/** Advises an upgrade if the daemon does not know the endpoint, which a later version has added. */
 function adviceFor({ details }: DaemonError): string {
   return details.code === 'unknown_endpoint' ? ': this command needs a newer tscluster on the managers' : '';
 }
 
-/** The API keeps Docker's sentences, because clients match them. This client says "cluster". */
+/**
+ * Replaces "swarm" with "cluster" in a message of the daemon. The API keeps Docker's sentences,
+ * because clients match them.
+ */
 function sayCluster(message: string): string {
   return message
     .replace(/\b(a|[Tt]he|this|your|node to) swarm(?=[ .,:]|$)/g, '$1 cluster')

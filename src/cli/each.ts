@@ -1,7 +1,10 @@
 import type { Context } from './context.ts';
 import { describeError } from './describe-error.ts';
 
-/** Calls `act` for every argument. It reports errors, sets the exit code to 1 and continues. */
+/**
+ * Calls `act` for every argument. After an error, prints the error, sets the exit code to 1 and
+ * continues with the next argument.
+ */
 export async function forEach(
   ctx: Context,
   args: readonly string[],

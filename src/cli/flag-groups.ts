@@ -1,10 +1,16 @@
 /** Groups a command's flags by topic in the help, sorted by name. */
 import type { Command, Option } from 'commander';
 
-/** In the order of the help. A flag belongs to the first group that matches its long name. */
+/**
+ * The groups of flags, in the order of the help. A flag belongs to the first group that matches its
+ * long name.
+ */
 export type FlagGroups = readonly (readonly [heading: string, flags: RegExp])[];
 
-/** Call it after the last flag. `rest` heads the flags that no group has. */
+/**
+ * Sorts the flags of `command` into `groups`. Call this function after the last flag is defined.
+ * `rest` is the heading of the flags that match no group.
+ */
 export function groupFlags(command: Command, groups: FlagGroups, rest: string): void {
   const placeOf = ({ long = '' }: Option): number => {
     const index = groups.findIndex(([, flags]) => flags.test(long));

@@ -1,7 +1,7 @@
 /** Commands of Docker's client and of other orchestrators that have another name here. */
 import { findCommand } from './argv.ts';
 
-/** What to use instead. */
+/** The command to use instead of each foreign command. */
 const substitutes: Readonly<Record<string, string>> = {
   compose: 'stack deploy -c FILE STACK',
   deploy: 'stack deploy',
@@ -27,7 +27,7 @@ const login = 'Logins are those of "docker login": add --with-registry-auth to s
 const images = 'Nodes pull the images of their tasks. For your own, use "stack deploy --build" or "image load".';
 const restoring =
   'Did you mean "tscluster volume restore VOLUME", or "tscluster restore" for the whole cluster on a new host?';
-/** For commands that have no counterpart, or several. */
+/** Advice on the foreign commands that have no counterpart, or several. */
 const advice: Readonly<Record<string, string>> = {
   'backups restore': restoring,
   'volume backup':
@@ -45,10 +45,13 @@ const advice: Readonly<Record<string, string>> = {
     'To uninstall, run "tscluster leave" on the host, and remove its package: see "Uninstalling" in docs/install.md.',
 };
 
-/** Their verbs are top-level commands here. */
+/** Docker's nouns whose verbs are top-level commands here. */
 const omittedNouns = ['swarm', 'container', 'system'];
 
-/** `swarm init` becomes `init`, and `help service ls` becomes `service ls --help`. */
+/**
+ * Translates a command line in Docker's style: `swarm init` becomes `init`, and `help service ls`
+ * becomes `service ls --help`.
+ */
 export function translate(argv: readonly string[], isKnown: (word: string) => boolean): readonly string[] {
   const { words, at } = findCommand(argv);
   const [word = ''] = words;
@@ -70,7 +73,10 @@ const backupsVerbs: Readonly<Record<string, readonly string[]>> = {
   resume: ['resume'],
 };
 
-/** Undefined: the word after `backup` does not look like a verb. */
+/**
+ * Suggests the command that a user may have meant by `backup WORD`. Returns undefined if the word
+ * does not look like a verb.
+ */
 export function adviceForBackup(word: string): string | undefined {
   if (word === 'restore') return restoring;
   const [verb] = Object.entries(backupsVerbs).find(([, words]) => words.includes(word)) ?? [];

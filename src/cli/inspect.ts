@@ -15,7 +15,7 @@ export interface Inspection {
   /** What one argument is called in the usage line. */
   readonly argument: string;
   fetch(ctx: Context, id: string): Promise<unknown>;
-  /** The human-friendly text of one object. */
+  /** Renders one object as human-friendly text, for `--pretty`. */
   readonly pretty?: (object: unknown, ctx: Context) => string | Promise<string>;
 }
 

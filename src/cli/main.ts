@@ -5,7 +5,7 @@ async function main(argv: readonly string[]): Promise<void> {
     const { runNames } = await import('../node/daemon/dns-process.ts');
     return runNames(argv.slice(1));
   }
-  // So does the process of each `cp` on a node.
+  // The process that serves each `cp` on a node starts here too.
   if (argv[0] === '__copy') return (await import('../node/copy/process.ts')).runCopy(argv.slice(1));
   if (argv[0] === 'daemon') (await import('../node/daemon/v8-flags.ts')).tuneV8();
   const [{ run }, { realWorld }] = await Promise.all([import('./run.ts'), import('./world.ts')]);

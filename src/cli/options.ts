@@ -44,18 +44,20 @@ export const ratio = reader((text) => {
   return value;
 });
 
-/** A flag that may be given several times. */
+/** Collects the values of a flag that may be given several times. */
 export function collect(text: string, previous: readonly string[] | undefined): string[] {
   return [...(previous ?? []), text];
 }
 
-/** The same, but one value may list several, separated by commas. */
+/** Collects values like `collect`, but one value may list several items, separated by commas. */
 export function collectList(text: string, previous: readonly string[] | undefined): string[] {
   const items = text.split(',').map((item) => item.trim());
   return [...(previous ?? []), ...items.filter((item) => item !== '')];
 }
 
-/** A flag that may be given several times, with each value read as it comes. */
+/**
+ * Makes a collector for a flag that may be given several times, which parses each value at once.
+ */
 export function collectAs<T>(parse: Reader<T>): (text: string, previous: readonly T[] | undefined) => T[] {
   const read = reader(parse);
   return (text, previous) => [...(previous ?? []), read(text)];
@@ -68,7 +70,7 @@ export function collectFilter(text: string, previous: Filters | undefined): Filt
   return { ...previous, [key]: [...(previous?.[key] ?? []), text.slice(at + 1).trim()] };
 }
 
-/** `k=v` pairs; a bare `k` has the empty value. */
+/** Converts `k=v` pairs to labels. A bare `k` has the empty value. */
 export function labelMap(pairs: readonly string[] | undefined): Record<string, string> {
   const result: Record<string, string> = {};
   for (const pair of pairs ?? []) {
@@ -78,7 +80,7 @@ export function labelMap(pairs: readonly string[] | undefined): Record<string, s
   return result;
 }
 
-/** Refuses a label without a name at once. */
+/** Collects the values of a label flag, and refuses a label without a name at once. */
 export function collectLabel(text: string, previous: readonly string[] | undefined): string[] {
   if (text === '' || text.startsWith('=')) throw new InvalidArgumentError(`invalid label '${text}': empty name`);
   return collect(text, previous);

@@ -4,7 +4,7 @@ import type { Context } from './context.ts';
 
 export { fileError } from '../lib/user-file.ts';
 
-/** The bytes of a file, or of standard input for `-`. */
+/** Reads the bytes of a file, or of standard input for `-`. */
 export function readData(ctx: Context, file: string, kind: FileKind): Promise<Buffer> {
   return file === '-' ? ctx.readStdin(kind) : readUserFile(resolve(ctx.cwd, file), kind, file);
 }

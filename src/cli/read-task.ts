@@ -12,7 +12,7 @@ export function readNode({ Status: { State: state = '' } }: ApiNode): NodeFacts 
   return { status: { state } };
 }
 
-/** Unknown states count as `new`. */
+/** Reads the name of a task state. Unknown states count as `new`. */
 function readState(name: string): TaskState {
   return stateOf(name) ?? TaskState.new;
 }

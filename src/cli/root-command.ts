@@ -11,7 +11,7 @@ export const firstSteps = `First steps:
 The manual is in /usr/share/doc/tscluster/docs on a host, and in
 $(npm root -g)/tscluster/dist/npm/docs beside the client.`;
 
-/** `tscluster` itself, with the flags that precede a command. */
+/** Defines the command `tscluster` itself, with the flags that precede a command. */
 export function rootCommand(): Command {
   return new Command('tscluster')
     .description("A container orchestrator with Docker Swarm's commands, stack files and API")

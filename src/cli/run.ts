@@ -41,7 +41,7 @@ class Session {
   #client: Client | undefined;
   #accessFile: string | undefined;
   #command: Command;
-  /** Follows the errors of a command that has not reached its only address. */
+  /** Advice that is printed after the errors of a command that has not reached its only address. */
   #advice: string | undefined;
   #notices = 0;
   #beforeNotice: (() => void) | undefined;

@@ -38,7 +38,7 @@ function usageHint(command: Command): string {
   return `Usage:  ${path} ${command.usage()}\n\nRun '${path} --help' for more information`;
 }
 
-/** Docker's message for a wrong number of arguments. */
+/** Returns Docker's message for a wrong number of arguments. */
 function argumentError(command: Command): string {
   const path = commandPath(command);
   const args = command.registeredArguments;

@@ -12,15 +12,22 @@ import { CliError, exitCodes } from './failure.ts';
 import { duration } from './options.ts';
 import { Display } from './output/display.ts';
 
-/** How long looks may keep failing. Long enough for an election or a daemon restart. */
+/**
+ * How long the polls of a wait may keep failing: long enough for an election or a daemon restart.
+ */
 const outageLimitMs = 60_000;
 const outagePollMs = 1_000;
-/** As often as Docker's client looks. */
+/** The interval at which Docker's client polls. */
 const defaultPollMs = 200;
-/** A manager that falls silent must not prolong a wait by the minutes that a request may take. */
+/**
+ * How long a request may stay unanswered after the time limit. A manager that falls silent must not
+ * prolong a wait by the minutes that a request may take.
+ */
 const lastAnswerMs = 10_000;
 
-/** `byDefault`: what the command does without the flag, in words. */
+/**
+ * Defines the flag `--timeout`. `byDefault` says in words what the command does without the flag.
+ */
 export function timeoutOption(byDefault: string): Option {
   const help = `Fail after waiting this long, 0 = no limit (default: ${byDefault})`;
   return new Option('--timeout <duration>', help).argParser(duration);
@@ -30,7 +37,7 @@ export function timeoutOption(byDefault: string): Option {
 export interface TimeLimit {
   /** In nanoseconds. 0: no limit. */
   readonly timeout: number;
-  /** Monotonic. */
+  /** When the time is over, on the monotonic clock. */
   readonly endsAt: number;
 }
 
@@ -42,7 +49,7 @@ export function timeoutText({ timeout }: TimeLimit): string {
   return `not done within the timeout of ${formatDuration(timeout)}`;
 }
 
-/** The wait has ended, and the work goes on. */
+/** The command has stopped waiting, while the cluster goes on with the work. */
 export class WaitEnded extends CliError {
   readonly why: 'timeout' | 'outage' | 'interrupt';
 
@@ -56,9 +63,9 @@ export interface Wait {
   /** The command that shows how the work goes on. */
   readonly see: string;
   readonly limit?: TimeLimit;
-  /** It ends with the wait. */
+  /** The display of the progress. The wait ends the display when the wait itself ends. */
   readonly display?: Display;
-  /** An event of this type brings the next look forward. */
+  /** An event of this type makes the wait poll at once. */
   readonly wakesOn?: 'service' | 'cluster';
   readonly pollMs?: number;
 }
@@ -124,13 +131,14 @@ async function notifyOfEvents(ctx: Context, type: string, due: Signal, signal: A
   try {
     for await (const _ of (await ctx.client()).events({ type: [type] }, signal)) due.notify();
   } catch {
-    // The looks go on without events.
+    // Without events, the wait goes on by polling alone.
   }
 }
 
 /**
- * Repeats a write while the daemon refuses it with `code`, which says that this is temporary. It
- * does not repeat one that may have been made. Errors: the last refusal, when the time is over.
+ * Repeats a write while the daemon refuses it with `code`, which marks a temporary refusal. A write
+ * that may have been made is never repeated.
+ * Errors: the last refusal, when the time is over.
  */
 export async function retryWhile<T>(
   ctx: Context,

@@ -43,7 +43,8 @@ function printRenewals(ctx: Context, accesses: readonly ApiAccess[]): void {
 }
 
 /**
- * A script may remove all that is not `valid`, so it learns of `closed` from a field of its own.
+ * Defines the columns of `access ls`. Only people see the state `closed`: a script may remove every
+ * access that is not `valid`, so scripts get the separate field `Closed`.
  */
 function columns(now: number, isForPeople: boolean): Column<ApiAccess>[] {
   const column = (field: string, value: (access: ApiAccess) => string) => ({

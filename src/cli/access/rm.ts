@@ -17,13 +17,17 @@ export function define(command: Command, ctx: Context): void {
         removed.push(...before.filter(({ ID, Name }) => ID === name || Name === name));
         ctx.stdout.write(`${name}\n`);
       });
-      // It could create others until its removal. But it may also have been this command's own.
+      // List the accesses again, because a removed access could create others until its removal.
+      // The listing fails if this command has removed its own access.
       const left = await client.access.list().catch(() => before.filter((one) => !removed.includes(one)));
       printWarnings(ctx, { Warnings: warnOfSurvivors(removed, left) });
     });
 }
 
-/** Names the accesses that the removed ones have made, or may have. Only full access makes any. */
+/**
+ * Warns of the remaining accesses that the removed accesses have made, or may have made. Only full
+ * access can make other accesses.
+ */
 function warnOfSurvivors(removed: readonly ApiAccess[], left: readonly ApiAccess[]): readonly string[] {
   const makers = removed.filter(({ ReadOnly, Limit }) => !ReadOnly && Limit === undefined);
   if (makers.length === 0) return [];

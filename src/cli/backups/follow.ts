@@ -8,7 +8,9 @@ import { CliError } from '../failure.ts';
 import { createWarner } from '../output/warnings.ts';
 import { hasEndedBy, waitUntil } from '../waiting.ts';
 
-/** Between two lines of progress in a log. A terminal gets one line that is redrawn. */
+/**
+ * The interval between two lines of progress in a log. A terminal gets one line that is redrawn.
+ */
 const loggedEveryMs = 5_000;
 
 interface FollowOptions {
@@ -18,7 +20,11 @@ interface FollowOptions {
   readonly warn?: (text: string) => void;
 }
 
-/** Returns the job with all its lines. Errors: a `CliError` with its failures. */
+/**
+ * Prints the lines and the progress of a backup job until it ends, and returns the job with all its
+ * lines.
+ * Errors: a `CliError` with the job's failures.
+ */
 export async function followJob(ctx: Context, { ID }: BackupJob, options: FollowOptions = {}): Promise<BackupJob> {
   const { ifCutOff, warn = createWarner(ctx) } = options;
   const { backups } = await ctx.client();
@@ -42,7 +48,8 @@ export async function followJob(ctx: Context, { ID }: BackupJob, options: Follow
     .catch((error: unknown) => {
       const isOutage = hasEndedBy(error, 'outage');
       if (!isOutage && (ifCutOff === undefined || !isKind(error, 'not_found'))) throw error;
-      // The work is only in the leader's memory, so nothing of it "is stored".
+      // The work is only in the leader's memory, so the usual message "The change is stored" would
+      // be wrong.
       const cause = isOutage ? 'no manager answers, and the work ends with its leader' : messageOf(error);
       throw new CliError([`Error: ${cause}`, ifCutOff].filter(Boolean).join('\n'));
     })

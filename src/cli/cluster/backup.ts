@@ -61,7 +61,7 @@ async function offerUnlockKey(client: Client): Promise<string> {
   return (await client.swarm.unlockKey()) === '' ? '' : ', or the unlock key';
 }
 
-/** Checks the file format before the user is asked for a secret. */
+/** Reads a backup file and checks its format, before the user is asked for a secret. */
 export async function readBackup(ctx: Context, file: string): Promise<Buffer> {
   if (file === '-')
     throw new CliError('Error: standard input is needed for the token: save the backup to a file first');
@@ -82,7 +82,10 @@ Cluster ${clusterId} as of ${new Date(madeAt).toISOString()}: ${counts}.
 `);
 }
 
-/** Prompts for the secret only if the local cluster's secrets do not open the backup. */
+/**
+ * Calls `open` with the local cluster's secrets. Prompts for a secret only if those do not open the
+ * backup.
+ */
 async function withSecret<T>(ctx: Context, open: (secret: string) => Promise<T>): Promise<T> {
   const known = await fetchOwnSecrets(ctx);
   try {

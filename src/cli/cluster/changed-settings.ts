@@ -25,7 +25,10 @@ const labels: typeof settingLabels = {
   rebalance: rebalanceLabel,
 };
 
-/** Sorted by flag. `--data-path` is missing, because it is no part of the spec. */
+/**
+ * Lists the changed settings, sorted by flag. `--data-path` is missing, because the data path is no
+ * part of the spec.
+ */
 export function changedSettings(spec: Partial<ClusterSpec>): readonly string[] {
   const defaults = new Map(settingsOf(defaultClusterSpec));
   return settingsOf(spec)

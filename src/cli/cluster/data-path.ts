@@ -20,8 +20,8 @@ const doings: Readonly<Record<DataPathMode, Readonly<Record<string, string>>>> =
 };
 
 /**
- * Follows the change to its end, also through elections. The managers complete it without this
- * process.
+ * Starts a change of the data path and follows it to its end, also through elections. The managers
+ * complete the change even if this process ends.
  */
 export async function changeDataPath(ctx: Context, client: Client, mode: DataPathMode): Promise<void> {
   const turn = await client.swarm.changeDataPath(mode);

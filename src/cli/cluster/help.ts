@@ -10,7 +10,7 @@ const groups: FlagGroups = [
   ['Containers and images', /^--(allow|cgroup|containerd|insecure-registry|registry|runtime|snapshotter)/],
 ];
 
-/** Call it after the last flag. */
+/** Groups the command's flags for the help. Call this function after the last flag is defined. */
 export function arrangeFlags(command: Command): void {
   groupFlags(command, groups, 'This node');
 }

@@ -1,6 +1,9 @@
 import type { Command } from 'commander';
 
-/** `--socket` on `init` and `join` also says where to look for the daemon. */
+/**
+ * Lets `--socket` of `init` and `join` also say where to look for the daemon, unless `--host` is
+ * given.
+ */
 export function adoptSocket(command: Command): void {
   const socket: unknown = command.opts()['socket'];
   if (typeof socket === 'string' && command.opts()['host'] === undefined) {

@@ -18,7 +18,7 @@ export function define(command: Command, ctx: Context): void {
     .action((role: string, options: Options) => showToken(ctx, role, options));
 }
 
-/** For both roles, with the address of this manager. */
+/** Returns the `join` commands for both roles, with the address of this manager. */
 export async function joinCommands(client: Client, managerId: string): Promise<string> {
   const [{ JoinTokens }, node] = await Promise.all([client.swarm.inspect(), client.nodes.inspect(managerId)]);
   const join = (token = '') => `    tscluster join --token ${token} ${node.ManagerStatus?.Addr ?? ''}\n`;

@@ -39,7 +39,7 @@ export function define(command: Command, ctx: Context): void {
   });
 }
 
-/** Checked before a daemon is started. */
+/** Checks the form of a join token, so that a wrong token fails before a daemon is started. */
 function checkToken(token: string | undefined): string {
   if (token === undefined || token === '') {
     throw new CliError('Error: --token is missing. Show it on a manager with: tscluster join-token worker');
@@ -77,7 +77,10 @@ async function join(ctx: Context, address: string, options: Options & { readonly
   await printFirstWarnings(ctx, info);
 }
 
-/** Lists what a repeated join does not do. A token does not show its role, so that always comes. */
+/**
+ * Lists what a join does not change on a node that is a member already. A token does not show its
+ * role, so the warning about the role always comes.
+ */
 function* listIgnored({ Swarm }: ApiInfo, { availability, advertiseAddr }: Options): Iterable<string> {
   const [role, verb] = Swarm.ControlAvailable ? ['manager', 'demote'] : ['worker', 'promote'];
   const advise = (words: string) => `To change that, run on a manager:\n  tscluster node ${words} ${Swarm.NodeID}`;
@@ -88,14 +91,20 @@ function* listIgnored({ Swarm }: ApiInfo, { availability, advertiseAddr }: Optio
     yield `--advertise-addr has no effect on a member, which stays at ${Swarm.NodeAddr}: to change it, leave and join again`;
 }
 
-/** A member is content with any manager that it reaches. It lists a given address without an id. */
+/**
+ * Warns if a repeated join may not have used `address`, since a member is content with any manager
+ * that it reaches. A member also lists an address that it was merely given, but without a node id.
+ */
 function warnOfAddress(address: string, infos: readonly ApiInfo[]): readonly string[] {
   const managers = infos.flatMap(({ Swarm }) => Swarm.RemoteManagers ?? []);
   if (managers.some(({ NodeID, Addr }) => NodeID !== '' && Addr === address)) return [];
   return [`this node knows no manager as ${address}, and may have reached its cluster at another address`];
 }
 
-/** Only the daemon knows what the name of an interface means. */
+/**
+ * Whether `given` is an IP address other than `current`. The name of an interface counts as no
+ * difference, because only the daemon knows its address.
+ */
 function isOtherAddress(given = '', current = ''): boolean {
   const [asked, own] = [given, current].map((addr) => parseAddress(hostOf(addr)));
   return asked !== undefined && asked.value !== own?.value;

@@ -38,7 +38,8 @@ function nextStep({ Swarm }: ApiInfo): string {
   const { LocalNodeState: state, ControlAvailable: isManager, NodeID } = Swarm;
   if (state !== 'active') return '';
   const demote = isManager ? `tscluster node demote ${NodeID} && ` : '';
-  // A copy cannot know that it is one: it may never have reached a manager.
+  // A host that was copied from another cannot know that it is a copy: it may never have reached a
+  // manager.
   return `If this host is a copy of one that still runs, you are done: do not remove their node.
 Otherwise, in a few seconds the other nodes list it as down. If a service still needs a volume of this host, join again
 with the command that "tscluster join-token worker" prints on a manager. To remove the node, run on a manager: ${demote}tscluster node rm ${NodeID}\n`;

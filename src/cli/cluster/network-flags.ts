@@ -35,7 +35,7 @@ export function addNetworkFlags(command: Command): void {
     .addOption(takePortOption());
 }
 
-/** The part of the address plan that the user chose. Zero and empty mean the default. */
+/** Returns the part of the address plan that the user chose. Zero and empty mean the default. */
 export function readNetworkFlags(flags: NetworkFlags): Partial<ClusterNetwork> {
   return defined({
     dataPathPort: flags.dataPathPort || undefined,

@@ -7,7 +7,7 @@ import { CliError } from '../failure.ts';
 import { ClosedPorts, noteMovingSlots } from '../service/wait/closed-ports.ts';
 import { type TimeLimit, timeLimit, timeoutOption, waitUntil } from '../waiting.ts';
 
-/** Each move is an event. This is for one that was missed, as when the manager restarts. */
+/** Each move causes an event. Polling covers a missed event, as when the manager restarts. */
 const lookEveryMs = 5_000;
 
 interface Options {
@@ -39,7 +39,7 @@ async function rebalance(ctx: Context, services: readonly string[], options: Opt
   if (Moves.length === movesMax) say(ctx, `One run makes at most ${movesMax} moves: run the command again for more.`);
 }
 
-/** The leader makes the moves. */
+/** Prints the moves of a rebalancing while the leader makes them, until all are done. */
 async function follow(ctx: Context, client: Client, first: Rebalancing, limit: TimeLimit): Promise<void> {
   let { Number: number, Done: shown } = first;
   const show = (run: Rebalancing): boolean => {

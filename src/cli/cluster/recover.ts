@@ -52,7 +52,10 @@ join again by themselves.
 ${elsewhere(OtherNodes, SearchingNodes, silent.length)}`;
 }
 
-/** Nodes that are not searching for a leader may have one elsewhere. */
+/**
+ * Says how many other nodes search for a leader, and warns if the remaining nodes may have a leader
+ * elsewhere.
+ */
 function elsewhere(others: number, searching: number, silentManagers: number): string {
   if (others === 0) return '';
   const count = `Nodes that reach this manager and have no leader either: ${searching} of the other ${others}.`;

@@ -12,7 +12,7 @@ import { collect } from '../options.ts';
 
 const { nodes: routeNodes, ...otherRouteSettings } = routeSettings;
 
-/** By the key under which commander keeps the flag's value. */
+/** The label of each setting, by the key under which commander keeps the flag's value. */
 export const settingLabels: Readonly<Record<string, { readonly name: string }>> = {
   ...otherRouteSettings,
   ...notifySettings,

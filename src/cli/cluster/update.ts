@@ -79,7 +79,10 @@ export function define(command: Command, ctx: Context): void {
   addSettingFlags(command);
 }
 
-/** Settings that Docker's spec has no field for. */
+/**
+ * Applies the flags whose settings are stored as labels, because Docker's spec has no field for
+ * them.
+ */
 function changedLabels(
   labels: Labels,
   { addrPoolAdd = [], certGrace, failoverBrake, logRetention, nodeGrace, rebalance }: Options,

@@ -34,14 +34,17 @@ interface ContainerPath {
   readonly path: string;
 }
 
-/** Undefined: a path on this machine. */
+/** Parses `CONTAINER:PATH`. Returns undefined for a path on this machine. */
 function inContainer(text: string): ContainerPath | undefined {
   const [, container, path] = /^([^:./][^:/]*):(.*)$/s.exec(text) ?? [];
   if (container === undefined || path === undefined) return undefined;
   return { container, path: absolute('/', path) };
 }
 
-/** As in Docker, `folder/.` is what the folder contains, and `link/` is where the link leads. */
+/**
+ * Makes `path` absolute, and keeps a final `/.` or `/`. As in Docker, `folder/.` is what the folder
+ * contains, and `link/` is where the link leads.
+ */
 function absolute(folder: string, path: string): string {
   const clean = posix.resolve(folder, path);
   if (clean === '/') return '/.';
@@ -77,7 +80,7 @@ async function download(
   }
   const target = resolve(ctx.cwd, to);
   if (await isDirectory(target)) return unpack(target, archive);
-  // Beside its destination, so that it can be renamed.
+  // Unpack beside the destination, so that a rename can put the copy in place.
   const scratch = await mkdtemp(join(dirname(target), '.tscluster-cp-')).catch(failedAt(to));
   try {
     await unpack(scratch, archive);
@@ -118,7 +121,10 @@ async function upload(
   await put(folder, archive()).finally(() => (failure === undefined ? undefined : Promise.reject(failure)));
 }
 
-/** A file must not take the name of the missing directory that it was meant to go into. */
+/**
+ * Refuses a destination that ends like a directory. A file must not take the name of the missing
+ * directory that it was meant to go into.
+ */
 function checkFileName(destination: string): void {
   if (/\/\.?$/.test(destination)) throw new CliError(`Error: no such directory: ${destination}`);
 }
@@ -143,7 +149,10 @@ async function isDirectory(path: string): Promise<boolean> {
   );
 }
 
-/** Root's tar would otherwise create the container's setuid files on this machine. */
+/**
+ * Unpacks an archive without its owners and permissions. Root's tar would otherwise create the
+ * container's setuid files on this machine.
+ */
 async function unpack(directory: string, archive: AsyncIterable<Buffer>): Promise<void> {
   const input = Readable.from(archive);
   await once(input, 'readable'); // after a refusal, tar would complain about an empty archive

@@ -6,7 +6,7 @@ import { CliError } from '../failure.ts';
 import { defineInspect } from '../inspect.ts';
 import { nameHint } from '../service/name-hint.ts';
 
-/** Docker's lookup order. */
+/** How to fetch each kind of object, in the order in which Docker looks a name up. */
 const kinds: Readonly<Record<string, (client: Client, name: string) => Promise<unknown>>> = {
   container: (client, name) => client.containers.inspect(name),
   network: (client, name) => client.networks.find(name),

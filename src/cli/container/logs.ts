@@ -24,7 +24,10 @@ export function define(command: Command, ctx: Context): void {
     .action(async (name: string, options: Options) => void (await showContainerLogs(ctx, name, options)));
 }
 
-/** Resolves to false when the user has left with Ctrl-C, or the caller with `leave`. */
+/**
+ * Prints the logs of a container. Resolves to false if the user has left with Ctrl-C, or the caller
+ * has aborted `leave`.
+ */
 export async function showContainerLogs(
   ctx: Context,
   name: string,
@@ -53,7 +56,7 @@ export async function showContainerLogs(
   return !leave.signal.aborted;
 }
 
-/** Prints neighbours of the same stream in one write. */
+/** Prints log frames. Consecutive frames of the same stream go out in one write. */
 async function printFrames(ctx: Context, frames: readonly LogFrame[]): Promise<void> {
   const payloads: Buffer[] = [];
   for (const [at, { stream, payload }] of frames.entries()) {

@@ -5,7 +5,7 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 
-/** Accepts local connections only. */
+/** The forwarded ports accept local connections only. */
 const host = '127.0.0.1';
 
 export function define(command: Command, ctx: Context): void {
@@ -17,7 +17,7 @@ export function define(command: Command, ctx: Context): void {
 }
 
 interface Ports {
-  /** 0: any free one. */
+  /** The port on this machine. 0 means any free port. */
   readonly local: number;
   readonly remote: number;
 }
@@ -30,7 +30,7 @@ function parsePorts(text: string): Ports {
   return ports;
 }
 
-/** Until Ctrl-C. */
+/** Forwards the local ports to the container until Ctrl-C. */
 async function forward(ctx: Context, container: string, wanted: readonly Ports[]): Promise<void> {
   const client = await ctx.client();
   const { State } = await client.containers.inspect(container);

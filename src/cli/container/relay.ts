@@ -17,7 +17,10 @@ export interface RelayOptions {
   resize(size: TerminalSize): Promise<void>;
 }
 
-/** Resolves when the output has ended. Errors: Detached when the user left with the detach keys. */
+/**
+ * Relays input and output over `socket`, and resolves when the output has ended. Errors: Detached
+ * when the user left with the detach keys.
+ */
 export async function relay(ctx: Context, socket: Socket, options: RelayOptions): Promise<void> {
   const { terminal } = ctx;
   const ended = new AbortController();

@@ -1,4 +1,7 @@
-/** `stats --service` and `stats --node`: a row for each, from the samples that nodes keep. */
+/**
+ * `stats --service` and `stats --node`: a row for each service or node, from the samples that nodes
+ * keep.
+ */
 import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { printable } from '../../lib/text.ts';
@@ -26,7 +29,10 @@ interface Row {
   readonly rates?: UsageRates | undefined;
 }
 
-/** Without names it shows all. With `stream` it ends at Ctrl-C, with the process. */
+/**
+ * Shows the usage of the named services or nodes, or of all without `names`. With `stream` the
+ * table is refreshed until Ctrl-C ends the process.
+ */
 export async function showSums(ctx: Context, names: readonly string[], options: Options): Promise<void> {
   const client = await ctx.client();
   const refresh = refresher(ctx, options.stream);

@@ -59,7 +59,10 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
   if (round.errors.size > 0) ctx.fail(1);
 }
 
-/** Asks in rounds, because a stream per container needs more connections than a client has. */
+/**
+ * Fetches one sample of each container's statistics. The command asks in rounds, because a stream
+ * per container needs more connections than a client has.
+ */
 async function sample(client: Client, names: readonly string[], before: ReadonlyMap<string, ApiStats>) {
   const found = new Map<string, ApiStats>();
   const errors = new Set<string>();
@@ -107,7 +110,10 @@ function columnsOf(trunc: boolean): readonly Column<ApiStats>[] {
   ];
 }
 
-/** They come last and only when needed, so Docker's columns keep their places. */
+/**
+ * Defines the columns for CPU limits. They come last and only when a container has a limit, so that
+ * Docker's columns keep their places.
+ */
 function limitColumns(rows: readonly ApiStats[]): readonly Column<ApiStats>[] {
   const shown = rows.some((one) => one.cpu_limit !== undefined);
   return [
@@ -123,14 +129,14 @@ function throttledShare({ cpu_stats, precpu_stats }: ApiStats): number | undefin
   );
 }
 
-/** CPU usage in cores. */
+/** Computes the CPU usage in cores. */
 function cpuShare({ cpu_stats: now, precpu_stats: before }: ApiStats): number {
   const used = now.cpu_usage.total_usage - before.cpu_usage.total_usage;
   const possible = (now.system_cpu_usage ?? 0) - (before.system_cpu_usage ?? 0);
   return used > 0 && possible > 0 ? (used / possible) * (now.online_cpus ?? 1) : 0;
 }
 
-/** Excludes inactive page cache. */
+/** Returns the memory usage in bytes, without the inactive page cache. */
 function memoryOf({ memory_stats: { usage = 0, stats = {} } }: ApiStats): number {
   return Math.max(0, usage - (stats.inactive_file ?? 0));
 }

@@ -1,20 +1,26 @@
 /** The syntax of systemd's `EnvironmentFile`, as systemd 254 and later read it. Pure. */
 
-/** What is neither blank nor a comment. Quotes and backslashes may take it over several lines. */
+/**
+ * A statement of the file, which is neither blank nor a comment. Quotes and backslashes may
+ * continue an entry over several lines.
+ */
 export interface Entry {
   readonly line: number;
-  /** Where it is in the text, with its line end. */
+  /** The offset of the entry in the text. The range up to `end` includes the line end. */
   readonly start: number;
   readonly end: number;
   /** Everything before `=`, which need not be a valid name. */
   readonly name: string;
-  /** Undefined: there is no `=`. */
+  /** Undefined if the entry has no `=`. */
   readonly value: string | undefined;
   /** What follows the quoted parts of the value, as written. */
   readonly unquoted: string;
 }
 
-/** Quotes count only at the start of a value, or after other quotes. An open one takes the rest. */
+/**
+ * Quotes count only at the start of a value, or after other quotes. A quote that is never closed
+ * takes the rest of the text.
+ */
 const quotedPart = /[ \t]*(?:'([^']*)'?|"((?:\\.?|[^"\\])*)"?)/gs;
 const statement = new RegExp(
   String.raw`[#;][^\r\n]*|(?<name>\S[^=\r\n]*)` +
@@ -42,7 +48,11 @@ function withoutQuotes(text: string): string {
   );
 }
 
-/** Blanks inside are matched too, or each of them would begin a search for the end. */
+/**
+ * Resolves the backslashes of an unquoted value, and trims its blanks. The pattern also matches
+ * runs of blanks inside the value, because otherwise each blank would begin a new search for the
+ * end of the text.
+ */
 function withoutEscapes(text: string): string {
   return text.replace(/\\(?:[\r\n]|(.?))|^[ \t]+|[ \t]+$|([ \t]+)/gs, '$1$2');
 }

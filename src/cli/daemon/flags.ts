@@ -15,7 +15,7 @@ export function addDaemonFlags(command: Command, except: readonly (keyof DaemonO
   }
 }
 
-/** What was given, by setting. */
+/** Picks the values of the daemon's flags that the user gave, by setting. */
 export function daemonFlagValues(options: Readonly<Record<string, unknown>>): DaemonFlagValues {
   const values: Partial<Record<keyof DaemonOptions, string | readonly string[]>> = {};
   for (const [key, known] of entries) {
@@ -26,7 +26,7 @@ export function daemonFlagValues(options: Readonly<Record<string, unknown>>): Da
   return values;
 }
 
-/** The command line that repeats these values for `tscluster daemon`. */
+/** Builds the arguments that repeat these values for `tscluster daemon`. */
 export function daemonArgs(values: DaemonFlagValues): string[] {
   return entries.flatMap(([key, known]) => [values[key] ?? []].flat().flatMap((value) => [known.flag, value]));
 }

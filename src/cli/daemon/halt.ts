@@ -8,13 +8,17 @@ import { realClock } from '../../lib/real.ts';
 import { lockDataDir } from '../../node/daemon/data-dir.ts';
 import type { DaemonOptions } from '../../node/daemon-options.ts';
 
-/** A daemon that starts or stops has the data directory, and does not answer. */
+/**
+ * How often to try. A daemon that is starting or stopping holds the lock of the data directory, but
+ * does not answer.
+ */
 const attemptsMax = 60;
 const retryMs = 1_000;
 
 /**
- * False: no daemon runs, and there may be containers. Errors: `failed_precondition` if a daemon
- * runs and never answers; those of the daemon.
+ * Asks the running daemon to halt the containers. Returns false if no daemon runs and there may be
+ * containers.
+ * Errors: `failed_precondition` if a daemon runs and never answers; those of the daemon.
  */
 export async function haltByDaemon({ socket, dataDir }: DaemonOptions): Promise<boolean> {
   for (let attempt = 1; ; attempt++) {

@@ -30,11 +30,17 @@ export interface Settings {
   readonly variables: Variables;
 }
 
-/** The node's identity stores its addresses. The other two apply to one run only. */
+/**
+ * The settings that are never saved. The node's identity stores its addresses, and the other two
+ * settings apply to one run only.
+ */
 const unsaved: readonly Key[] = ['listenAddr', 'advertiseAddr', 'bootId', 'trace'];
 const savedKeys = (Object.keys(daemonFlags) as Key[]).filter((key) => !unsaved.includes(key));
 
-/** The package's daemon has its file in `/etc`, every other daemon in its data directory. */
+/**
+ * Reads the daemon's `daemon.env`. The package's daemon has the file in `/etc`, every other daemon
+ * in its data directory.
+ */
 export function readSettings(flags: DaemonFlagValues, env: World['env']): Settings {
   const { socket, dataDir } = parseDaemonOptions(flags, env);
   const { variable, fallback } = daemonFlags.socket;
@@ -66,8 +72,8 @@ export function parseVariables(text: string): Variables {
 }
 
 /**
- * Returns `text` with these variables set. All other lines stay. Errors: `invalid` if they could
- * not be read back.
+ * Returns `text` with these variables set. All other lines stay. Errors: `invalid` if the variables
+ * could not be read back.
  */
 export function withVariables(text: string, variables: Variables): string {
   const replaced = entriesOf(text).filter(({ name }) => Object.hasOwn(variables, name));
@@ -80,8 +86,8 @@ export function withVariables(text: string, variables: Variables): string {
 }
 
 /**
- * The variables to save so that the daemon runs with `flags` and `env` again. Errors: `invalid`
- * for a value that would be read back as something else.
+ * Returns the variables to save so that the daemon runs with `flags` and `env` again. Errors:
+ * `invalid` for a value that would be read back as something else.
  */
 export function changedVariables(saved: Variables, flags: DaemonFlagValues, env: World['env']): Variables {
   const changed: Record<string, string> = {};

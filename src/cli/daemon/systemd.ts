@@ -5,7 +5,10 @@ import { ClusterError } from '../../lib/errors.ts';
 import { isPackaged } from '../../lib/installation.ts';
 import { type Variables, withVariables } from './settings.ts';
 
-/** The unit reads it after `daemon.env`. It lies in memory, so no reboot meets untried settings. */
+/**
+ * The file of settings on trial, which the unit reads after `daemon.env`. The file lies in memory,
+ * so no reboot meets untried settings.
+ */
 const trialPath = '/run/tscluster-trial.env';
 
 export function hasUnit(): boolean {

@@ -57,7 +57,10 @@ async function act(ctx: Context, action: string, node: string | undefined): Prom
   ctx.stdout.write(`${effect(node)}\n`);
 }
 
-/** The command name for hints. `npm run dev` runs in a clone, where tscluster is not installed. */
+/**
+ * Returns the command's name for hints. `npm run dev` runs in a clone, where tscluster is not
+ * installed.
+ */
 function commandOf({ env }: Context): string {
   return env['npm_lifecycle_event'] === 'dev' ? 'bin/tscluster' : 'tscluster';
 }

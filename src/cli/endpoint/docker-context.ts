@@ -14,12 +14,15 @@ import { readTar } from '../../lib/tar.ts';
 import { codeOf, type FileKind, readUserFile, readUserStream } from '../../lib/user-file.ts';
 import type { World } from '../context.ts';
 
-/** Where Docker's client keeps its configuration. */
+/** Returns the folder in which Docker's client keeps its configuration. */
 export function dockerFolder(env: World['env']): string {
   return env['DOCKER_CONFIG'] ?? join(env['HOME'] ?? '/root', '.docker');
 }
 
-/** The key in a context's `Metadata` that lists all managers. Docker's client only keeps it. */
+/**
+ * The key in a context's `Metadata` that lists all managers. Docker's client stores the list, but
+ * does not use it.
+ */
 const hostsKey = 'tscluster.hosts';
 
 export interface ChosenEndpoint extends Endpoint {
@@ -29,17 +32,18 @@ export interface ChosenEndpoint extends Endpoint {
 
 type Place = Pick<World, 'env' | 'cwd'>;
 
-/** The context that Docker's client would use, or else the local socket. */
+/** Reads the context that Docker's client would use, or else returns the local socket. */
 export async function currentContext(place: Place): Promise<ChosenEndpoint> {
   const { env } = place;
-  // DOCKER_HOST turns contexts off. Who has set it does not expect a command to reach one.
+  // DOCKER_HOST turns contexts off. A user who has set it does not expect a command to use a
+  // context.
   const name = env['DOCKER_HOST'] ? '' : env['DOCKER_CONTEXT'] || (await savedName(env));
   const endpoint = await readContext(place, name || 'default');
   // Docker Desktop and its like make their own engine the current context.
   return endpoint.host.endsWith('/docker.sock') ? { host: defaultHost } : endpoint;
 }
 
-/** What `docker context use` has saved. */
+/** Reads the name that `docker context use` has saved. */
 async function savedName(env: World['env']): Promise<string> {
   const path = join(dockerFolder(env), 'config.json');
   const text = existsSync(path) ? await readText(path, 'a file of settings') : '';
@@ -52,7 +56,7 @@ async function savedName(env: World['env']): Promise<string> {
 }
 
 /**
- * `name`: of an imported context, or the path of an archive.
+ * Reads a context. `name` is the name of an imported context, or the path of an archive.
  * Errors: `not_found`; `invalid` also when a TCP context has no certificate, so that nothing is
  * ever sent in the clear by mistake.
  */
@@ -103,13 +107,14 @@ function hostOf(meta: string): string {
   const { Endpoints, Metadata } = JSON.parse(meta);
   const host = String(Endpoints.docker.Host);
   const all = splitAddresses(String(Metadata?.[hostsKey]));
-  // After `docker context update` to a host of its own, the list may be that of another cluster.
+  // If `docker context update` has set a host that is not on the list, the list may be that of
+  // another cluster.
   return all.includes(host) ? [host, ...all.filter((other) => other !== host)].join(',') : host;
 }
 
 /**
- * Without a context DOCKER_TLS_VERIFY turns TLS on, and DOCKER_CERT_PATH is the folder of its
- * files, like in Docker's client.
+ * Builds the endpoint for `host` when no context is used. As in Docker's client, DOCKER_TLS_VERIFY
+ * turns TLS on, and DOCKER_CERT_PATH is the folder of the TLS files.
  */
 export async function endpointOf(env: World['env'], host: string): Promise<ChosenEndpoint> {
   if (!env['DOCKER_TLS_VERIFY']) return { host };
@@ -126,7 +131,10 @@ async function readText(path: string, kind: FileKind): Promise<string> {
   return decodeText(await readUserFile(path, kind), path);
 }
 
-/** `hosts` has commas between the addresses. Docker's client and earlier releases use the first. */
+/**
+ * Builds the archive of a context. `hosts` has commas between the addresses. Docker's client and
+ * earlier releases use only the first address.
+ */
 export function contextArchive(name: string, hosts: string, { ca, cert, key }: TlsFiles): Buffer {
   const meta = {
     Name: name,
@@ -142,16 +150,16 @@ export function contextArchive(name: string, hosts: string, { ca, cert, key }: T
 }
 
 /**
- * Whether an archive of `access create` or of `docker context export`, with a key, begins with
- * these bytes.
+ * Whether `start` is the beginning of an archive that holds a key, as `access create` and `docker
+ * context export` write it.
  */
 export function isAccessStart(start: Buffer): boolean {
   return start.indexOf('meta.json\0') === 0 && start.includes('tls/docker/key.pem\0');
 }
 
 /**
- * POSIX.1-1988 (ustar): a header for each file, its content filled up to 512 bytes, and two empty
- * blocks.
+ * Packs files as POSIX.1-1988 (ustar): a header for each file, its content filled up to a multiple
+ * of 512 bytes, and two empty blocks at the end.
  */
 function tar(files: Readonly<Record<string, string>>): Buffer {
   const parts = Object.entries(files).flatMap(([name, text]) => {

@@ -12,13 +12,13 @@ import type { ChosenEndpoint } from './docker-context.ts';
 export interface Choice {
   readonly host: string | undefined;
   readonly context: string | undefined;
-  /** With its noun, if it has one: `volume restore`. */
+  /** The command's verb, with its noun if it has one: `volume restore`. */
   readonly verb: string;
   /** This machine has a daemon, even if that is stopped. */
   readonly hasDaemon: boolean;
 }
 
-/** These start a daemon on a machine that has none. */
+/** The verbs that start a daemon on a machine that has none. */
 const startingVerbs = ['init', 'join', 'restore'];
 
 /** Whether a command is about one host, so that no other may answer in its place. */
@@ -26,7 +26,7 @@ export function isAboutOneHost(verb: string): boolean {
   return [...startingVerbs, 'leave', 'recover', 'unlock'].includes(verb);
 }
 
-/** Most commands on a node need none of it. */
+/** Loads the code for Docker's contexts on demand, since most commands on a node do not need it. */
 const contexts = () => import('./docker-context.ts');
 
 export async function chooseEndpoint(world: Pick<World, 'env' | 'cwd'>, choice: Choice): Promise<ChosenEndpoint> {

@@ -38,7 +38,7 @@ async function load(ctx: Context, { input = '-', name: given, quiet }: Options):
   }
 }
 
-/** Checks all names before the first one moves. */
+/** Pairs each image with its name. All names are checked here, before the first image is pushed. */
 function named(images: readonly ArchivedImage[], given: string | undefined) {
   const count = new Set(images.map(({ image }) => image.digest)).size;
   if (given !== undefined && count > 1)

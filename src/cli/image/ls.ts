@@ -33,7 +33,9 @@ export function define(command: Command, ctx: Context): void {
     });
 }
 
-/** Prints one row for each image. Scripts get one for each name and node. */
+/**
+ * Prints one row for each image, for a terminal. Scripts get a row for each name and node instead.
+ */
 async function printMerged(ctx: Context, images: readonly ImageOnNode[]): Promise<void> {
   const client = await ctx.client();
   const [tasks, services] = await Promise.all([

@@ -5,7 +5,7 @@ import { familiarRepository, parseImageReference } from '../../model/values/imag
 import type { Context } from '../context.ts';
 import { humanSize } from '../output/text.ts';
 
-/** Errors: `invalid`. */
+/** Splits an image's name into repository and tag. Errors: `invalid`. */
 export function manifestName(name: string): ManifestName {
   try {
     const parsed = parseImageReference(name);
@@ -16,7 +16,7 @@ export function manifestName(name: string): ManifestName {
   }
 }
 
-/** Resolves when a majority of the managers holds the image. */
+/** Pushes an image, and resolves when a majority of the managers holds it. */
 export async function sendImage(ctx: Context, image: LocalImage, name: ManifestName, quiet: boolean): Promise<void> {
   if (!quiet) ctx.stderr.write(`Pushing ${name.repository}\n`);
   const { images } = await ctx.client();

@@ -9,7 +9,7 @@ import { readUserStream } from '../../lib/user-file.ts';
 import { asRoot } from './scripts.ts';
 
 export class Host {
-  /** As the user wrote it, without the user's name. */
+  /** The host's address as the user wrote it, without the login name. */
   readonly name: string;
   readonly address: SshAddress;
   readonly client: Client;

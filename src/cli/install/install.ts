@@ -83,12 +83,15 @@ function sshAddress(ctx: Context, url: string): SshAddress {
   return { ...address, onLoginOutput: (text) => ctx.stderr.write(text) };
 }
 
-/** No host joins a cluster only because this machine has a daemon or a current Docker context. */
+/**
+ * Returns a client for the manager that `-H`, `--context` or TSCLUSTER_HOST names, if any. No host
+ * must join a cluster only because this machine has a daemon or a current Docker context.
+ */
 async function givenManager(ctx: Context, command: Command, hosts: readonly Host[]): Promise<Client | undefined> {
   const { host, context } = command.optsWithGlobals<{ readonly host?: string; readonly context?: string }>();
   if (!(host ?? context ?? ctx.env['TSCLUSTER_HOST'])) return undefined;
   const client = await ctx.client();
-  // One of the named hosts may have no daemon yet.
+  // Do not use a client that only leads to the named hosts, which may have no daemon yet.
   const named = hosts.map(({ address }) => formatAddress(address));
   return client.addresses.every((address) => named.includes(formatAddress(address))) ? undefined : client;
 }
@@ -110,13 +113,19 @@ async function listOthers(ctx: Context, manager: Client, hosts: readonly Host[])
   }
 }
 
-/** A difference is no error, because the command that founded a cluster also upgrades it. */
+/**
+ * Warns of the flags for a new cluster that the existing cluster does not match. A difference is no
+ * error, because the command that founded a cluster also upgrades it.
+ */
 async function compareFlags(ctx: Context, manager: Client, goal: Goal): Promise<void> {
   const { Swarm } = await manager.info();
   for (const warning of listUnmetFlags(goal, Swarm.Cluster)) ctx.stderr.write(`Warning: ${warning}\n`);
 }
 
-/** The advice also follows the faults that `doctor` finds, because their remedies need it. */
+/**
+ * Prints `advice` when `examined` has ended, even if `doctor` has found faults: the commands of
+ * their remedies need the advice too.
+ */
 async function endWith(ctx: Context, advice: string | undefined, examined: Promise<void>): Promise<void> {
   if (advice === undefined) return examined;
   try {

@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { quorumObstacles } from './plan.ts';
 
-/** As long as systemd gives the daemon to start. */
+/** The time limit of one step, which is as long as systemd gives the daemon to start. */
 const stepLimitMs = 300_000;
 const pauseMs = 500;
 
@@ -16,7 +16,9 @@ export function mayPass(error: unknown): boolean {
   return isKind(error, 'unavailable') || isKind(error, 'deadline');
 }
 
-/** Repeats `ask` while its error may pass. At the limit it throws the last one. */
+/**
+ * Repeats `ask` while it fails with an error that may pass. After `limitMs`, throws the last error.
+ */
 export async function patiently<T>(clock: Clock, ask: () => Promise<T>, limitMs = stepLimitMs): Promise<T> {
   const endsAt = clock.monotonic() + limitMs;
   for (;;) {
@@ -29,7 +31,7 @@ export async function patiently<T>(clock: Clock, ask: () => Promise<T>, limitMs 
   }
 }
 
-/** The nodes. Errors: `unavailable` unless all managers follow a leader. */
+/** Lists the nodes. Errors: `unavailable` unless all managers follow a leader. */
 export async function steadyNodes(manager: Client): Promise<readonly ApiNode[]> {
   const nodes = await manager.nodes.list();
   const obstacles = quorumObstacles(nodes);

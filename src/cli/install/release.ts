@@ -11,15 +11,19 @@ export interface Package {
 }
 
 export interface Release {
-  /** With its commit, as a daemon reports it. */
+  /** The version with its commit, as a daemon reports it. */
   readonly version: string;
-  /** By Debian's name of the architecture. */
+  /** The packages, by Debian's name of the architecture. */
   readonly packages: ReadonlyMap<string, Package>;
 }
 
 const advice = '--package takes the folder that "npm run package" writes';
 
-/** Packages may be left out of a copy. Errors: `invalid` for a damaged one, or another folder. */
+/**
+ * Reads the folder of a release, and verifies its packages. A copy of the folder may leave packages
+ * out.
+ * Errors: `invalid` for a damaged package, or a folder that is no release.
+ */
 export async function readRelease(folder: string): Promise<Release> {
   const version = await readText(join(folder, 'VERSION'));
   const number = /^(\d+\.\d+\.\d+[\w.-]*)(\+[\w.-]+)?$/.exec(version)?.[1];

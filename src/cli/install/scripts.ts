@@ -5,7 +5,7 @@ import { parseForeignPorts, vxlanScript } from '../../model/networks/foreign-vxl
 
 export interface Facts {
   readonly hostname: string;
-  /** Debian's name. Empty on a host without apt. */
+  /** Debian's name of the architecture. Empty on a host without apt. */
   readonly arch: string;
   readonly hasSystemd: boolean;
   /** dpkg has the package, maybe only in part. */
@@ -14,14 +14,14 @@ export interface Facts {
   readonly installed: string;
   readonly hasArchive: boolean;
   readonly hasSocket: boolean;
-  /** Its data directory is that of a cluster's member. */
+  /** The host's data directory is that of a cluster's member. */
   readonly hasIdentity: boolean;
-  /** What its settings say to advertise, or empty. */
+  /** The address that the host's settings say to advertise, or empty. */
   readonly ownAddress: string;
-  /** The active one: `ufw`, `firewalld`, or empty. */
+  /** The active firewall: `ufw`, `firewalld`, or empty. */
   readonly firewall: string;
   readonly addresses: readonly { readonly name: string; readonly address: string }[];
-  /** What Tailscale's command calls the host's addresses. */
+  /** The host's addresses that `tailscale ip` prints. */
   readonly tailscaleAddresses: readonly string[];
   /** The UDP ports of other programs. Empty for a member. */
   readonly foreignPorts: readonly number[];
@@ -29,9 +29,12 @@ export interface Facts {
 
 export const aptLog = '/var/log/tscluster-install.log';
 const lock = '/run/tscluster-install.lock';
-/** Exists from before apt brings HAProxy's service until that is off, also across a power cut. */
+/**
+ * A file that exists from before apt installs HAProxy's service until that service is turned off.
+ * The file survives a power cut.
+ */
 const haproxyNote = '/var/lib/tscluster-install.haproxy';
-/** A new cloud host often runs apt by itself. */
+/** How long to wait for a lock. A new cloud host often runs apt by itself. */
 const lockLimitS = 600;
 
 export function asRoot(script: string): string {
@@ -43,7 +46,10 @@ echo "$(id -un) may not use sudo without a password: allow that, or log in as an
 exit 1`;
 }
 
-/** It changes nothing. It waits for an installation that an interrupted run has left behind. */
+/**
+ * Returns the script that prints a host's facts, and changes nothing. The script first waits for an
+ * installation that an interrupted run has left behind.
+ */
 export function factsScript(socket: string): string {
   return `[ ! -e ${lock} ] || flock -w ${lockLimitS} ${lock} true
 exec 2>/dev/null
@@ -93,8 +99,9 @@ export function parseFacts(output: string): Facts {
 }
 
 /**
- * `patiently COMMAND` runs it when no other program holds a lock of apt or dpkg, and again if it
- * has lost the race for one. apt itself can wait only for dpkg's, and has no exit code for a lock.
+ * Returns the shell function `patiently COMMAND`. It runs the command when no other program holds a
+ * lock of apt or dpkg, and again if the command has lost the race for a lock. apt itself can wait
+ * only for dpkg's lock, and has no exit code for a held lock.
  */
 function patienceScript(limitS: number): string {
   return `eval "$(apt-config shell lists Dir::State::lists/d archives Dir::Cache::archives/d status Dir::State::status/f)"
@@ -123,9 +130,10 @@ patiently() {
 }
 
 /**
- * Installs the file `$1`. One broken source fails the update, but need not fail the installation.
- * needrestart would restart services that are not ours. Builds of one version may replace each
- * other in any order.
+ * Returns the script that installs the file `$1`. One broken source fails `apt-get update`, but
+ * need not fail the installation. needrestart is suspended, because it would restart services that
+ * are not ours. Downgrades are allowed, because builds of one version may replace each other in any
+ * order.
  */
 export function aptScript(limitS: number): string {
   return `${patienceScript(limitS)}
@@ -138,8 +146,9 @@ patiently apt-get -qy -o Dpkg::Options::=--force-confold \\
 }
 
 /**
- * Runs `installation`, and turns off the HAProxy service that it brings: the daemon starts its
- * own. After a run that broke off, the user may have asked for that package or configured it.
+ * Returns a script that runs `installation`, and turns off the HAProxy service that it brings,
+ * since the daemon starts its own HAProxy. The service stays on if the user has asked for that
+ * package or configured it, as may happen after a run that broke off.
  */
 export function avoidIdleHaproxy(installation: string, note: string): string {
   return `systemctl cat haproxy.service >/dev/null 2>&1 || touch ${note}
@@ -151,7 +160,10 @@ fi
 rm ${note}`;
 }
 
-/** Reads the package from its input. Once that has arrived, it goes on without the connection. */
+/**
+ * Returns the script that installs the package which it reads from its input. Once the package has
+ * arrived, the script goes on even if the connection is lost.
+ */
 export function installScript(sha256: string): string {
   const logged = `exec </dev/null >${aptLog} 2>&1\n${avoidIdleHaproxy(aptScript(lockLimitS), haproxyNote)}`;
   return `trap '' HUP

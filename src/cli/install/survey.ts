@@ -24,14 +24,19 @@ export interface Survey {
   readonly targets: readonly Target[];
   /** Undefined: there is no cluster yet. */
   readonly manager: Client | undefined;
-  /** Empty unless a manager will need it. */
+  /** The cluster's unlock key. Empty unless a manager will need the key after a restart. */
   readonly unlockKey: string;
 }
 
-/** Enough for a manager that an interrupted run has just restarted. */
+/**
+ * How long to wait for a leader: enough for a manager that an interrupted run has just restarted.
+ */
 const electionLimitMs = 15_000;
 
-/** `given` is the manager of `-H`. Errors: a `CliError` that lists the obstacles. */
+/**
+ * Examines the hosts and their cluster. `given` is the manager of `-H`.
+ * Errors: a `CliError` that lists the obstacles.
+ */
 export async function survey(
   ctx: Context,
   hosts: readonly Host[],
@@ -47,7 +52,7 @@ export async function survey(
     refuse([...foundingObstacles(targets, goal), ...vxlanObstacles(targets, goal)]);
     return { targets, manager, unlockKey: '' };
   }
-  // A login that fails is not repeated.
+  // Ping once outside `patiently`, so that a login that fails is not repeated.
   await manager.ping();
   const nodes = await patiently(ctx.clock, () => steadyNodes(manager), electionLimitMs).catch((error: unknown) => {
     throw refusal(messageOf(error).split('\n'));
@@ -56,13 +61,14 @@ export async function survey(
   refuse([...clusterObstacles(targets, nodes), ...vxlanObstacles(targets, goal, Swarm.Cluster)]);
   const restartsManager = managers.some((one) => !isCurrent(one, goal.release));
   const unlockKey = restartsManager ? await patiently(ctx.clock, () => manager.swarm.unlockKey()) : '';
-  // If this run breaks off, only the user's own copy opens a restarted manager.
+  // Make sure that the user has the key: if this run breaks off, only the user's own copy unlocks a
+  // restarted manager.
   if (unlockKey !== '' && (entered ?? (await askForKey(ctx))) !== unlockKey)
     throw refusal(['that is not the unlock key: "tscluster unlock-key" shows it']);
   return { targets, manager, unlockKey };
 }
 
-/** One host after the other, because ssh may ask questions. */
+/** Examines one host after the other, because ssh may ask questions. */
 async function examineAll(ctx: Context, hosts: readonly Host[], goal: Goal): Promise<readonly Target[]> {
   const targets: Target[] = [];
   const obstacles: string[] = [];
@@ -83,7 +89,10 @@ async function examineAll(ctx: Context, hosts: readonly Host[], goal: Goal): Pro
   return targets;
 }
 
-/** False for the socket of a dead daemon. A failed login says nothing about it, and throws. */
+/**
+ * Whether the host's daemon answers: a dead daemon may have left its socket. A failed login says
+ * nothing about the daemon, and throws.
+ */
 async function answers({ client }: Host): Promise<boolean> {
   try {
     await client.ping();
@@ -111,7 +120,10 @@ async function askForKey(ctx: Context): Promise<string> {
   return (await ctx.readLine('Enter unlock key: ')).trim();
 }
 
-/** A locked manager cannot say which cluster it is in. An interrupted run may have left it so. */
+/**
+ * Unlocks a manager, which cannot say which cluster it is in while it is locked. An interrupted run
+ * may have left the manager locked.
+ */
 async function unlock(ctx: Context, target: Target, key: string): Promise<Target> {
   ctx.stderr.write(`${target.name}: unlocking\n`);
   await target.host.client.swarm.unlock(key);

@@ -50,7 +50,7 @@ export function define(command: Command, ctx: Context): void {
     });
 }
 
-/** Key for key what Docker's client posts. */
+/** Builds the request's body, key for key as Docker's client posts it. */
 export function networkBody(name: string, flags: Flags): CreateNetworkBody {
   return {
     Name: name,

@@ -21,7 +21,10 @@ interface Entry {
   readonly reserved: Record<string, string>;
 }
 
-/** Subnets are posted as they were written: the daemon checks them once more. */
+/**
+ * Builds one IPAM entry for each subnet. Subnets are posted as they were written, and the daemon
+ * checks them once more.
+ */
 export function ipamConfigs(flags: IpamFlags): readonly IpamConfig[] {
   const { subnet = [], ipRange = [], gateway = [], auxAddress = [] } = flags;
   if (subnet.length < ipRange.length || subnet.length < gateway.length) {
@@ -71,7 +74,7 @@ function addGateway(entries: readonly Entry[], gateway: string): void {
   entry.gateway = gateway;
 }
 
-/** `name=address`. */
+/** Records an `--aux-address`, given as `name=address`, in the entry of its subnet. */
 function reserve(entries: readonly Entry[], pair: string): void {
   const at = pair.indexOf('=');
   if (at < 1) throw invalid(`invalid aux-address "${pair}": use NAME=ADDRESS`);

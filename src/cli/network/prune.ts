@@ -23,7 +23,10 @@ export function define(command: Command, ctx: Context): void {
     .action((options: Options) => prune(ctx, options));
 }
 
-/** Docker's client asks for confirmation. Here the user repeats the command with `--force`. */
+/**
+ * Removes the unused networks. Where Docker's client asks for confirmation, here the user repeats
+ * the command with `--force`.
+ */
 async function prune(ctx: Context, { filter, force = false }: Options): Promise<void> {
   const client = await ctx.client();
   if (!force) {

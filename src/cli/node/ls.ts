@@ -73,7 +73,10 @@ function statusNote({ TsCluster }: ApiNode): string {
   return TsCluster?.Readmission?.AskedAt === undefined ? '' : ' (asks to be readmitted)';
 }
 
-/** Docker's TLS status: whether the current signing root issued the node's certificate. */
+/**
+ * Returns Docker's TLS status, which says whether the current signing root issued the node's
+ * certificate.
+ */
 function tlsStatus({ Description: { TLSInfo: own } }: ApiNode, cluster: ApiCluster | undefined): string {
   const issuer = cluster?.TLSInfo?.CertIssuerPublicKey;
   if (own?.CertIssuerPublicKey === undefined || issuer === undefined) return 'Unknown';

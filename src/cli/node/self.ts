@@ -1,7 +1,10 @@
 import { type Client, formatAddress } from '../../client/index.ts';
 import { invalid } from '../../lib/errors.ts';
 
-/** `self` stands for the node of the first address. */
+/**
+ * Resolves the name `self` to the id of the node at the client's first address. Other names pass
+ * unchanged.
+ */
 export async function resolveNode(client: Client, name: string): Promise<string> {
   if (name !== 'self') return name;
   const id = (await client.info()).Swarm.NodeID;

@@ -3,11 +3,10 @@ import { exitCodes } from '../failure.ts';
 
 /**
  * What a command's output is to its user.
- *
- * - `report`: tells of a change, a wait or a verdict, which matters more than the text.
- * - `list`: stdout is all that the user wants, and the reader decides how much of it.
+ * - `report`: the output tells of a change, a wait or a verdict, which matters more than the text.
+ * - `list`: stdout is all that the user wants, and the reader decides how much of it to read.
  * - `log`: like a list, but on both streams.
- * - `program`: that of a program in a container, whose exit code the command passes on.
+ * - `program`: the output of a program in a container, whose exit code the command passes on.
  * - `data`: stdout is an archive, of which a part is worth nothing.
  */
 export type OutputKind = 'report' | 'list' | 'log' | 'program' | 'data';
@@ -53,7 +52,10 @@ export function findOutputKind(command: string): OutputKind {
   return (['list', 'log', 'program'] as const).find((kind) => commandsByOutput[kind].includes(command)) ?? 'report';
 }
 
-/** `drop`: the command goes on without the stream. `fail-later`: so it does, and then fails. */
+/**
+ * What a command does after a failed write. With `drop` it goes on without the stream. With
+ * `fail-later` it goes on too, but fails at its end.
+ */
 type Reaction = 'drop' | 'fail-later' | { readonly exitsWith: number };
 
 /** Decides what follows a failed write. `isClosed` is false for other faults, as a full disk. */

@@ -28,7 +28,10 @@ const readableWidth = 30;
 const crampedWidth = 20;
 /** A cell up to this width, such as `About a minute ago`, is read at a glance, and never wraps. */
 const phraseWidth = 18;
-/** The mark of an earlier task, and that of the own node, stay with their name. */
+/**
+ * Matches the blanks at which a cell may wrap. The marks of an earlier task (`\_`) and of the own
+ * node (`*`) stay with their name.
+ */
 const wordBreak = /(?<!^|\\_) (?!\*$)/;
 
 /**
@@ -91,7 +94,10 @@ function sumWidths(widths: readonly number[]): number {
   return widths.reduce((sum, width) => sum + gap.length + width, -gap.length);
 }
 
-/** Keeps each spare column that has room, beginning with the last to give way. */
+/**
+ * Leaves out the spare columns for which there is no room. Room goes first to the column that comes
+ * last in `spare`.
+ */
 function omitSpares(
   columns: readonly MeasuredColumn[],
   width: number,

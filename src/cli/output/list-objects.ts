@@ -13,7 +13,9 @@ interface Options {
 
 type Objects = Parameters<typeof printObjects>[1];
 
-/** `driver`: whether the table has a column for it. */
+/**
+ * Defines `ls` for secrets or configs. `driver` says whether the table has a column for the driver.
+ */
 export function defineList(
   command: Command,
   ctx: Context,

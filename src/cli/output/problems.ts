@@ -1,4 +1,6 @@
-/** Problems as a terminal shows them. A pipe gets one line for each, which scripts may read. */
+/**
+ * Problems as a terminal shows them. A pipe gets one line for each problem, which scripts may read.
+ */
 
 import { asSentence, printable } from '../../lib/text.ts';
 import { type Problem, type RemedyStep, stepText, type Way } from '../../model/problem.ts';
@@ -10,12 +12,12 @@ import { getWidth, hasColour, paint, wrapText } from './screen.ts';
 export type ShownProblem = Pick<Problem, 'level' | 'text' | 'remedy' | 'outline' | 'since'>;
 
 const textIndent = '  ';
-/** Only commands stand this far in, so no quoted text can pass for one. */
+/** Only commands are indented this far, so no quoted text can pass for a command. */
 const commandIndent = '      ';
 
 /**
- * Returns the sentence, and below it the problem's start and the ways on. Commands stay whole, to
- * be copied.
+ * Renders a problem: its sentence, and below that when it began and the ways to fix it. Commands
+ * are never wrapped, so that they can be copied.
  */
 export function renderProblem(
   { env, clock }: Pick<Context, 'env' | 'clock'>,
@@ -27,7 +29,7 @@ export function renderProblem(
   const label = `${problem.level.toUpperCase()}:`;
   const head = wrapText(`${label} ${summary}`, width - textIndent.length).join(`\n${textIndent}`);
   const start = problem.since === undefined ? [] : [makeWay(describeStart(problem.since, clock.now()))];
-  // Remarks before the first command go on with the sentence.
+  // Remarks before the first command continue the sentence, so the start time comes after them.
   const firstCommand = ways.findIndex(({ steps }) => steps.length > 0);
   const lines = renderWays(ways.toSpliced(firstCommand < 0 ? ways.length : firstCommand, 0, ...start), width);
   return `${[hasColour(output, env) ? head.replace(label, paint(label, problem.level)) : head, ...lines].join('\n')}\n`;
@@ -37,7 +39,7 @@ function describeStart(since: number, now: number): string {
   return `it began ${humanDuration(Math.max(now - since, 0)).toLowerCase()} ago`;
 }
 
-/** Returns the indented lines of the ways on. */
+/** Renders the ways to fix a problem as indented lines. */
 export function renderWays(ways: readonly Way[], width: number): readonly string[] {
   return ways.flatMap(({ text, steps }) => {
     const sentence = asSentence(text !== '' && steps.length > 0 ? `${text}:` : text);
@@ -53,8 +55,8 @@ function renderStep(step: RemedyStep): string {
 }
 
 /**
- * Fetches the problems of which an answer has only the texts. A worker has no list,
- * and a problem may have ended since, so some may be missing.
+ * Fetches the problems of which an answer has only the texts. Some may be missing from the result:
+ * a worker has no list of problems, and a problem may have ended since.
  */
 export async function fetchProblems(
   ctx: Context,

@@ -21,7 +21,7 @@ export function printRuns(ctx: Context, { ID, Spec, Schedule }: ApiService, task
   if (rows.length > 0) printTable(ctx, [headers, ...rows]);
 }
 
-/** Oldest first. `tasks`: those of the job. */
+/** Lists the tasks of one run, oldest first. `tasks` are the tasks of the job. */
 export function tasksOfRun(tasks: readonly ApiTask[], { Iteration }: Pick<ApiRun, 'Iteration'>): readonly ApiTask[] {
   return tasks
     .filter(({ JobIteration }) => JobIteration?.Index === Iteration)

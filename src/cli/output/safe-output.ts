@@ -5,9 +5,9 @@ import { hasColour, paint } from './screen.ts';
 const warningLabel = /^(?:WARNING|Warning|WILL FAIL \(\d+ of \d+\)):/;
 
 /**
- * For standard error, where messages quote users and containers. It escapes texts. Bytes pass as
- * they are: they are a container's own output, or move the cursor. On a terminal, the label that
- * begins a warning gets its colour here, after the escaping.
+ * Wraps standard error, where messages quote users and containers, so that texts are escaped. Bytes
+ * pass as they are: they are a container's own output, or move the cursor. On a terminal, the label
+ * that begins a warning gets its colour here, after the escaping.
  */
 export function escaping(output: Output, env: World['env']): Output {
   const mark = (label: string) => (hasColour(output, env) ? paint(label, 'warning') : label);

@@ -5,7 +5,9 @@ import type { Output, World } from '../context.ts';
 
 const colours = { critical: 31, warning: 33, advice: 36 } as const;
 
-/** Returns the terminal's width. Undefined: it is a pipe, or a terminal that does not tell. */
+/**
+ * Returns the terminal's width, or undefined for a pipe or a terminal that does not tell its width.
+ */
 export function getWidth({ isTTY, columns = 0 }: Output): number | undefined {
   return isTTY === true && columns > 0 ? columns : undefined;
 }
@@ -14,7 +16,7 @@ export function hasColour({ isTTY }: Output, env: World['env']): boolean {
   return isTTY === true && !env['NO_COLOR'] && (env['TERM'] || 'dumb') !== 'dumb';
 }
 
-/** Gives the text the colour of a level. It must be printable already. */
+/** Gives the text the colour of a level. The text must be printable already. */
 export function paint(text: string, level: keyof typeof colours): string {
   return `\u001b[1;${colours[level]}m${text}\u001b[0m`;
 }
@@ -30,7 +32,7 @@ export function countColumns(text: string): number {
   return countChars(text) + (text.match(wideChars)?.length ?? 0);
 }
 
-/** Cuts a text to so many columns, and marks the cut. */
+/** Cuts a text to `width` columns, and marks the cut. */
 export function cutToColumns(text: string, width: number): string {
   if (countColumns(text) <= width) return text;
   let left = width - 1;

@@ -69,7 +69,7 @@ function replicasText(service: ApiService, now: number): string {
   return `${running}/${desired}${max > 0 ? ` (max ${max} per node)` : ''}`;
 }
 
-/** Ingress ports. Consecutive ones are joined: `*:80-81->80-81/tcp`. */
+/** Formats the ingress ports. Consecutive ports are joined: `*:80-81->80-81/tcp`. */
 export function portsText(ports: readonly PortConfig[]): string {
   return foldPorts(ports.filter((port) => port.PublishMode === 'ingress'));
 }

@@ -30,12 +30,12 @@ interface Row {
   readonly fullName: string;
   readonly node: string;
   readonly history: boolean;
-  /** Its node is down, so its state is only the last one that was reported. */
+  /** The task's node is down, so the task's state is only the last one that was reported. */
   readonly isUnknown: boolean;
 }
 
 const errorWidth = 30;
-/** Slots whose last failure or failing health check `--no-trunc` shows. */
+/** For how many slots `--no-trunc` shows the last failure or the failing health check. */
 const failuresMax = 10;
 
 /** What tasks refer to by id. */
@@ -44,7 +44,10 @@ interface Referents {
   readonly nodes: readonly ApiNode[];
 }
 
-/** `known`: the services and nodes, where the caller has them already. */
+/**
+ * Prints the table of tasks. `known` has the services and nodes, if the caller has fetched them
+ * already.
+ */
 export async function printTasks(
   ctx: Context,
   tasks: readonly ApiTask[],
@@ -72,7 +75,10 @@ export async function printTasks(
   );
 }
 
-/** These go to the error stream, so that scripts read Docker's table and nothing else. */
+/**
+ * Prints the last output of failed tasks and failing health checks. The text goes to standard
+ * error, so that scripts read Docker's table and nothing else.
+ */
 async function printFailures(ctx: Context, rows: readonly Row[], { services }: Referents): Promise<void> {
   const client = await ctx.client();
   const serverIds = new Set(services.filter(({ Spec }) => isServer(Spec) && !isJobSpec(Spec)).map(({ ID }) => ID));
@@ -96,7 +102,7 @@ async function fetchReferents(ctx: Context): Promise<Referents> {
   return { services, nodes };
 }
 
-/** Removed services and nodes are shown by id. */
+/** Builds the sorted rows of the tasks. Removed services and nodes are shown by id. */
 function rowsOf(tasks: readonly ApiTask[], { services, nodes }: Referents): Row[] {
   const names = new Map([
     ...services.map((service) => [service.ID, service.Spec.Name] as const),
@@ -145,7 +151,7 @@ function columns(ctx: Context, options: TaskListOptions): Column<Row>[] {
       ...column('CurrentState', 'CURRENT STATE', ({ task }) =>
         `${capitalize(task.Status.State)} ${ago(task.Status.Timestamp, ctx.clock.now())}`.trim(),
       ),
-      // The error that says so may stand below the row.
+      // The error that says that the node is down may stand below the row in a narrow table.
       narrow: ({ isUnknown }) => (isUnknown ? 'Unknown' : undefined),
     },
     {

@@ -130,7 +130,10 @@ function call(value: unknown, args: unknown[]): unknown {
   return typeof value === 'function' ? value(...args) : value;
 }
 
-/** An unknown top-level field is an error. Deeper fields are optional. */
+/**
+ * Reads a field of `base`. An unknown top-level field is an error, whereas deeper fields are
+ * optional.
+ */
 function fieldOf(base: unknown, expr: Extract<Expr, { kind: 'field' }>, scope: Scope): unknown {
   if (base === undefined || base === null) return undefined;
   if (!isRecord(base)) throw failure(`can't evaluate field ${expr.name} in type ${typeof base}`);

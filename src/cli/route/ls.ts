@@ -29,7 +29,10 @@ export function define(command: Command, ctx: Context): void {
     });
 }
 
-/** Scripts count the columns, so a pipe gets no new one. */
+/**
+ * Defines the columns of `route ls`. Scripts count the columns, so only a terminal gets the newer
+ * column `Access`.
+ */
 function columns(now: number, isTerminal: boolean): Column<ApiRoute>[] {
   const column = (field: string, value: (route: ApiRoute) => string, shown = true) => ({
     field,

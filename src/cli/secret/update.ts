@@ -35,7 +35,8 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
       ctx.stdout.write(`${updated.ID}\n`);
       for (const service of updated.Services) ctx.stderr.write(`Updating service ${service}\n`);
       if (options.detach === true) return;
-      // All its users, so that a repeated command waits for what the first one began.
+      // Wait for all services that use the secret or config, so that a repeated command waits for
+      // what the first command began.
       const users = earlier.filter(({ Spec: spec }) => {
         const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
         const uses =

@@ -15,7 +15,7 @@ import { ago } from '../output/time.ts';
 
 interface Row extends ApiRevision {
   readonly isCurrent: boolean;
-  /** Since the revision before it. */
+  /** What has changed since the revision before. */
   readonly changes: readonly string[];
 }
 
@@ -42,13 +42,17 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
     const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
     return { ...revision, isCurrent: revision === current, changes: changes.map(describe) };
   });
-  // Programs read the formats, so one that does not name the commit gives what it always gave.
+  // Programs read the output of `--format`, so a format that does not name the commit gives what it
+  // always gave.
   const hasCommit = format === undefined ? rows.some(({ Commit }) => Commit !== undefined) : format.includes('Commit');
   const shown = columns(ctx.clock.now()).filter(({ field }) => hasCommit || field !== 'Commit');
   printList(ctx, shown, rows, { format, spare: ['REPLICAS', 'IMAGE'] });
 }
 
-/** Names an image by its new digest if its name stays, and otherwise by its names alone. */
+/**
+ * Describes a change briefly. A changed image is shown by its new digest if its name stays, and
+ * otherwise by its old and new name alone.
+ */
 function describeBriefly(change: FieldChange): string {
   const { Field, Old = '', New = '' } = change;
   if (Field !== 'image') return changeText(change);

@@ -128,7 +128,7 @@ function resources(task: TaskSpec): string {
   );
 }
 
-/** The service's network names, with its virtual IPs. */
+/** Renders the names of the service's networks, with its virtual IPs. */
 async function networks({ Spec, Endpoint }: ApiService, ctx: Context): Promise<string> {
   const client = await ctx.client();
   const texts = (Spec.TaskTemplate.Networks ?? []).map(async ({ Target }) => {
