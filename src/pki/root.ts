@@ -20,14 +20,9 @@ import {
 } from './der.ts';
 import { certificatesIn } from './facts.ts';
 import { type Authority, extensionOf, holderOf, issue, keyIdOf } from './issue.ts';
+import { chooseRootValidity } from './root-life.ts';
 
 const dayMs = 24 * 3600_000;
-const rootLifeMs = 20 * 365 * dayMs;
-/**
- * A root is valid this long before it was made, so it outlasts the correction of a clock that was
- * ahead. A clock that has lost its battery still lies before that, and so signs nothing.
- */
-const rootBackdateMs = 5 * 365 * dayMs;
 const remainingMinMs = 365 * dayMs;
 const oid = {
   commonName: '2.5.4.3',
@@ -44,7 +39,7 @@ export function createAuthority(now: number, keyPem = generateKey(), prefix = 's
   const keyId = keyIdOf(publicKey);
   const name = encodeName([{ type: oid.commonName, value: `${prefix}-${keyId.toString('hex', 0, 5)}` }]);
   const self = { name, keyId };
-  const validity = { notBefore: now - rootBackdateMs, notAfter: now + rootLifeMs };
+  const validity = chooseRootValidity(now);
   const certPem = issue({ issuer: self, subject: self, signer, publicKey, ...validity, extensions: caExtensions() });
   return { certPem, keyPem };
 }

@@ -66,7 +66,7 @@ describe('ca', () => {
     expect([written.join(''), stderr]).toEqual([
       one.certPem,
       [
-        'Root certificate:   created 2025-12-31, valid until 2045-12-27',
+        'Root certificate:   created 2026-01-01, valid until 2045-12-27',
         'Node certificates:  the first to expire is that of host1, on 2026-03-01',
         'Unlock key:         created 2026-01-02\n',
       ].join('\n'),

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { ApiNode, ApiSwarm, Client } from '../../client/index.ts';
 import { decodeText } from '../../lib/decode.ts';
 import { defined } from '../../lib/defined.ts';
+import { findRootCreation } from '../../pki/root-life.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, duration } from '../options.ts';
@@ -61,10 +62,10 @@ async function print(ctx: Context, client: Client): Promise<void> {
   if (root === '') throw new CliError('Error: No CA information available');
   ctx.stdout.write(`${root.trim()}\n`);
   if (ctx.stdout.isTTY !== true) return;
-  const { validFrom, validTo } = new X509Certificate(root);
+  const { validTo } = new X509Certificate(root);
   const made = TsCluster?.UnlockKeyMade;
   ctx.stderr.write(
-    `Root certificate:   created ${day(validFrom)}, valid until ${day(validTo)}\n` +
+    `Root certificate:   created ${day(findRootCreation(root))}, valid until ${day(validTo)}\n` +
       `Node certificates:  ${firstEnd(await client.nodes.list())}\n` +
       `Unlock key:         ${made === undefined ? 'none, autolock is off' : `created ${day(made)}`}\n`,
   );
@@ -85,7 +86,7 @@ function firstEnd(nodes: readonly ApiNode[]): string {
     : `the first to expire is that of ${first.host}, on ${day(first.end)}`;
 }
 
-function day(date: string): string {
+function day(date: string | number): string {
   return new Date(date).toISOString().slice(0, 10);
 }
 

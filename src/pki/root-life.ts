@@ -1,0 +1,24 @@
+/** When a root certificate of our own is valid. */
+import { validityOf } from './renewal.ts';
+
+const dayMs = 24 * 3600_000;
+const rootLifeMs = 20 * 365 * dayMs;
+/**
+ * A root is valid this long before it was made, so it outlasts the correction of a clock that was
+ * ahead. A clock that has lost its battery still lies before that, and so signs nothing.
+ */
+const rootBackdateMs = 5 * 365 * dayMs;
+
+/** Returns the validity of a root that is made now, in ms since the epoch. */
+export function chooseRootValidity(now: number): { readonly notBefore: number; readonly notAfter: number } {
+  return { notBefore: now - rootBackdateMs, notAfter: now + rootLifeMs };
+}
+
+/**
+ * Finds when a root was made, in ms since the epoch. A certificate records no such time, so a root
+ * of another span, such as a user's own, counts from the start of its validity.
+ */
+export function findRootCreation(certPem: string): number {
+  const { from, until } = validityOf(certPem);
+  return until - from === rootBackdateMs + rootLifeMs ? from + rootBackdateMs : from;
+}
