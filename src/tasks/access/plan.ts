@@ -1,7 +1,7 @@
 /** What the guard would refuse of a whole stack, so that a user hears of all at once. Pure. */
 import { groupBy } from '../../lib/group-by.ts';
 import { hasStack, type Named, owns } from '../../model/access.ts';
-import type { AccessRefusal } from '../../model/messages/api-types.ts';
+import type { AccessRefusal } from '../../model/messages/api-access.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
 import { imageIn } from '../../model/releases/image-pin.ts';
 import { stackLabel } from '../../model/services/labels.ts';
