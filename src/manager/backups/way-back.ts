@@ -8,13 +8,16 @@ import { getCopy, listConsumers } from '../../volumes/claims.ts';
 
 interface Replacement {
   readonly volume: string;
-  /** It has the restored files. */
+  /** The node that has the restored files. */
   readonly target: Node;
   /** The node whose files were in use, if any were. */
   readonly home: Node | undefined;
-  /** The target had reported a folder of the volume. */
+  /** Whether the target had reported a folder of the volume before the restore. */
   readonly hadFolder: boolean;
-  /** The new name of that folder's files. Nodes up to 0.3.0 do not tell it. */
+  /**
+   * The name of the old copy that has that folder's files now. Nodes up to 0.3.0 do not report the
+   * name.
+   */
   readonly oldCopy: string | undefined;
   /** The tasks that the restore has stopped. */
   readonly stopped: readonly Task[];
@@ -34,7 +37,10 @@ export function describeWayBack(view: ClusterView, replacement: Replacement): re
   return oldCopy === undefined ? onTarget : [...onTarget, ...offerReturn(view, replacement, target, oldCopy)];
 }
 
-/** Lists the commands that import the copy `name` of `source`. No task may use the volume then. */
+/**
+ * Lists the commands that import the copy `name` from the node `source`. The commands stop the
+ * volume's services first, because no task may use a volume during an import.
+ */
 function offerReturn(view: ClusterView, replacement: Replacement, source: Node, name: string): readonly string[] {
   const { volume, target, stopped } = replacement;
   const consumers = listConsumers(view, getCopy(view, view.get('node', target.id) ?? target, volume));
@@ -50,7 +56,10 @@ function offerReturn(view: ClusterView, replacement: Replacement, source: Node, 
   return ['to return to those files:', ...commands.map((command) => `    tscluster ${command}`)];
 }
 
-/** Returns one command for all services, since one may not start without another. */
+/**
+ * Returns one command for all services, because a service may be unable to start without the
+ * others.
+ */
 function formatCommand(verb: 'stop' | 'start', services: readonly Service[]): readonly string[] {
   const names = services.map(({ spec }) => spec.Name).sort();
   return names.length === 0 ? [] : [`service ${verb} ${names.join(' ')}`];

@@ -23,7 +23,10 @@ export const keyUseMs = 12 * 3600_000;
 /** How long a new key is distributed before nodes encrypt with it. */
 export const keyNoticeMs = 10 * 60_000;
 
-/** Creates the next key, or puts it to use. The first key is the one in use. */
+/**
+ * Returns the keys after one step of the rotation, which either creates the next key or puts that
+ * key to use. The first key of the list is the one in use.
+ */
 export function nextKeys([used, other]: readonly NetworkKey[], random: Random): readonly NetworkKey[] {
   if (used !== undefined && isNext(used, other)) return [other, used];
   const fresh = { number: (used?.number ?? 0) + 1, secret: Buffer.from(random.bytes(32)).toString('hex') };
@@ -38,7 +41,7 @@ function dueAt({ keys: [used, other], changedAt }: NetworkKeys): number {
   return changedAt + (used !== undefined && isNext(used, other) ? keyNoticeMs : keyUseMs);
 }
 
-/** Leader only. */
+/** The leader's loop that replaces the key of encrypted networks when the key is due. */
 export class NetworkKeyRotation extends CommitLoop {
   readonly #options: NetworkKeyOptions;
   #cancelTimer = () => {};

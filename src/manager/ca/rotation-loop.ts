@@ -14,7 +14,8 @@ export interface RotationOptions {
 const retryMs = 2_000;
 
 /**
- * Completes a root rotation once every node has a new certificate. It has no timeout. Leader only.
+ * The leader's loop that completes a root rotation once every node has a new certificate. A
+ * rotation has no timeout.
  */
 export class Rotation extends CommitLoop {
   readonly #options: RotationOptions;

@@ -60,8 +60,8 @@ function rotated(root: RootCa, next: Authority): RootCa {
 }
 
 /**
- * Lists the nodes that have not shown a certificate of the next root yet: they keep the rotation
- * open.
+ * Lists the nodes that have not shown a certificate of the next root yet, and thus keep the
+ * rotation open.
  */
 export function nodesBehind(nodes: Iterable<Node>, { rotation }: RootCa): readonly Node[] {
   if (rotation === undefined) return [];

@@ -1,6 +1,6 @@
 /**
- * A client of ACME (RFC 8555) with renewal information (RFC 9773). It keeps nothing but a nonce, so
- * any leader can continue an order from its URL.
+ * A client of ACME (RFC 8555) with renewal information (RFC 9773). The client keeps no state of an
+ * order, so any leader can continue an order from the order's URL.
  */
 import { createHash, createHmac, createPublicKey, sign } from 'node:crypto';
 import { defined } from '../../lib/defined.ts';
@@ -15,7 +15,9 @@ type Json = Readonly<Record<string, unknown>>;
 
 const nonceAttemptsMax = 10;
 
-/** The CA said no. `status` is 200 for an order that has failed. */
+/**
+ * The CA has refused a request. `status` is 200 if the request succeeded but the order has failed.
+ */
 export class AcmeRefusal extends Error {
   /** Such as `rateLimited`. */
   readonly type: string;
@@ -30,14 +32,15 @@ export class AcmeRefusal extends Error {
     this.retryAfter = answer?.header('retry-after');
   }
 
-  /** The same request may succeed later. */
+  /** Whether the same request may succeed later. */
   get isPassing(): boolean {
     return this.status >= 500 || this.status === 429 || ['badNonce', 'orderNotReady'].includes(this.type);
   }
 
   /**
-   * Let's Encrypt reads from replicas. For a moment they lack a new object, or show a state for
-   * which the next request is refused.
+   * Whether the refusal may come from a replica of the CA's database that lags. Let's Encrypt reads
+   * from replicas, which for a moment lack a new object, or show a state for which the next request
+   * is refused.
    */
   get mayBeLag(): boolean {
     return this.status === 404 || ['malformed', 'orderNotReady'].includes(this.type);
@@ -47,7 +50,7 @@ export class AcmeRefusal extends Error {
 export interface AcmeOptions {
   readonly send: (request: WebRequest) => Promise<WebAnswer>;
   readonly directory: string;
-  /** The account's. */
+  /** The private key of the ACME account. */
   readonly keyPem: string;
 }
 
@@ -65,7 +68,10 @@ export interface RenewalWindow {
   readonly retryAfter: string | undefined;
 }
 
-/** `account` in each method is the URL that `register` returned. */
+/**
+ * Sends requests to one CA. The parameter `account` of each method is the URL that `register` has
+ * returned.
+ */
 export class AcmeClient {
   readonly #options: AcmeOptions;
   #resources: Json | undefined;
@@ -99,7 +105,10 @@ export class AcmeClient {
     await this.#post(account, account, { contact: contactOf(email) });
   }
 
-  /** Returns the order's URL. Naming the chain that it replaces exempts it from rate limits. */
+  /**
+   * Places an order, and returns its URL. An order that names the chain which it replaces is exempt
+   * from rate limits.
+   */
   async order(account: string, host: string, replacedPem?: string): Promise<string> {
     const { newOrder, renewalInfo } = await this.#directory();
     const replaces = renewalInfo === undefined || replacedPem === undefined ? undefined : renewalId(replacedPem);
@@ -107,20 +116,21 @@ export class AcmeClient {
       const answer = await this.#post(account, newOrder, { identifiers: [{ type: 'dns', value: host }], replaces });
       return urlOf(answer.header('location'));
     } catch (error) {
-      // An order that no leader stored may have replaced it already. CAs differ in how they say so.
+      // Try again without `replaces`: an order that no leader has stored may have replaced the
+      // chain already, and CAs differ in the error by which they say so.
       if (replaces === undefined || !(error instanceof AcmeRefusal) || [429, 503].includes(error.status)) throw error;
       return this.order(account, host);
     }
   }
 
-  /** Takes the next step of an order. The last one gives the chain. */
+  /** Takes the next step of an order. The last step returns the certificate chain. */
   async advance(account: string, host: string, { url, keyPem, isChallenged, finalizedAt }: Order): Promise<Progress> {
     const order = await this.#post(account, url);
     const { status, certificate, finalize, authorizations, error } = jsonOf(order);
     const isFinalized = finalizedAt !== undefined;
     if (status === 'valid' && isFinalized) return { chainPem: (await this.#post(account, certificate)).body };
     if (status === 'valid' || status === 'processing') return { ...waiting(order, error), reached: 'finalized' };
-    // A replica of the CA's database is behind.
+    // A finalized order that still looks open comes from a replica of the CA's database that lags.
     if (isFinalized && (status === 'ready' || status === 'pending')) return waiting(order, error);
     if (status === 'ready') {
       const csr = siteRequest(keyPem, host).toString('base64url');
@@ -145,13 +155,13 @@ export class AcmeClient {
       const answer = await this.#post(account, url, {});
       return { ...waiting(answer, jsonOf(answer)['error']), reached: 'challenged' };
     } catch (error) {
-      // An earlier leader has started it.
+      // An earlier leader has started the challenge.
       if (error instanceof AcmeRefusal && error.status === 409) return { reached: 'challenged' };
       throw error;
     }
   }
 
-  /** Undefined: the CA suggests none. */
+  /** Asks the CA when to renew the certificate. Undefined: the CA suggests no window. */
   async renewalWindow(chainPem: string): Promise<RenewalWindow | undefined> {
     const { renewalInfo } = await this.#directory();
     const id = renewalId(chainPem);
@@ -170,7 +180,7 @@ export class AcmeClient {
     return this.#resources;
   }
 
-  /** Without a payload it only reads. */
+  /** Sends a signed request. A request without a payload only reads. */
   async #post(account: string | undefined, target: unknown, payload?: Json): Promise<WebAnswer> {
     const { keyPem: key } = this.#options;
     const url = urlOf(target);
@@ -214,7 +224,7 @@ export function thumbprintOf(keyPem: string): string {
     .digest('base64url');
 }
 
-/** The thumbprint depends on this order of keys. */
+/** Returns the public key as a JWK. The thumbprint depends on the order of the fields. */
 function jwkOf(keyPem: string): Json {
   const { crv, kty, x, y } = createPublicKey(keyPem).export({ format: 'jwk' });
   return { crv, kty, x, y };

@@ -21,21 +21,29 @@ export interface CertificateOptions {
   readonly internet?: Internet | undefined;
 }
 
-/** Hosts that wait for the Internet at once. */
+/** The most hosts whose steps wait for an answer from the Internet at the same time. */
 const stepsMax = 8;
-/** Each may create a key, which blocks the event loop. */
+/**
+ * The most changes of records in one run. Each change may create a key, which blocks the event
+ * loop.
+ */
 const choresPerRun = 4;
-/** Time for a new host to reach every proxy: the CA may ask any of them. */
+/**
+ * How long a new host's order waits, so that the host reaches every proxy first: the CA may ask any
+ * proxy.
+ */
 const settleMs = 2000;
-/** Timers do not count the time in which a machine is suspended. */
+/** The longest sleep of the loop. Timers do not count the time in which a machine is suspended. */
 const sleepMaxMs = 3600_000;
 
-/** Leader only. */
+/**
+ * The leader's loop that keeps the records of certificates, and takes the steps of their orders.
+ */
 export class Certificates extends CommitLoop {
   readonly #options: CertificateOptions;
   readonly #stopping = new AbortController();
   readonly #orders: Orders | undefined;
-  /** By host. */
+  /** The steps that are under way, by host. */
   readonly #steps = new Map<string, Promise<void>>();
   #pausedUntil = new Map<string, number>();
 
@@ -72,7 +80,7 @@ export class Certificates extends CommitLoop {
     }
     const later = [...all, ...steps].map(({ at }) => at).filter((at) => at > now);
     this.wakeAt(later.length === 0 ? undefined : later.reduce((a, b) => Math.min(a, b), now + sleepMaxMs));
-    // Its commit starts the next run.
+    // The commit of these changes triggers the next run, which takes the remaining ones.
     const due = all.filter(({ at }) => at <= now).slice(0, choresPerRun);
     if (due.length > 0) await store.transact((tx) => due.map(({ write }) => write(tx)));
   }

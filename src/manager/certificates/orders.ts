@@ -28,18 +28,33 @@ import {
   waitMaxMs,
 } from './timing.ts';
 
-/** Some networks cannot reach their own address, so a failed check only delays an order. */
+/**
+ * How long an order waits while the host does not seem to lead to this cluster. The order is placed
+ * after this time anyway, because some networks cannot reach their own address.
+ */
 const unreachedDelayMs = 15 * 60_000;
-/** A proxy that is still starting is no news. */
+/**
+ * For this long, a host that has an address but does not answer is not reported: its proxy may
+ * still be starting.
+ */
 const startingMs = 10_000;
 const checkLimitMs = 10_000;
 const requestLimitMs = 90_000;
-/** So long a CA's replica may be behind before that is told, and before the order is given up. */
+/**
+ * How long a replica of the CA's database may lag before the error is shown (`usualLagMs`), and
+ * before the order is given up (`lagMaxMs`).
+ */
 const usualLagMs = 30_000;
 const lagMaxMs = 10 * 60_000;
-/** ZeroSSL asks for a day while it validates. */
+/**
+ * The longest pause between two polls of an order. ZeroSSL asks for a pause of a day while it
+ * validates.
+ */
 const pollMaxMs = 2 * 60_000;
-/** Let's Encrypt ends the error of a blocked name with the link that unblocks it, at about 500. */
+/**
+ * How many characters of a CA's error are stored. Let's Encrypt ends the error for a blocked name
+ * with the link that unblocks the name, at about 500 characters.
+ */
 const errorCharsMax = 1_000;
 const unusableChain = 'unusableChain';
 
@@ -53,9 +68,12 @@ export interface OrderOptions {
 }
 
 export interface Step {
-  /** Wall time. */
+  /** When the step is due, by the wall clock. */
   readonly at: number;
-  /** Resolves with the pause before the host's next step, in ms. Errors: the store's. */
+  /**
+   * Takes the step, and resolves with the pause before the host's next step, in ms. Errors: those
+   * of the store.
+   */
   readonly take: () => Promise<number>;
 }
 
@@ -76,14 +94,14 @@ interface Site {
 
 export class Orders {
   readonly #options: OrderOptions;
-  /** All hosts share the account. */
+  /** Serializes the work on the ACME account, which all hosts share. */
   readonly #accountWork = new SerialQueue();
 
   constructor(options: OrderOptions) {
     this.#options = options;
   }
 
-  /** Undefined: nothing can be done. */
+  /** Returns the host's next step and its time. Undefined: nothing can be done. */
   next(site: Site): Step | undefined {
     const { host, record, settings } = site;
     const now = this.#options.clock.now();
@@ -97,7 +115,8 @@ export class Orders {
     if (order?.directory === settings.directory)
       return { at: retry.at, take: () => this.#attempt(site, () => this.#advance(site, order)) };
     if (issued === undefined || lacksCertificate(record, settings.directory, now)) {
-      // Once the user has corrected DNS, the back-off has lost its reason.
+      // A host that did not lead here is checked without the back-off, which is needless once the
+      // user has corrected DNS.
       const at = record.unreached === undefined ? retry.at : retry.earliest;
       return { at, take: () => this.#checkAndOrder(site, retry.at) };
     }
@@ -175,14 +194,14 @@ export class Orders {
 
   async #askForWindow(site: Site, chainPem: string): Promise<number> {
     const { random, clock } = this.#options;
-    // Without an answer the stored time holds.
+    // If the CA does not answer, the stored time of the renewal stays.
     const window = await this.#client(site)
       .renewalWindow(chainPem)
       .catch((error: unknown) => ({ retryAfter: error instanceof AcmeRefusal ? error.retryAfter : undefined }));
     return this.#write(site, advised(site.record, window ?? {}, random, clock.now()));
   }
 
-  /** Stores a failure with the time of the next attempt. */
+  /** Runs `act`. If it fails, stores the error with the time of the next attempt. */
   async #attempt(site: Site, act: () => Promise<number>): Promise<number> {
     try {
       return await act();
@@ -201,7 +220,9 @@ export class Orders {
     }
   }
 
-  /** Returns the account's URL. */
+  /**
+   * Registers the account or updates its email address if needed, and returns the account's URL.
+   */
   async #register(client: AcmeClient, { settings: { directory, email, external } }: Site): Promise<string> {
     const stored = this.#options.store.view.get('certificate', acmeAccountId)?.account?.registration;
     const known = stored?.directory === directory ? stored : undefined;
@@ -212,7 +233,10 @@ export class Orders {
     return registration.url;
   }
 
-  /** Returns how long to wait if no order is left. The write also stops a deposed leader. */
+  /**
+   * Counts one order against the budget. Returns 0, or how many ms to wait if the budget is used
+   * up. The write to the store also stops a deposed leader.
+   */
   async #spendOrder(): Promise<number> {
     const now = this.#options.clock.now();
     let pauseMs = 0;
@@ -274,7 +298,10 @@ function ageOf({ at, finalizedAt = at }: Order, now: number): number {
   return now - finalizedAt;
 }
 
-/** A name gets five certificates a week, so one that may be signed is asked for all day. */
+/**
+ * Whether the order stays open despite the refusal. A name gets only five certificates a week, so
+ * an order whose certificate may be signed already is kept for a whole day.
+ */
 function outlasts(order: Order | undefined, refusal: AcmeRefusal, now: number): boolean {
   if (order === undefined) return false;
   if (order.finalizedAt === undefined) return refusal.mayBeLag && ageOf(order, now) < lagMaxMs;

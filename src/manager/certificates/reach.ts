@@ -1,4 +1,7 @@
-/** Asks a host what the CA will ask it, because failed validations are limited. */
+/**
+ * Asks a host what the CA will ask it, before an order, because CAs limit the number of failed
+ * validations.
+ */
 import { abortable } from '../../lib/abortable.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
@@ -14,8 +17,8 @@ export interface Miss {
 }
 
 /**
- * Asks the host for a trial challenge, and says what was found in place of this cluster. Undefined:
- * one of its proxies answered.
+ * Asks the host for a trial challenge, and says what answered in place of this cluster. Undefined:
+ * one of this cluster's proxies answered.
  */
 export async function whyUnreached(
   internet: Internet,
@@ -25,7 +28,8 @@ export async function whyUnreached(
 ): Promise<Miss | undefined> {
   const addresses = await abortable(internet.addresses(host), signal).catch(() => []);
   let found: string;
-  // Behind an HTTP proxy, a name may work that this host cannot resolve.
+  // Ask even without an address: behind an HTTP proxy, a name may work that this machine cannot
+  // resolve.
   try {
     const url = `http://${host}/.well-known/acme-challenge/${trialToken}`;
     const answer = await abortable(internet.send({ method: 'GET', url }, signal), signal);

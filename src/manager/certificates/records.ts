@@ -1,4 +1,4 @@
-/** Keeps the table in step with the routes, as far as that needs no CA. */
+/** Keeps the table `certificate` in step with the routes, as far as that needs no CA. */
 import { defined } from '../../lib/defined.ts';
 import { invalid, messageOf } from '../../lib/errors.ts';
 import { acmeAccountId, type Certificate, certificateId, internalRootId } from '../../model/routes/certificate.ts';
@@ -22,7 +22,7 @@ export function patch(tx: Transaction, id: string, changes: Patch): void {
 }
 
 export interface RecordChange {
-  /** Wall time. */
+  /** When the change is due, by the wall clock. */
   readonly at: number;
   readonly write: (tx: Transaction) => void;
 }
@@ -50,7 +50,7 @@ export function* dueChanges(
     const { tls = 'off' } = sites.get(record.host) ?? {};
     const used = tls === 'off' ? undefined : certificateId(tls, record.host);
     if (used === record.id) yield* markExpiring(record, now);
-    // It serves until its successor is there.
+    // A certificate that its route no longer uses serves until its successor is issued.
     else if (used === undefined || view.get('certificate', used)?.issued !== undefined)
       yield { at: keptUntil(record), write: (tx) => tx.remove('certificate', record.id) };
   }
@@ -66,7 +66,10 @@ function newAccount(): Patch {
   return { account: { keyPem, thumbprint: thumbprintOf(keyPem) } };
 }
 
-/** Proxies get a checked copy, so the last good one stays when a secret does not fit. */
+/**
+ * Copies a route's own certificate from its secret into the record, after checking it. Proxies get
+ * this copy, so the last good certificate stays when the secret does not fit.
+ */
 function* copyOwn(view: ClusterView, { host, certificate: name = '' }: Route): Iterable<RecordChange> {
   const id = certificateId('own', host);
   const secret = view.secretByName(name);
@@ -87,7 +90,7 @@ function* issueInternal(view: ClusterView, { host }: Route, now: number): Iterab
   const id = certificateId('internal', host);
   const root = view.get('certificate', internalRootId)?.issued;
   const issued = view.get('certificate', id)?.issued;
-  // No certificate outlives the root.
+  // No certificate outlives the root, so a certificate that ends with the root needs no renewal.
   if (root === undefined || root.notAfter <= now || issued?.notAfter === root.notAfter) return;
   yield {
     at: issued === undefined || issued.notBefore > now ? 0 : usualRenewal(issued),
@@ -95,7 +98,10 @@ function* issueInternal(view: ClusterView, { host }: Route, now: number): Iterab
   };
 }
 
-/** The write is the event. */
+/**
+ * Sets or clears the record's `isExpiring`. That write is what causes the event about an expiring
+ * certificate.
+ */
 function* markExpiring({ id, issued, isExpiring }: Certificate, now: number): Iterable<RecordChange> {
   if (issued === undefined || (isExpiring && latestRenewal(issued) <= now)) return;
   const write = (tx: Transaction) => {
@@ -105,7 +111,10 @@ function* markExpiring({ id, issued, isExpiring }: Certificate, now: number): It
   yield { at: isExpiring ? 0 : latestRenewal(issued), write };
 }
 
-/** What counts against a CA's limits outlives its route. */
+/**
+ * Returns until when an unused record is kept. A record from the CA outlives its route, because its
+ * certificate, order and failures count against the CA's limits.
+ */
 function keptUntil({ id, host = '', issued, retry, order }: Certificate): number {
   if (id !== certificateId('auto', host)) return 0;
   return Math.max(issued?.notAfter ?? 0, retry?.earliest ?? 0, order === undefined ? 0 : order.at + dayMs);

@@ -9,15 +9,27 @@ import type { RenewalWindow } from './acme.ts';
 const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;
 export const dayMs = 24 * hourMs;
-/** The longest rate limit. A later time in the store comes from a clock that was wrong. */
+/**
+ * The period of the longest rate limit. A stored time that lies further ahead comes from a clock
+ * that was wrong.
+ */
 export const waitMaxMs = 7 * dayMs;
-/** A name may fail five validations in an hour. */
+/** The first wait after a failed order. A name may fail only five validations in an hour. */
 const failedOrderMs = 15 * minuteMs;
-/** The longest wait of a host without a certificate, whose owner may be mending the cause now. */
+/**
+ * The longest wait between two attempts for a host without a certificate. It is short, because the
+ * host's owner may be mending the cause now.
+ */
 const awaitedMaxMs = 30 * minuteMs;
-/** A week of such waits. After 1,152 failures in a row, the CA blocks the name. */
+/**
+ * How many failures in a row get the short wait of `awaitedMaxMs`: as many as fill a week. The
+ * waits must then grow, because the CA blocks a name after 1,152 failures in a row.
+ */
 const awaitedFailuresMax = (7 * dayMs) / awaitedMaxMs;
-/** An account may have 300 orders in three hours, and one attempt can cost two. */
+/**
+ * How many orders the cluster places in a period. An account may have 300 orders in three hours,
+ * and one attempt can cost two.
+ */
 export const orderBudget = { count: 150, periodMs: 3 * hourMs };
 
 function lifeAt({ notBefore, notAfter }: Issued, share: number): number {
@@ -27,14 +39,17 @@ function lifeAt({ notBefore, notAfter }: Issued, share: number): number {
 export const usualRenewal = (issued: Issued) => lifeAt(issued, 2 / 3);
 export const latestRenewal = (issued: Issued) => lifeAt(issued, 5 / 6);
 
-/** Converts a `Retry-After`, which has seconds or a date, to a bounded wait. It is 0 if absent. */
+/**
+ * Converts a `Retry-After` header, which has seconds or a date, to a bounded wait in ms. Returns 0
+ * if the header is absent.
+ */
 export function retryAfterMs(header: string | undefined, now: number): number {
   const ms = /^\d+$/.test(header ?? '') ? Number(header) * 1000 : Date.parse(header ?? '') - now;
   return clamp(ms || 0, 0, waitMaxMs);
 }
 
 export interface Failure {
-  /** The CA was away or busy, which counts against no limit. */
+  /** Whether the CA was only unreachable or busy, which counts against no rate limit. */
   readonly isPassing: boolean;
   readonly retryAfter?: string | undefined;
 }
@@ -57,7 +72,7 @@ interface Attempted {
 
 /**
  * Returns when to try again after a failure. A host without a certificate waits less, but only
- * while half the budget of orders is left, so that many failing hosts hold up no renewal.
+ * while half the budget of orders is left, so that many failing hosts cannot delay a renewal.
  */
 export function nextRetry({ record, account, settings }: Attempted, failure: Failure, now: number) {
   const before = record.retry?.settings === settings.key ? record.retry.failures : 0;
@@ -74,11 +89,14 @@ export function nextRetry({ record, account, settings }: Attempted, failure: Fai
   };
 }
 
-/** Returns when a new certificate is to be renewed, and when to ask the CA for advice on that. */
+/**
+ * Returns when a new certificate is to be renewed, and when to ask the CA for its renewal window.
+ */
 export function firstSchedule(issued: Issued, settings: string, now: number) {
   const lifeMs = issued.notAfter - issued.notBefore;
   const renewAt = usualRenewal(issued);
-  // A name gets five certificates a week, even if a wrong clock finds each of them old.
+  // Renewals keep a distance even if a wrong clock finds each new certificate old, because a name
+  // gets only five certificates a week.
   const at = now + Math.min(waitMaxMs / 4, lifeMs / 3);
   const retry = renewAt < at ? { failures: 0, earliest: at, at, settings } : undefined;
   return { renewAt, retry, advice: { askAt: now + Math.min(hourMs, lifeMs / 10) } };
@@ -101,7 +119,7 @@ export function advised(
   return { advice: { start, end, askAt }, renewAt: Math.min(between(random, start, end), latestRenewal(issued)) };
 }
 
-/** Returns the pause before the next poll. It is short at first, when a user waits. */
+/** Returns the pause before the next poll. The pause is short at first, while a user is waiting. */
 export function pollMs(waitedMs: number): number {
   return clamp(waitedMs / 4, 1000, 30_000);
 }

@@ -1,4 +1,7 @@
-/** Scheduled backups: the door to the leader's work, and the rules for their secret. */
+/**
+ * The handlers that pass requests for backups on to the leader's `BackupLoop`, and the rules for
+ * the secret of the backups.
+ */
 
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
@@ -49,8 +52,8 @@ export function makeNoBackupsError(): ClusterError {
 }
 
 /**
- * Returns the status that goes with the cluster's next labels. A new schedule makes up for no
- * earlier run.
+ * Returns the status of backups that goes with the cluster's next labels. A new schedule counts
+ * from now, so no run is made for its earlier due times.
  */
 export function deriveBackupStatus({ spec, backups }: Cluster, labels: Labels, now: number): Pick<Cluster, 'backups'> {
   const changes = ({ name }: { readonly name: string }) => spec.Labels[name] !== labels[name];

@@ -73,7 +73,10 @@ export function longestCertExpiry({ spec, longestCertExpiry: before = 0 }: Clust
   return Math.max(before, spec.CAConfig.NodeCertExpiry, defaultClusterSpec.CAConfig.NodeCertExpiry);
 }
 
-/** Networks keep their subnets when a pool is removed from the label. */
+/**
+ * Checks the address pools that the cluster's label adds. Removing a pool from the label needs no
+ * check, because networks keep their subnets.
+ */
 function checkAddressPools(cluster: Cluster): void {
   const pools = addedAddressPools(cluster.spec.Labels);
   if (pools.length > addressPoolsMax) throw invalid(`label ${addressPoolsLabel}: at most ${addressPoolsMax} pools`);

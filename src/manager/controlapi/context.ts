@@ -19,7 +19,7 @@ export interface ControlApiOptions {
   readonly store: Store;
   readonly random: Random;
   readonly log: Log;
-  /** A new join token for one role, with the hash of the given root certificate. */
+  /** Makes a new join token for one role, with the hash of the given root certificate. */
   readonly makeJoinToken: (caPem: string) => string;
   readonly makeUnlockKey: () => string;
   /** Signs a certificate for the API. Returns it with the fields for the store. */
@@ -30,20 +30,24 @@ export interface ControlApiOptions {
    */
   readonly changeRoot: (root: RootCa, given: GivenRoot | undefined, now: number) => RootCa;
   /**
-   * The Raft group as the leader sees it, to keep a quorum when a manager is demoted. Absent in
-   * tests with one manager.
+   * Lists the Raft group as the leader sees it, so that a demotion can check that a quorum remains.
+   * Absent in tests with one manager.
    */
   readonly members?: () => readonly RaftMemberInfo[];
-  /** The reason for the last decision of autoscaling. */
+  /** Returns the reason for the autoscaler's last decision on the service. */
   readonly scalingOf?: (serviceId: string) => string;
   /** Absent: this manager reaches nothing outside the cluster. */
   readonly notifier?: { test(): Promise<readonly Receiver[]> } | undefined;
   /** Absent: this manager runs no restic. */
   readonly backups?: { begin(work: BackupRequest): BackupJob; job(id: string, from: number): BackupJob } | undefined;
-  /** False when the node has no session. Absent in tests without agents. */
+  /**
+   * Sends a message to the node's agent. Returns false when the node has no session. Absent in
+   * tests without agents.
+   */
   readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
   /**
-   * Asks a node about its volumes or images. Undefined: it is not connected, or does not answer.
+   * Asks a node about its volumes or images. Undefined: the node is not connected, or does not
+   * answer.
    */
   readonly ask?: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
 }

@@ -4,7 +4,7 @@ import { checkTunnelPort, dataPathModes, dataPathOf, isChanging, nextOrder } fro
 import { knownObstacles, refusalText } from '../data-path/obstacles.ts';
 import type { Handler } from './context.ts';
 
-/** Begins the change. `manager/data-path` does the rest. */
+/** Records the data path that the user wants. `manager/data-path` carries the change out. */
 export const changeDataPath: Handler<'cluster.dataPath'> = ({ store }, { mode }) =>
   store.transact((tx) => {
     if (!dataPathModes.includes(mode)) throw invalid('the data path is "plain" or "encrypted"');

@@ -1,4 +1,7 @@
-/** The images of all nodes. The store does not have them, so each call asks the nodes. */
+/**
+ * Lists and prunes the images of all nodes. The store does not record those images, so each call
+ * asks the nodes.
+ */
 import { detailsToSend, type ImageList } from '../../model/messages/image.ts';
 import type { NodeReply } from '../../model/messages/node-request.ts';
 import type { Node } from '../../model/objects.ts';

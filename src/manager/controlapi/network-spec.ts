@@ -1,6 +1,6 @@
 /**
- * The checks of a network spec that do not depend on other objects, in Docker's words where it has
- * some.
+ * The checks of a network spec that do not depend on other objects. The errors use Docker's words
+ * where Docker has the same check.
  */
 import { invalid, unsupported } from '../../lib/errors.ts';
 import { ingressVni } from '../../model/networks/network.ts';
@@ -197,7 +197,7 @@ function checkAddress(what: string, address: string, subnet: Block): void {
   throw invalid(`invalid ${what}: parent subnet ${formatBlock(subnet)} doesn't contain this address`);
 }
 
-/** True when host bits are set. */
+/** Whether the CIDR text has host bits set, which parsing cuts off. */
 function isCut(text: string): boolean {
   const block = parseBlock(text);
   const own = parseBlock(text.replace(/\/.*$/, block?.family === 6 ? '/128' : '/32'));

@@ -40,8 +40,8 @@ export const createNetwork: Handler<'network.create'> = async ({ store, random }
 };
 
 /**
- * The subnets and the VXLAN id in the spec must be unused. Subnets may overlap if the network
- * allows it.
+ * Refuses a spec whose subnets or VXLAN id are in use. Subnets may overlap with those of other
+ * networks if the spec allows sharing.
  */
 function checkFree(view: ClusterView, spec: NetworkSpec): void {
   const blocks = blocksOf((spec.IPAM?.Config ?? []).map(({ Subnet = '' }) => Subnet));
@@ -71,8 +71,8 @@ function checkApart(blocks: readonly Block[], others: readonly Block[], owner: s
 const known = new WeakMap<object, readonly Block[]>();
 
 /**
- * Lists the allocated subnets, or those in the spec until then. Cached, because each new network is
- * compared with all others.
+ * Lists the network's allocated subnets, or the subnets in its spec before the allocation. The
+ * result is cached, because each new network is compared with all others.
  */
 export function subnetsOf({ spec, allocation }: Network): readonly Block[] {
   const key = allocation ?? spec;

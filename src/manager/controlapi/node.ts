@@ -48,7 +48,10 @@ export const dryRunNode: Handler<'node.dryRun'> = (options, request) =>
     return { ...forecast, Warnings: [...forecast.Warnings, ...routes] };
   });
 
-/** Other changes of the node do not restart the drain. */
+/**
+ * Returns the node's `drainedAt` for the new spec. A drained node keeps its time, so that other
+ * changes of the node do not restart the drain.
+ */
 function drained(node: Node, spec: NodeSpec, now: number): Pick<Node, 'drainedAt'> {
   if (spec.Availability !== 'drain') return {};
   if (node.spec.Availability !== 'drain') return { drainedAt: now };
@@ -62,7 +65,10 @@ function checkNodeSpec(spec: NodeSpec): void {
     throw invalid(`invalid Availability: "${spec.Availability}", only active, pause and drain are supported`);
 }
 
-/** The group must keep a majority of reachable managers once this one is gone. */
+/**
+ * Refuses the demotion of the last manager, and a demotion after which no majority of the remaining
+ * managers is reachable.
+ */
 function checkDemotion(options: ControlApiOptions, view: ClusterView, node: Node): void {
   const managers = [...view.list('node')].filter((other) => other.spec.Role === 'manager');
   if (managers.length <= 1) {
@@ -123,7 +129,7 @@ export function takeOutNode(tx: Transaction, nodeId: string): void {
   orphanTasks(tx, nodeId);
 }
 
-/** No agent reports these tasks any more. */
+/** Marks the live tasks of a removed node as orphaned, because no agent reports them any more. */
 function orphanTasks(tx: Transaction, nodeId: string): void {
   for (const task of [...tx.tasksOfNode(nodeId)]) {
     if (isTerminal(task.status.state)) continue;
@@ -138,7 +144,10 @@ function orphanTasks(tx: Transaction, nodeId: string): void {
   }
 }
 
-/** The node's certificate is still valid. Managers refuse it by node id until it has expired. */
+/**
+ * Records the node as removed. The node's certificate is still valid, so managers refuse it by the
+ * node's id until it has expired.
+ */
 function refuseCertificate(tx: Transaction, nodeId: string): void {
   const cluster = tx.cluster();
   if (cluster === undefined) return;

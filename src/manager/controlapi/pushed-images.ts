@@ -1,4 +1,7 @@
-/** The table `image`: names, and which managers hold a copy. */
+/**
+ * The handlers that write the table `image`, which has the names of pushed images and the managers
+ * that hold a copy.
+ */
 
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
@@ -13,7 +16,10 @@ import type { Handler } from './context.ts';
 
 const namesMax = 100;
 
-/** By store. Two new images share no object, so no conflict keeps them from taking one name. */
+/**
+ * Serializes `recordImage` for each store. The transactions of two new images share no object, so
+ * no conflict would keep both from taking the same name.
+ */
 const recording = new SerialQueues<ClusterView>();
 
 export const recordImage: Handler<'image.record'> = ({ store }, { image, repository, names, nodeId, standsFor }) =>
@@ -38,7 +44,7 @@ export const recordImage: Handler<'image.record'> = ({ store }, { image, reposit
         tx.create('image', { ...image, ...pushed, holders: [nodeId] });
         return {};
       }
-      // An index may come again with other platforms.
+      // A multi-platform index may be pushed again with other platforms.
       const added = image.platforms.filter((one) => !covers(known, { platforms: [one] }));
       const others = added.length > 0 ? [] : known.holders.filter((id) => id !== nodeId);
       tx.update('image', {
@@ -63,8 +69,8 @@ export const reportCopies: Handler<'image.report'> = async ({ store }, { nodeId,
 };
 
 /**
- * As in Docker, an image with other names only loses this one. So does an image that a limited
- * access shares with another stack.
+ * Removes a pushed image. As in Docker, an image that has other names only loses this name. So does
+ * an image that a limited access shares with another stack.
  */
 export const removeImage: Handler<'image.remove'> = ({ store }, { name, pushedAt, limitedTo }) =>
   store.transact((tx) => {

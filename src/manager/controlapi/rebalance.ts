@@ -4,7 +4,7 @@ import { lookup } from '../../model/lookup.ts';
 import { planRebalance } from '../../scheduler/index.ts';
 import type { Handler } from './context.ts';
 
-/** Stores the plan. The orchestrator makes the moves. */
+/** Plans a rebalancing and stores the plan. The orchestrator makes the moves. */
 export const rebalance: Handler<'task.rebalance'> = ({ store }, { services: names, dryRun }) =>
   store.transact((tx) => {
     const services = [

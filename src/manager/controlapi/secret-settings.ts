@@ -1,4 +1,4 @@
-/** Keeps the secrets usable that the settings of the cluster name. */
+/** Checks that keep a secret usable while a setting of the cluster names it. */
 
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { type SecretSetting, secretSettings } from '../../model/cluster/secret-settings.ts';
@@ -12,7 +12,8 @@ type Content = Pick<Secret, 'spec'>;
 export function checkSecretSettings(view: ClusterView, labels: Labels): void {
   for (const setting of secretSettings) {
     const name = labels[setting.label.name] ?? '';
-    // The answer must not repeat it, because it is as good as a password.
+    // A name with a slash is taken for a URL. The error must not repeat it, because such a URL is
+    // as good as a password.
     if (name.includes('/'))
       throw invalid(`${setting.flag} takes the name of a secret: put the URL into one with "tscluster secret create"`);
     if (name !== '' && !settingsWith(view, name).includes(setting)) check(setting, secretNamed(view, name));

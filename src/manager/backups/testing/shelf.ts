@@ -5,13 +5,16 @@ import type { Snapshot } from '../repository.ts';
 
 interface Content {
   readonly volumes?: readonly Partial<VolumeNote>[];
-  /** Uploaded, but their group has failed. */
+  /**
+   * Volumes that were uploaded, but that the manifest does not name, because their group has
+   * failed.
+   */
   readonly unnamed?: readonly Partial<VolumeNote>[];
   readonly hasImages?: boolean;
   readonly failed?: number;
-  /** It has no manifest. */
+  /** Whether the run lacks its manifest. */
   readonly isCut?: boolean;
-  /** As releases up to 0.6.0 wrote it. */
+  /** Whether the manifest has the format of releases up to 0.6.0. */
   readonly isOld?: boolean;
 }
 

@@ -31,18 +31,19 @@ export class FakeCa implements Internet {
   readonly requests: (WebRequest & { readonly at: number })[] = [];
   /** Hosts that lead to another server. */
   readonly elsewhere = new Set<string>();
-  /** Absent: it has no renewal information. */
+  /** Returns an order's renewal window. Absent: the CA offers no renewal information. */
   window: ((order: Order) => { start: number; end: number }) | undefined;
-  /** May answer in its place, or throw. */
+  /** Lets a test answer a request in place of the CA, or throw. */
   intercept: (request: WebRequest) => WebAnswer | undefined = () => undefined;
   skewMs = 0;
   /**
-   * Boulder, of Let's Encrypt, shows a challenge as pending until its result, and refuses a second
-   * start. step-ca validates during each start, and leaves a failed challenge pending.
+   * Which real CA this fake imitates. Boulder, of Let's Encrypt, shows a challenge as pending until
+   * its result, and refuses a second start. step-ca validates during each start, and leaves a
+   * failed challenge pending.
    */
   habits: 'boulder' | 'step-ca' = 'boulder';
   validationMs = 2_500;
-  /** So long a new order or certificate is not found. */
+  /** For how long a new order or certificate is not found. */
   lagMs = 500;
   readonly #clock: Clock;
   readonly #proxyThumbprint: (host: string) => string | undefined;

@@ -60,7 +60,7 @@ export async function routeWorld(clock: Clock) {
       loop.start();
       return loop;
     },
-    /** Creates or updates. */
+    /** Creates or updates a service with these routes. */
     deploy(name: string, routes: string, more?: Partial<ServiceSpec>) {
       const [known, spec] = [view.serviceByName(name), routed(name, routes, more)];
       if (known === undefined) return control.call('service.create', { spec });

@@ -12,13 +12,17 @@ import { hostnameOf } from '../../../tasks/name.ts';
 export interface Exposure {
   readonly kind: 'open-route' | 'open-port' | 'shared-host';
   readonly text: string;
-  /** The plan of each of these services tells of it. */
+  /** The services whose part of the plan shows the warning. */
   readonly serviceIds: readonly string[];
 }
 
 const stackOf = ({ spec }: Service) => spec.Labels[stackLabel];
 
-/** Finds what a whole plan leaves open, or takes. Its single steps may do so for a moment. */
+/**
+ * Finds the paths and ports that a whole plan leaves unprotected, and the hosts of other stacks
+ * that it takes a part of. Only the end counts, because single steps of a deploy may do either for
+ * a moment.
+ */
 export function findExposures(before: ClusterView, after: ClusterView): readonly Exposure[] {
   const known = new Set(clusterRoutes(before).map(({ route }) => routeAddress(route)));
   const hosts = groupBy(clusterRoutes(after), ({ route }) => route.host);
@@ -31,7 +35,10 @@ export function findExposures(before: ClusterView, after: ClusterView): readonly
   return [...ofRoutes, ...[...after.list('service')].flatMap(warnOfOpenPorts)];
 }
 
-/** Warns of the same for one service, if its routes or ports change outside a deploy. */
+/**
+ * Returns the warnings of `findExposures` for one service, if its routes or ports change outside a
+ * deploy.
+ */
 export function warnOfExposures(before: ClusterView, after: ClusterView, serviceId: string): readonly string[] {
   const [old, fresh] = [before, after].map((view) => {
     const spec = view.get('service', serviceId)?.spec;
@@ -42,7 +49,10 @@ export function warnOfExposures(before: ClusterView, after: ClusterView, service
   return findExposures(before, after).flatMap(({ serviceIds, text }) => (serviceIds.includes(serviceId) ? text : []));
 }
 
-/** Warns of blanks that come with pasted text. A browser drops a policy's rule that has one. */
+/**
+ * Warns of unusual blanks in the headers of routes, which come with pasted text. A browser drops a
+ * policy's rule that contains such a blank.
+ */
 export function warnOfOddBlanks(spec: ServiceSpec): readonly string[] {
   return routesOf(spec).flatMap((route) =>
     Object.entries(route.headers ?? {})
@@ -54,7 +64,10 @@ export function warnOfOddBlanks(spec: ServiceSpec): readonly string[] {
   );
 }
 
-/** Lists the routes above a path. Where its host has none, those of a wildcard serve. */
+/**
+ * Lists the routes whose paths are prefixes of this route's path. If the route's host has none, the
+ * routes of a wildcard host count.
+ */
 function listShorterRoutes(
   { host, path }: Route,
   hosts: ReadonlyMap<string, readonly ServiceRoute[]>,
@@ -65,7 +78,10 @@ function listShorterRoutes(
   return ofHost.length > 0 ? ofHost : ofWildcard;
 }
 
-/** A redirect shows nothing, and cannot have a password. */
+/**
+ * Warns of a route that lacks a protection which a shorter route has. A redirect is exempt: it
+ * shows no content, and cannot have a password.
+ */
 function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly ServiceRoute[]): readonly Exposure[] {
   if (route.redirect !== undefined) return [];
   const listLacking = (other: ServiceRoute) => listProtections(other.route).filter((key) => route[key] === undefined);
@@ -76,7 +92,7 @@ function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly Serv
   return [{ kind: 'open-route', text, serviceIds: [service.id, above.service.id] }];
 }
 
-/** Warns once of each port of the containers that a route protects, and that is also published. */
+/** Warns once for each container port that a route protects and that the service also publishes. */
 function warnOfOpenPorts({ id, spec }: Service): readonly Exposure[] {
   const ports = new Map(listReachablePorts(spec).map((port) => [port.TargetPort, port]));
   return [...ports].flatMap(([target, { PublishedPort: published, PublishMode }]): readonly Exposure[] => {
@@ -105,7 +121,10 @@ function warnOfSharedHost({ service, route }: ServiceRoute, ofHost: readonly Ser
   return [{ kind: 'shared-host', text, serviceIds: [service.id] }];
 }
 
-/** A drain moves tasks, but neither the proxy nor its visitors. */
+/**
+ * Warns that a drained node still serves routes. A drain moves tasks, but neither the proxy nor its
+ * visitors.
+ */
 export function warnOfDrainedProxy(view: ClusterView, node: Node): readonly string[] {
   const isServing = node.status.state !== 'down' && isProxyNode(view, node) && clusterRoutes(view).length > 0;
   if (node.spec.Availability !== 'drain' || !isServing) return [];

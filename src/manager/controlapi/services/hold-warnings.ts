@@ -11,7 +11,9 @@ import { adviseRollback } from '../../../tasks/releases/rollback-advice.ts';
 import type { Transaction } from '../../store/port.ts';
 
 /**
- * Compares the holds in the stacks of `written`. A limited access must not hear of other stacks.
+ * Warns of held code that a write keeps held or releases, by comparing the holds before and after
+ * the write. Only the stacks of `written` are compared, because a limited access must not hear of
+ * other stacks.
  */
 export function warnOfHolds(before: ClusterView, tx: Transaction, written: readonly Service[]): string[] {
   return [...tx.list('service')].flatMap((service) => {
@@ -22,7 +24,10 @@ export function warnOfHolds(before: ClusterView, tx: Transaction, written: reado
   });
 }
 
-/** Names a migration that never fails for good, as under a job's default restart policy. */
+/**
+ * Names a required migration that has failed and is being retried. Under a job's default restart
+ * policy, such a migration never fails for good.
+ */
 function describeRetries(view: ClusterView, service: Service): string | undefined {
   const job = listRequiredMigrations(view, service).find((one) => isRetried(view, one));
   return job && `service ${job.spec.Name} has to complete first, but has failed so far`;
@@ -41,7 +46,7 @@ function describeChange(before: ClusterView, earlier: Service, tx: Transaction, 
     return `${effect}: ${failure}. Deploy a fix${back === undefined ? '' : `, or roll back with "${back.run}"`}`;
   }
   const hold = getHold(before, earlier);
-  // The user has named the new image.
+  // A changed image needs no warning, because the user has named the new image.
   if (hold === undefined || earlier.spec.TaskTemplate.ContainerSpec.Image !== Image) return undefined;
   const waited = findReleaseWait(before, earlier, tx.now);
   const wasStuck = isStopped(earlier) ? isInterrupted(before, earlier) : waited?.hasFailed === true;

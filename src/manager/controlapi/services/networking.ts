@@ -35,7 +35,7 @@ export function resolveNetworks(view: ClusterView, spec: ServiceSpec): readonly 
   return networks;
 }
 
-/** A container cannot be on two networks with overlapping subnets. */
+/** Refuses networks whose subnets overlap, because a container cannot be on both. */
 function checkApart(view: ClusterView, networkIds: readonly string[]): void {
   const networks = networkIds.flatMap((id) => view.get('network', id) ?? []);
   for (const [at, one] of networks.entries()) {
@@ -70,7 +70,10 @@ function checkAliases(aliases: readonly string[]): void {
   }
 }
 
-/** The networks `host` and `none` cannot be combined with others. */
+/**
+ * Refuses a spec that combines the network `host` or `none` with other networks, or with ports that
+ * cannot be published there.
+ */
 function checkExclusive(name: string, count: number, { EndpointSpec: endpoint }: ServiceSpec): void {
   if (count > 1) throw invalid(`network "${name}" cannot be combined with other networks`);
   if (hasIngressPorts(endpoint)) {

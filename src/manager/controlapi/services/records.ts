@@ -18,7 +18,7 @@ interface Change {
 export function recorded(draft: Draft, before: Service | undefined, { by, step }: Change, now: number): Draft {
   const After = pointOf(draft);
   const isRevised = before === undefined || before.revision !== draft.revision;
-  // A deploy may write a service twice.
+  // A deploy may write a service twice, and `Before` must stay the state before the first write.
   const Before = before?.deployed?.Number === step?.Number ? before?.deployed?.Before : before && pointOf(before);
   return {
     ...(before && step && followsInterim(before, step) ? withPreviousOf(before, draft) : draft),
@@ -28,7 +28,7 @@ export function recorded(draft: Draft, before: Service | undefined, { by, step }
   };
 }
 
-/** Notes the commit of a new revision, and forgets those that no kept revision needs. */
+/** Records the commit of a new revision, and forgets the commits that no kept revision needs. */
 export function recordCommit(view: ClusterView, draft: Draft, commit: string | undefined): Draft {
   if (commit === undefined) return draft;
   const { id, spec, revision = 1, builds = [] } = draft;
@@ -42,7 +42,10 @@ function followsInterim({ deployed, revision }: Service, step: DeployStep): bool
   return deployed?.Number === step.Number && deployed.Step < step.Step && deployed.After.Revision === revision;
 }
 
-/** Nobody asked for an interim spec, so a failed update must not return to it. */
+/**
+ * Gives the draft the previous spec that the service had before its interim spec. Nobody asked for
+ * the interim spec, so a failed update must not return to it.
+ */
 function withPreviousOf({ previousSpec, previousRegistryAuth }: Service, draft: Draft): Draft {
   const { previousRegistryAuth: _, ...rest } = draft;
   return { ...rest, ...defined({ previousSpec, previousRegistryAuth }) };

@@ -6,7 +6,7 @@ import { ownLabels } from '../../../model/services/labels.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import type { Handler } from '../context.ts';
 
-/** The due times stay as they are. */
+/** Starts a run of a scheduled job now. The due times of the schedule stay as they are. */
 export const startRun: Handler<'service.startRun'> = ({ store }, request) =>
   store.transact((tx) => {
     const service = lookup(tx, 'service', request.id);

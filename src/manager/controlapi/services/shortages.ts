@@ -16,8 +16,8 @@ import { publishMode } from '../../../model/values/ports.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
 /**
- * Lists warnings about the addresses and ports that the service will lack. They are no errors,
- * since tasks wait for addresses, and start when some are free.
+ * Lists warnings about the addresses and ports that the service will lack. A lack is no error,
+ * because tasks wait for addresses, and start when some are free.
  */
 export function shortages(view: ClusterView, spec: ServiceSpec): string[] {
   const networks = networksOf(spec.TaskTemplate).flatMap((id) => view.get('network', id) ?? []);
@@ -37,15 +37,23 @@ function addressShortage(view: ClusterView, network: Network, spec: ServiceSpec)
   return `network ${Name} has ${capacity} addresses, and its tasks and virtual IPs need ${needed}: run fewer tasks on it, or use a network with a larger subnet`;
 }
 
-/** A stack's services follow their network at once, perhaps before the allocator has seen it. */
+/**
+ * Counts the IPv4 addresses that the network can give out. Without an allocation the count comes
+ * from the spec: a stack creates its services right after their network, perhaps before the
+ * allocator has seen the network.
+ */
 function capacityOf(view: ClusterView, network: Network): number {
   const rings = (network.allocation?.subnets ?? askedSubnets(network)).map((subnet) => new Ring(subnet));
-  // A subnet of the pools, without its first address, its last and its gateway.
+  // The network will get a subnet from the pools. Its first address, its last and its gateway are
+  // not available.
   if (rings.length === 0) return 2 ** (32 - clusterNetworkOf(view.cluster()).subnetSize) - 3;
   return rings.reduce((sum, ring) => sum + (ring.family === 4 ? ring.capacity : 0), 0);
 }
 
-/** Those of IPv4. A network without one gets one from the pools. */
+/**
+ * Lists the IPv4 subnets that the network's spec asks for. A network without one gets a subnet from
+ * the pools.
+ */
 function askedSubnets({ spec }: Network): NetworkSubnet[] {
   return (spec.IPAM?.Config ?? []).flatMap(
     ({ Subnet: subnet = '', IPRange: range, Gateway: gateway, AuxiliaryAddresses }) => {
@@ -67,7 +75,10 @@ function poolShortage(view: ClusterView, network: Network): string | undefined {
   return 'address pools are exhausted: remove networks, give the network a subnet of its own, or add a pool';
 }
 
-/** A job's tasks end, and give their addresses back. */
+/**
+ * Counts the service's tasks that need an address for good. A job counts as 0, because its tasks
+ * end and give their addresses back.
+ */
 function tasksOf(view: ClusterView, spec: ServiceSpec): number {
   if (spec.Mode.Global === undefined) return isJobSpec(spec) ? 0 : replicasOf(spec);
   const { Constraints } = spec.TaskTemplate.Placement ?? {};
@@ -97,7 +108,7 @@ function portShortage(view: ClusterView, spec: ServiceSpec): string | undefined 
     : undefined;
 }
 
-/** `spec` in the place of its service's stored one. */
+/** Lists the specs of the services, with `spec` in place of the stored spec of the same name. */
 function together(spec: ServiceSpec, services: Iterable<Service>): ServiceSpec[] {
   return [spec, ...[...services].map((service) => service.spec).filter(({ Name }) => Name !== spec.Name)];
 }

@@ -15,7 +15,7 @@ export const moveVolume: Handler<'volume.move'> = ({ store, random }, { name, no
   store.transact((tx): MoveDocument => {
     const target = lookup(tx, 'node', node);
     const active = findActiveMove(tx, name);
-    // A repeated request follows the move that the first one began.
+    // A repeated request gets the move that the first request began.
     if (active?.to === target.id && active.phase !== 'undoing') return toMoveDocument(tx, active);
     if (active?.from === target.id && !dryRun && active.phase !== 'switched') {
       const cancelled = giveUpMove(active, active.error ?? 'a user cancelled the move');
