@@ -41,8 +41,8 @@ async function listTasks(ctx: Context, names: readonly string[], options: Option
 }
 
 /**
- * Problems of a service that none of its tasks shows, such as a published port that another program
- * has.
+ * Prints the problems of a service that none of its tasks shows, such as a published port that
+ * another program has.
  */
 function printProblems(ctx: Context, services: readonly ApiService[], nodes: readonly ApiNode[]): void {
   const ids = services.map(({ ID }) => ID);
@@ -59,7 +59,10 @@ function printProblems(ctx: Context, services: readonly ApiService[], nodes: rea
   }
 }
 
-/** Full id first, then name, then an id prefix that fits one service only. */
+/**
+ * Finds the service for each of `names`: by its full id first, then by its name, then by an id
+ * prefix that fits only one service.
+ */
 async function findServices(
   client: Client,
   names: readonly string[],

@@ -13,7 +13,7 @@ import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/prog
 
 export interface RollbackOptions extends WaitOptions {
   readonly detach?: boolean;
-  /** The number of an earlier spec; absent: the one before the last change. */
+  /** The number of the revision to return to. Absent: the spec from before the last change. */
   readonly to?: number;
 }
 
@@ -28,10 +28,11 @@ export function define(command: Command, ctx: Context): void {
   addTimeoutOption(command);
 }
 
-/** Asks for an earlier spec; also behind `service update --rollback`. */
+/** Rolls a service back to an earlier spec. `service update --rollback` uses this function too. */
 export async function rollback(ctx: Context, name: string, options: RollbackOptions): Promise<void> {
   const { warnings, before } = await ask(ctx, name, options.to);
-  // The rollback is stored. An error here would invite a second one, which undoes the first.
+  // The rollback is stored. An error here would invite a second rollback, which would undo the
+  // first.
   if (options.quiet !== true) await sayWhereTo(ctx, before, options.to).catch(() => {});
   for (const warning of warnings) printServiceWarning(ctx, warning);
   await printServiceMigrations(ctx, before);
@@ -46,7 +47,7 @@ async function sayWhereTo(ctx: Context, before: ApiService, to: number | undefin
   if (now === undefined || earlier[0] === undefined) return;
   const number = to ?? earlier.find((one) => isScaled(one.Spec, now.Spec))?.Revision;
   const where = number === earlier[0].Revision ? 'its size before it was scaled' : `revision ${number}`;
-  // The leader's warning says where a rollback goes that skips a revision.
+  // If the rollback skips a revision, the leader's warning says where it goes.
   if (to !== undefined || findPrevious(earlier, before)?.SkipsTo === undefined)
     ctx.stderr.write(`${Spec.Name} returns to ${number === undefined ? 'its previous spec' : where}\n`);
   await printChanges(ctx, ctx.stderr, earlier[0].Spec, now.Spec);

@@ -13,7 +13,10 @@ import { WaitEnded, waitUntil } from '../waiting.ts';
 
 const nodePollMs = 2_000;
 
-/** Shows the output of its tasks, one after the other, and exits with the run's code. */
+/**
+ * Starts a run of a scheduled job, shows the output of its tasks one after the other, and exits
+ * with the run's code.
+ */
 export async function runJob(ctx: Context, { ID, Spec }: ApiService): Promise<void> {
   const client = await ctx.client();
   const { Iteration } = await client.services.startRun(ID);
@@ -38,7 +41,10 @@ export async function runJob(ctx: Context, { ID, Spec }: ApiService): Promise<vo
   });
 }
 
-/** A log waits for a lost node to return, but the run goes on elsewhere. False: the user left. */
+/**
+ * Follows a container's log until the log ends or the node is down. Returns false if the user has
+ * left. The log alone would wait for a lost node to return, while the run goes on elsewhere.
+ */
 async function showWhileUp(ctx: Context, container: string, nodeId: string): Promise<boolean> {
   const client = await ctx.client();
   const leave = new AbortController();

@@ -37,7 +37,8 @@ function checkWithoutCluster(loaded: LoadedStack): Promise<void> {
 }
 
 /**
- * Leaves a pipe or a device to the deploy, because it may block, and gives its content only once.
+ * Reads a file, but treats a pipe or a device as empty. Those are left to the deploy, because they
+ * may block, and give their content only once.
  */
 async function readUnlessPipe(path: string, kind: FileKind): Promise<Buffer> {
   const stats = await stat(path).catch(() => undefined);

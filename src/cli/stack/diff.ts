@@ -13,7 +13,7 @@ interface Options extends PlanOptions {
   readonly format?: string;
 }
 
-/** As with diff(1), 1 means that there are differences. */
+/** The exit code of an error. As with diff(1), 1 means that there are differences. */
 const errorCode = 2;
 
 export function define(command: Command, ctx: Context): void {

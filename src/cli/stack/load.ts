@@ -31,7 +31,7 @@ export function addFileOption(command: Command): void {
     );
 }
 
-/** Compose's names, in its order. */
+/** The default names of the file, in the order in which Compose tries them. */
 const defaultNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 
 export function readRequest(ctx: Context, { composeFile, envFile, profile }: FileOptions): ReadRequest {
@@ -47,7 +47,10 @@ export function readRequest(ctx: Context, { composeFile, envFile, profile }: Fil
   };
 }
 
-/** Compose's override file is for development, so it is read only where it is named. */
+/**
+ * Lists the notices about the files, with one about an ignored override file. Compose's override
+ * file is for development, so it is read only if the user names it.
+ */
 export function fileNotices(ctx: Context, request: ReadRequest, { files, notices }: LoadedStack): readonly Notice[] {
   const override = defaultNames
     .map((name) => name.replace('.', '.override.'))

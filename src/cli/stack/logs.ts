@@ -25,7 +25,8 @@ async function showLogs(ctx: Context, stack: string, options: Options): Promise<
       tty: Spec.TaskTemplate.ContainerSpec.TTY === true,
     }))
     .sort((one, other) => (one.name < other.name ? -1 : 1));
-  // A node that is down fails the logs of its services, and the others are needed all the more.
+  // A node that is down fails the logs of its services, and then the logs of the other services are
+  // needed all the more.
   await printLogs(ctx, { targets, query, options }, (error, { name }) => {
     ctx.stderr.write(`${name}: ${describeError(error)}\n`);
     ctx.fail(1);

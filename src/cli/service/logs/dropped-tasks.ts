@@ -1,6 +1,7 @@
 /**
- * Finds tasks that the history has dropped. Only their logs still name them, so this reads the last
- * line of each. It goes by service, and so finds nothing that the access may not read.
+ * Finds tasks that the history has dropped. Only their logs still name such tasks, so the search
+ * reads the last line of each log. It goes by service, and so finds nothing that the access may not
+ * read.
  */
 import { Semaphore } from '../../../lib/semaphore.ts';
 import type { Context } from '../../context.ts';
@@ -8,7 +9,7 @@ import { readDropped, type Target } from './lines.ts';
 
 const readersMax = 8;
 const searchLimitMs = 60_000;
-/** A hint is not worth waiting for a silent node. */
+/** The time limit of the search for a hint, which is not worth waiting for a silent node. */
 const hintLimitMs = 2_000;
 
 /** Finds a task by a name that logs print: `ID` or `web.1.ID`, with a whole or a short id. */
@@ -27,7 +28,10 @@ export async function hintAtDroppedTasks(ctx: Context, targets: readonly Target[
     ctx.stderr.write('Earlier tasks have logs too. To see them, add --since, as in --since 1d\n');
 }
 
-/** Passes over each service that cannot be read, as on a manager that keeps no past logs. */
+/**
+ * Searches the services' logs for a dropped task whose id begins with `idPrefix`. Skips each
+ * service whose logs cannot be read, as on a manager that keeps no past logs.
+ */
 async function search(
   ctx: Context,
   serviceIds: readonly string[],

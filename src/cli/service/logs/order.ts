@@ -31,7 +31,10 @@ export class LogOrder {
   readonly #origins: Pick<LogLine, 'task' | 'details'>[] = [];
   readonly #originOf = new Map<string, number>();
   readonly #turns = new SerialQueue();
-  /** By task: the time of its last line, and that by which an unfinished line is sorted. */
+  /**
+   * By task: the time of its last line and, if that line is unfinished, the time by which the line
+   * is sorted.
+   */
   readonly #reached = new Map<string, { readonly time: string; readonly openSince: string | undefined }>();
   #isHolding = true;
   #hasWarned = false;
@@ -48,7 +51,10 @@ export class LogOrder {
     return this.#turns.run(() => (this.#isHolding ? this.#hold(lines) : this.#print(lines)));
   }
 
-  /** Waits until each of these tasks has delivered its line of that time, or none gets further. */
+  /**
+   * Waits until each task in `lastTimes` has delivered its line of that time, or until no task has
+   * got further for `stallMs`.
+   */
   async awaitLines(lastTimes: ReadonlyMap<string, string>): Promise<void> {
     const timeOf = (task: string) => this.#reached.get(task)?.time ?? '';
     let before: string | undefined;
@@ -69,7 +75,10 @@ export class LogOrder {
     });
   }
 
-  /** A task's lines keep their order if its clock is set back, and their pieces stay together. */
+  /**
+   * Gives a line its key for sorting. A task's lines keep their order even if its clock is set
+   * back, and the pieces of one line stay together.
+   */
   #toHeld(line: LogLine): Held {
     const last = this.#reached.get(line.task);
     const time = last !== undefined && last.time > line.time ? last.time : line.time;

@@ -47,7 +47,7 @@ export class LogSorter<Line extends Sortable> {
     this.#limits = limits;
   }
 
-  /** Keeps the lines. False: there is no room for more until `take` has run. */
+  /** Keeps the lines. Returns false if there is no room for more until `take` has run. */
   async add(lines: readonly Line[]): Promise<boolean> {
     for (const line of lines) {
       this.#lines.push(line);
@@ -57,7 +57,7 @@ export class LogSorter<Line extends Sortable> {
     return this.#runs.length < this.#limits.runsMax && this.#writeRun();
   }
 
-  /** Yields all lines and forgets them. Those with equal keys keep their order. */
+  /** Yields all lines in order, and forgets them. Lines with equal keys keep their order. */
   async *take(): AsyncGenerator<readonly Line[]> {
     const runs = this.#runs.splice(0);
     const files = runs.map((file) => file.createReadStream({ start: 0 }));
@@ -88,7 +88,10 @@ export class LogSorter<Line extends Sortable> {
     }
   }
 
-  /** False: the disk is full or read-only, which is just when logs are needed. */
+  /**
+   * Writes the lines in memory to disk as one sorted run. Returns false if the disk is full or
+   * read-only, which is just when logs are needed.
+   */
   async #writeRun(): Promise<boolean> {
     const path = join(this.#folder, `tscluster-logs-${randomUUID()}`);
     let file: FileHandle | undefined;

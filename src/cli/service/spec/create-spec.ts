@@ -65,7 +65,9 @@ export interface CreateInput {
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** Secrets, configs and networks are still to be resolved by the caller. */
+/**
+ * Builds the spec of a new service. The caller still has to resolve secrets, configs and networks.
+ */
 export function createSpec(input: CreateInput): ServiceSpec {
   const { flags } = input;
   const update = updateConfig(flags, 'update', undefined);
@@ -170,8 +172,8 @@ function containerSpec(input: CreateInput): ContainerSpec {
 }
 
 /**
- * The variables from files, then from flags. The last value of a name wins. A name without a value
- * gets that of the CLI's environment.
+ * Merges the variables from files, and then those from flags. The last value of a name wins. A name
+ * without a value gets its value from the CLI's environment.
  */
 export function environmentOf(input: Pick<CreateInput, 'flags' | 'envFileLines' | 'environment'>): string[] {
   const values = new Map<string, string>();

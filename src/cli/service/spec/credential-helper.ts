@@ -5,16 +5,19 @@ import { printable, quote } from '../../../lib/text.ts';
 import type { RegistryCredentials } from '../../../model/services/registry-auth.ts';
 import type { World } from '../../context.ts';
 
-/** Long enough to unlock a keychain by hand. */
+/** How long a helper may take: long enough to unlock a keychain by hand. */
 const limitMs = 60_000;
 const answerBytesMax = 64 * 1024;
-/** Words of the protocol. */
+/** Fixed strings of the helpers' protocol. */
 const notFound = 'credentials not found in native keychain';
 const tokenUser = '<token>';
 
 type Surroundings = Pick<World, 'env' | 'clock'>;
 
-/** Undefined if the helper has no login for the server. Errors never quote a login. */
+/**
+ * Asks a credential helper for the server's login. Returns undefined if the helper has none. Errors
+ * never quote a login.
+ */
 export async function askHelper(
   world: Surroundings,
   name: string,

@@ -5,8 +5,8 @@ import type { Context } from '../../context.ts';
 import { readData } from '../../read-data.ts';
 
 /**
- * The `K=V` lines of files. `K` alone gets its value from the CLI's environment, or is left out,
- * like in Docker's client.
+ * Reads the `K=V` lines of files. `K` alone gets its value from the CLI's environment, or is left
+ * out, like in Docker's client.
  */
 export async function readEnvFiles(ctx: Context, files: readonly string[]): Promise<string[]> {
   const lines: string[] = [];

@@ -16,7 +16,7 @@ const groups: FlagGroups = [
   ['Registry', /^--(no-resolve-image|with-registry-auth)/],
 ];
 
-/** Call it after the last flag. */
+/** Groups the command's flags for the help. Call this function after the last flag is defined. */
 export function arrangeFlags(command: Command): void {
   groupFlags(command, groups, 'Container');
 }

@@ -9,21 +9,25 @@ import { CliError } from '../../failure.ts';
 
 /**
  * Whether a command that pins no tag still needs a lookup, to protect a stored login. `mayAsk` is
- * false if the user wants no lookup. Only a lookup tells whether a fallback serves.
+ * false if the user wants no lookup. A fallback login is checked even then, because only a lookup
+ * tells whether it works.
  */
 export function needsLoginCheck({ service, login }: LookupRequest, mayAsk: boolean): boolean {
   return service !== undefined && hasCredentials(login) && (mayAsk || login.isFallback);
 }
 
 /**
- * Gives the name by which to check a login. It prefers the tag, because the managers answer for the
- * digest of a build without asking the registry.
+ * Returns the image name by which to check a login. The tag is preferred, because the managers
+ * answer for the digest of a build without asking the registry.
  */
 export function nameToCheck(image: string): string {
   return image.replace(/(:[^/@]+)@.*$/, '$1');
 }
 
-/** Returns the header to write the service with. Undefined: the service keeps what it has. */
+/**
+ * Chooses the login header to write the service with. Undefined means that the service keeps the
+ * login that it has.
+ */
 export function chooseLogin(lookup: Lookup, warn: (text: string) => void): string | undefined {
   const { image, service, login, tries, answer } = lookup;
   const { given, stored, none } = tries;
@@ -35,7 +39,8 @@ export function chooseLogin(lookup: Lookup, warn: (text: string) => void): strin
   if (given === undefined) return login?.isFallback ? undefined : login?.header;
   const isFound = answer !== undefined;
   const isRefused = given.outcome === 'refused' || (given.outcome === 'missing' && isFound);
-  // With nothing to lose, the login may yet serve: the image may be pushed or shared later.
+  // A refused login is stored anyway if the service has no other and the image was not found: the
+  // image may be pushed or shared later.
   if (!isRefused || (stored?.outcome === 'absent' && !isFound)) return login?.header;
   const kept = stored?.outcome === 'absent' ? 'the image needs none' : `${service?.Spec.Name} keeps any that it has`;
   warn(`WARNING: ${printable(`${describeRefusal(lookup)}. That login is not stored, and ${kept}.`)}\n`);

@@ -4,7 +4,10 @@ import { describeClusterServer, warnOfLoopbackServers } from '../../../stack/nam
 import type { Context } from '../../context.ts';
 import { printWarnings } from '../../output/warnings.ts';
 
-/** Warns of those of `servers` that `spec` has. It never fails, since the change may be stored. */
+/**
+ * Warns of those `servers` in `spec` that a node cannot reach. Never fails, since the change may be
+ * stored already.
+ */
 export async function warnOfNameServers(
   ctx: Context,
   { TaskTemplate: task }: ServiceSpec,
@@ -14,7 +17,7 @@ export async function warnOfNameServers(
   if (dns.length === 0) return;
   const networks = await (await ctx.client()).networks.list().catch(() => []);
   const attached = (task.Networks ?? []).map(({ Target }) => networks.find(({ Id }) => Id === Target)?.Name ?? Target);
-  // There, no node passes queries on.
+  // On the networks `host` and `none`, no node passes queries on.
   if (attached.some((name) => name === 'host' || name === 'none')) return;
   const inCluster = dns.flatMap((server) => describeClusterServer(server, networks) ?? []);
   printWarnings(ctx, { Warnings: [...warnOfLoopbackServers({ dns }), ...inCluster] });

@@ -19,7 +19,7 @@ interface Draft {
   readonly image: Record<string, unknown>;
 }
 
-/** `--mount type=…,source=…,target=…`, all keys of Docker's. */
+/** Parses `--mount type=…,source=…,target=…`, with all of Docker's keys. */
 export function parseMount(text: string): Mount {
   const draft: Draft = {
     type: 'volume',

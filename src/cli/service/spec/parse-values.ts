@@ -11,7 +11,7 @@ export interface FileReference {
   readonly file: FileTarget;
 }
 
-/** `--secret` and `--config`: `source[,target=…][,uid=…][,gid=…][,mode=…]`. */
+/** Parses `--secret` and `--config`: `source[,target=…][,uid=…][,gid=…][,mode=…]`. */
 export function parseFileReference(text: string): FileReference {
   const fields = splitCsv(text);
   if (fields.length === 1 && !(fields[0] ?? '').includes('=')) return reference({ source: fields[0] ?? '' });
@@ -44,7 +44,7 @@ function reference(given: Readonly<Record<string, string>>): FileReference {
   };
 }
 
-/** `--network name` or `name=…,alias=…,driver-opt=k=v`. */
+/** Parses `--network name` or `--network name=…,alias=…,driver-opt=k=v`. */
 export function parseNetwork(text: string): NetworkAttachmentConfig {
   if (!/^(name|alias|driver-opt|ip|ip6|mac-address|link-local-ip|gw-priority)=/i.test(text)) return { Target: text };
   let target = '';
@@ -69,7 +69,7 @@ export function parseNetwork(text: string): NetworkAttachmentConfig {
   };
 }
 
-/** `--ulimit name=soft[:hard]`. */
+/** Parses `--ulimit name=soft[:hard]`. */
 export function parseUlimit(text: string): Ulimit {
   const match = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(text);
   if (match === null) throw invalid(`invalid ulimit argument: ${text}`);
@@ -81,7 +81,7 @@ export function parseUlimit(text: string): Ulimit {
   return { Name: match[1] ?? '', Hard: hard, Soft: soft };
 }
 
-/** `--generic-resource kind=3`. */
+/** Parses `--generic-resource kind=3`. */
 export function parseGenericResource(text: string): GenericResource {
   const [kind, value] = splitOnce(text, '=');
   if (value === undefined || kind === '') throw invalid(`invalid generic-resource request: ${text}`);
@@ -93,7 +93,7 @@ export function parseGenericResource(text: string): GenericResource {
   return { DiscreteResourceSpec: { Kind: kind, Value: Number(value) } };
 }
 
-/** `--placement-pref spread=node.labels.x`. */
+/** Parses `--placement-pref spread=node.labels.x`. */
 export function parsePreference(text: string): string {
   const [strategy, descriptor] = splitOnce(text, '=');
   if (descriptor === undefined) throw invalid('placement preference must be of the format "<strategy>=<arg>"');
@@ -101,7 +101,7 @@ export function parsePreference(text: string): string {
   return descriptor;
 }
 
-/** `--host name:ip`, turned into the form of /etc/hosts. */
+/** Parses `--host name:ip` into the form of /etc/hosts. */
 export function parseHost(text: string): string {
   const [name, address] = splitOnce(text.includes(':') ? text : text.replace('=', ':'), ':');
   if (address === undefined || name === '') throw invalid(`bad format for add-host: "${text}"`);

@@ -63,12 +63,18 @@ export function updateConfig(
   return { ...defaults, ...current, ...set };
 }
 
-/** Docker's specs have no field for its size, but a tmpfs on /dev/shm has the same effect. */
+/**
+ * Turns `--shm-size` into a tmpfs on /dev/shm. Docker's specs have no field for the size of shared
+ * memory, but this mount has the same effect.
+ */
 export function sharedMemory({ shmSize }: CommonFlags): readonly Mount[] {
   return shmSize === undefined ? [] : [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: shmSize } }];
 }
 
-/** `--gpus all` adds a device to the service's labels, and a count takes it away again. */
+/**
+ * Applies `--gpus` to the service's labels: `all` adds a device, and a count takes that device away
+ * again.
+ */
 export function withGpuDevice(labels: Labels, { gpus: count }: CommonFlags): Labels {
   if (count === undefined) return labels;
   const { [ownLabels.devices.name]: text = '', ...others } = labels;
@@ -77,7 +83,7 @@ export function withGpuDevice(labels: Labels, { gpus: count }: CommonFlags): Lab
   return devices.length === 0 ? others : { ...others, [ownLabels.devices.name]: devices.join(',') };
 }
 
-/** Nodes report their GPUs as generic resources. */
+/** Turns the count of `--gpus` into a generic resource, which is how nodes report their GPUs. */
 export function gpus({ gpus: count }: CommonFlags): readonly GenericResource[] {
   return count === undefined || count === 'all' ? [] : [{ DiscreteResourceSpec: { Kind: 'GPU', Value: count } }];
 }
@@ -113,7 +119,10 @@ export function resources(flags: CommonFlags, current: ResourceRequirements | un
   };
 }
 
-/** Without `--log-driver`, options apply to the service's current driver or the default. */
+/**
+ * Applies `--log-driver` and `--log-opt`. Without `--log-driver`, the options apply to the
+ * service's current driver or the default.
+ */
 export function logDriver(
   flags: Pick<CommonFlags, 'logDriver' | 'logOpt'>,
   current: TaskSpec['LogDriver'],

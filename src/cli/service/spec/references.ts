@@ -42,7 +42,7 @@ async function idsByName(
   return ids;
 }
 
-/** Names become ids; sorted by id, as Docker does. */
+/** Replaces the names of networks with their ids, and sorts by id, as Docker does. */
 export async function resolveNetworks(
   client: Client,
   networks: readonly NetworkAttachmentConfig[],

@@ -6,7 +6,7 @@ import type { Labels } from '../../../model/spec.ts';
 
 export interface RouteFlags {
   readonly route?: readonly Route[];
-  /** Replaces a route with the same address. */
+  /** Each added route replaces an existing route with the same address. */
   readonly routeAdd?: readonly Route[];
   /** `HOST[/PATH]`, or a whole route. */
   readonly routeRm?: readonly string[];

@@ -8,15 +8,15 @@ import type { Context } from '../../context.ts';
 
 /** Most programs listen within this time. */
 const listenMs = 10_000;
-/** One that waits for its database mostly listens or gives up within this. */
+/** A program that waits for its database mostly listens or gives up within this time. */
 const startMs = 60_000;
 
 export class ClosedPorts {
   /** By task: since when it runs with a closed port. */
   readonly #since = new Map<string, number>();
   /**
-   * The tasks and causes that have been said. A program may begin to listen in the wrong place
-   * later.
+   * The tasks and causes that have been reported. A task is reported again with a new cause, since
+   * a program may later begin to listen in the wrong place.
    */
   readonly #said = new Set<string>();
 

@@ -22,7 +22,10 @@ interface Seen {
 export class FirstStarts {
   readonly #seen = new Map<Outcome, Seen>();
 
-  /** Fails the outcome if init scripts may not have finished. An update first gets its own end. */
+  /**
+   * Fails the outcome if a database's init scripts may not have finished. An update that is under
+   * way is first left to end.
+   */
   judge(outcome: Outcome, tasks: readonly ApiTask[]): void {
     const { service, verdict } = outcome;
     const hasScripts = this.#note(outcome, tasks).some(({ Status }) => Status.FirstStart?.HasScripts);
@@ -30,13 +33,14 @@ export class FirstStarts {
       outcome.fail('the database may be incomplete, because its first start has failed');
   }
 
-  /** Prints what each cut start has left, and how to begin anew. */
+  /** Prints what each first start that was cut short has left behind, and how to begin anew. */
   async report(ctx: Context): Promise<void> {
     const client = await ctx.client();
     for (const outcome of this.#seen.keys()) {
       const { service, verdict } = outcome;
       if (service === undefined) continue;
-      // A rollback hides the tasks of the failed spec from the wait, and may itself stop one.
+      // A rollback hides the tasks of the failed spec from the wait, and may itself cut a first
+      // start short.
       const all = typeof verdict === 'object' ? await client.tasks.list({ service: [service.ID] }).catch(() => []) : [];
       for (const { NodeID = '', Status } of this.#note(outcome, all)) {
         const { Target: target = '', Volume: volume, HasScripts: hasScripts } = Status.FirstStart ?? {};
@@ -52,7 +56,10 @@ export class FirstStarts {
     }
   }
 
-  /** Returns all cut starts of this command that the service has shown so far. */
+  /**
+   * Records and returns the service's tasks whose first start this command has begun, and which
+   * were cut short.
+   */
   #note(outcome: Outcome, tasks: readonly ApiTask[]): readonly ApiTask[] {
     if (outcome.service === undefined) return [];
     const seen = this.#seen.get(outcome) ?? { since: findWriteTime(outcome.target, outcome.service), cut: new Map() };
@@ -65,9 +72,9 @@ export class FirstStarts {
 }
 
 /**
- * Finds when the command wrote the service, from the first look after that. Infinity: it has
- * started no task. The leader may have written the service again since, so the earliest new time
- * counts.
+ * Finds when the command wrote the service, from the first poll after the write. Returns Infinity
+ * if the command has started no task. The leader may have written the service again since, so the
+ * earliest new time counts.
  */
 function findWriteTime({ before, isUnchanged, slots }: Target, service: ApiService): number {
   if (isUnchanged === true || slots !== undefined || service.Stopped) return Number.POSITIVE_INFINITY;

@@ -7,7 +7,10 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { imageWithoutDigest } from '../../output/text.ts';
 import { readTask } from '../../read-task.ts';
 
-/** Time for an image that is being pushed beside the command. */
+/**
+ * How long a failure must last before it counts. An image may be on its way, pushed beside the
+ * command.
+ */
 const patienceMs = 30_000;
 
 const causes: Readonly<Record<Lack, (image: string) => string>> = {
@@ -23,10 +26,14 @@ export class LastingLack {
   failsAt = Number.POSITIVE_INFINITY;
   readonly #awaitsImage: boolean;
   /**
-   * The tasks that had ended before the command, which may have mended their cause, as by a login.
+   * The tasks that had ended before the command. They do not count, since the command may have
+   * mended their cause, as by a login.
    */
   #earlier: ReadonlySet<string> | undefined;
-  /** A task has ended for another reason, or on a node or under a leader that records none. */
+  /**
+   * The failure may be temporary: a task has ended for another reason, or on a node or under a
+   * leader that records no reason.
+   */
   #mayPass = false;
   #lack: Lack | undefined;
 

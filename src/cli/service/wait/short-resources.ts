@@ -20,7 +20,10 @@ export class ShortResources {
   /** The ids of the services that have been reported. */
   readonly #reported = new Set<string>();
 
-  /** Returns the lines on the first unplaced task of one service, once. */
+  /**
+   * Says which resource the first unplaced task of a service lacks. Returns lines only once for
+   * each service.
+   */
   async report(client: Client, tasks: readonly ApiTask[], now: number): Promise<readonly string[]> {
     const task = tasks.find(isUnplaced);
     if (task === undefined || this.#reported.has(task.ServiceID)) return [];

@@ -2,16 +2,25 @@
 import type { ApiTask, Client } from '../../../client/index.ts';
 import { slowStartMs } from '../../../tasks/output.ts';
 
-/** The first check may come after any interval. */
+/**
+ * How soon to ask again for a task's health check, since the first check may come after any
+ * interval.
+ */
 const askAgainMs = 3_000;
 
 export class SlowStarts {
   /** By task: when to ask for its check. */
   readonly #dueAt = new Map<string, number>();
-  /** Ids of services. Each is reported once, because the output of a check may never repeat. */
+  /**
+   * The ids of the services that have been reported. A service is reported only once, because the
+   * output of its check may differ every time.
+   */
   readonly #reported = new Set<string>();
 
-  /** Returns the task of one service that is due, with its output. `now` is monotonic. */
+  /**
+   * Returns a task that has been starting for long, with the output of its health check, once for
+   * each service. `now` is monotonic.
+   */
   async findDue(client: Client, tasks: readonly ApiTask[], now: number): Promise<ApiTask | undefined> {
     const starting = tasks.filter(
       ({ Status, ServiceID }) => Status.State === 'starting' && !this.#reported.has(ServiceID),

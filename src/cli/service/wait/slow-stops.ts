@@ -21,7 +21,7 @@ const namesMax = 3;
 export interface StopReport {
   /** A task is still within its time, so the command's own deadline does not run. */
   readonly isGranted: boolean;
-  /** Those that are due and new. */
+  /** The lines that are due, and have not been printed before. */
   readonly lines: readonly string[];
 }
 
@@ -30,7 +30,9 @@ export class SlowStops {
   /** By task: when it was first seen stopping. Monotonic. */
   readonly #since = new Map<string, number>();
   readonly #said = new Set<string>();
-  /** By id. Undefined: it is gone, or hidden from this user. */
+  /**
+   * The tasks whose stop is awaited, by id. Undefined: the task is gone, or hidden from this user.
+   */
   readonly #awaited = new Map<string, ApiTask | undefined>();
   /** By slot: the id of the first task that was seen to have turned unhealthy. */
   readonly #firstUnhealthy = new Map<string, string>();
@@ -43,8 +45,8 @@ export class SlowStops {
   }
 
   /**
-   * Reports on the stops that keep these tasks from starting, which the leader bounds, or from
-   * being restarted.
+   * Reports on the stops that keep these tasks from starting, or from being restarted. The leader
+   * bounds the first kind of wait.
    */
   async reportAwaited(tasks: readonly ApiTask[]): Promise<StopReport> {
     const ids = [...new Set(tasks.flatMap(({ Status }) => Status.WaitsForStop ?? []))].slice(0, namesMax);
@@ -76,7 +78,10 @@ export class SlowStops {
     return { isGranted, lines };
   }
 
-  /** Only one counts in each slot, or a release that keeps turning unhealthy would never fail. */
+  /**
+   * Whether the task is the first of its slot to have turned unhealthy. Only the first counts, or a
+   * release that keeps turning unhealthy would never fail.
+   */
   #isFirstUnhealthy(task: ApiTask): boolean {
     if (!hasTurnedUnhealthy(task)) return false;
     const slot = `${task.ServiceID}.${task.Slot ?? task.NodeID}`;

@@ -24,7 +24,10 @@ export function renderStateLines(outcome: Outcome, style: LineStyle): StateLine[
   return [...notice, ...render(name, describeState(outcome, style))];
 }
 
-/** Undefined: it has not been looked at, or the report of its failure follows now. */
+/**
+ * Describes the service's state. Returns undefined if the service has not been polled yet, or if
+ * the report of its failure follows now.
+ */
 function describeState({ verdict, stage, progress, service }: Outcome, style: LineStyle): string | undefined {
   if (typeof verdict === 'object') return style.goesOn ? 'failed (the cause follows at the end)' : undefined;
   if (stage !== undefined || progress === undefined || service === undefined) return stage;
