@@ -13,7 +13,7 @@ export function bindingOf({ protocol, published: port, hostIp }: IngressPort): P
   return { protocol, port, ...defined({ hostIp: hostIpOf(hostIp) }) };
 }
 
-/** `0.0.0.0:8080/tcp`. */
+/** Formats a binding as `0.0.0.0:8080/tcp`. */
 export function bindingKey({ protocol, port, hostIp }: PortBinding): string {
   return `${hostIp ?? '0.0.0.0'}:${port}/${protocol}`;
 }
@@ -26,7 +26,10 @@ export function serviceOwner(serviceId: string): string {
   return `service ${serviceId}`;
 }
 
-/** Identifies an owner and a port. Two owners may claim the same port, and one of them has it. */
+/**
+ * Returns the key of one owner's claim on a port. Two owners may claim the same port, but only one
+ * of them gets it.
+ */
 export function claimKey(owner: string, binding: PortBinding): string {
   return `${owner} ${bindingKey(binding)}`;
 }

@@ -9,7 +9,7 @@ import { bindingKey, bindingOf, claimKey, type PortBinding, serviceOwner, taskOw
 import { notHere, Reservations, type Wanted } from './reservations.ts';
 
 export interface Listener {
-  /** It answers on every address of the host. */
+  /** Whether the socket listens on every address of the host. */
   readonly isWildcard: boolean;
   /** For example `nginx (process 17)`. Absent: unknown. */
   readonly program?: string;
@@ -75,7 +75,10 @@ export class PortClaims {
     return problems;
   }
 
-  /** Call only after the nftables rules no longer refer to the ports. */
+  /**
+   * Releases the ports that the last `takeAll` did not claim. Call it only after the nftables rules
+   * no longer refer to those ports.
+   */
   releaseUnwanted(): Promise<void> {
     return this.#reservations.keep(this.#wanted);
   }
@@ -84,7 +87,10 @@ export class PortClaims {
     return this.#reservations.keep([]);
   }
 
-  /** How long until a refused port should be tried again. Undefined: there is none. */
+  /**
+   * Returns how long it is until a refused port should be tried again, or undefined if no port was
+   * refused.
+   */
   retryInMs(): number | undefined {
     return this.#reservations.retryInMs();
   }
@@ -114,7 +120,7 @@ function claimsOf({ sandboxes, state }: Desired): readonly Claim[] {
   return claims;
 }
 
-/** Why the port can never be published. Undefined: it can. */
+/** Returns why the port can never be published, or undefined if it can be. */
 function cannot({ protocol, hostIp }: PortBinding): string | undefined {
   if (protocol !== 'tcp' && protocol !== 'udp') return `protocol ${protocol} is not supported yet`;
   return hostIp?.includes(':') === true ? 'publishing on IPv6 addresses of hosts is not supported yet' : undefined;
@@ -131,13 +137,13 @@ function problemOf(claim: Claim, reason: string): NetworkProblem {
   };
 }
 
-/** The sockets listening on a port. Empty if `ss` fails or is missing. */
+/** Lists the sockets that listen on a port. The list is empty if `ss` fails or is missing. */
 export async function listenersOf(kernel: Kernel, kind: readonly string[], port: number): Promise<readonly Listener[]> {
   const output = await kernel.read('ss', ['-H', '-l', '-n', '-p', ...kind, `sport = :${port}`]).catch(() => '');
   return output.split('\n').flatMap((line) => parseListener(line, port) ?? []);
 }
 
-/** A line of `ss -Hlnp`. */
+/** Parses a line of `ss -Hlnp`. */
 export function parseListener(line: string, port: number): Listener | undefined {
   const local = line.split(/\s+/).find((word) => word.endsWith(`:${port}`));
   if (local === undefined) return undefined;

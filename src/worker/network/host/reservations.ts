@@ -39,7 +39,7 @@ export class Reservations {
   readonly #clock: Clock;
   readonly #describe: Describe;
   readonly #reserved = new Map<string, Reservation>();
-  /** By claim, since another owner may have the same port. */
+  /** The failed claims, by `claimKey`, since several owners may claim the same port. */
   readonly #failed = new Map<string, Failed>();
 
   constructor(clock: Clock, describe: Describe) {
@@ -47,7 +47,9 @@ export class Reservations {
     this.#describe = describe;
   }
 
-  /** Reserves a port. If it is taken, returns its user: another owner of ours, or a program. */
+  /**
+   * Reserves a port. If the port is taken, returns who has it: another owner of ours, or a program.
+   */
   async take(wanted: Wanted): Promise<string | undefined> {
     const key = bindingKey(wanted);
     const holder = this.#reserved.get(key) ?? this.#overlapping(wanted);
@@ -94,7 +96,7 @@ export class Reservations {
     }
   }
 
-  /** Frees all other ports. */
+  /** Frees all ports except those of `claims`. */
   async keep(claims: readonly Wanted[]): Promise<void> {
     const wanted = keysOf(claims);
     for (const key of [...this.#failed.keys()]) if (!wanted.has(key)) this.#failed.delete(key);
@@ -107,7 +109,9 @@ export class Reservations {
     for (const [key, reservation] of [...this.#reserved]) if (reservation.owner === owner) await this.#free(key);
   }
 
-  /** How long until something that failed should be tried again. Undefined: nothing failed. */
+  /**
+   * Returns how long it is until a failed claim should be tried again, or undefined if none failed.
+   */
   retryInMs(): number | undefined {
     const times = [...this.#failed.values()].map(({ retryAt }) => retryAt - this.#clock.monotonic());
     return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
@@ -117,7 +121,10 @@ export class Reservations {
     return [...this.#reserved.values()].find((reservation) => overlap(reservation, wanted));
   }
 
-  /** A claim that was refused because of the port's last owner may succeed now. */
+  /**
+   * Ends the back-off of the claims on a port. A claim that was refused because of the port's last
+   * owner may succeed now.
+   */
   #forgetFailures({ protocol, port }: PortBinding): void {
     for (const [key, failed] of this.#failed) {
       if (failed.protocol === protocol && failed.port === port) this.#failed.delete(key);

@@ -12,8 +12,8 @@ export interface ReservedPort {
 }
 
 /**
- * With `port` 0 the kernel chooses one of its ephemeral range. Errors: the system's (EADDRINUSE,
- * EADDRNOTAVAIL).
+ * Binds a socket to the port. With `port` 0, the kernel chooses an ephemeral port.
+ * Errors: the system's (EADDRINUSE, EADDRNOTAVAIL).
  */
 export function reservePort(protocol: string, port: number, host: string): Promise<ReservedPort> {
   return protocol === 'udp' ? bindUdp(port, host) : listenTcp(port, host);
@@ -31,7 +31,10 @@ export async function withNumbers(
   const reserved: ReservedPort[] = [];
   const isTaken = (protocol: HostPort['protocol'], port: number) =>
     taken.some((other) => other.protocol === protocol && other.port === port);
-  /** Chosen on all addresses: a port that is free on all is free on one. */
+  /**
+   * Chooses a free port. It binds all addresses, because a port that is free on all is free on
+   * each.
+   */
   const choose = async (protocol: HostPort['protocol']): Promise<number> => {
     for (let tries = 0; tries <= taken.length; tries++) {
       const chosen = await reservePort(protocol, 0, '0.0.0.0');

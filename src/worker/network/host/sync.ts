@@ -18,7 +18,10 @@ export interface HostResult {
   readonly problems: readonly NetworkProblem[];
 }
 
-/** Write the firewall before calling this: it filters the traffic that the sysctls enable. */
+/**
+ * Makes the host's links, addresses and routes match the plan. Write the firewall before calling
+ * this, because it filters the traffic that the sysctls enable.
+ */
 export async function syncHost(kernel: Kernel, plan: HostPlan, before: NamespaceState): Promise<HostResult> {
   const { stale, missing } = changesOf(plan.state, before);
   await deleteLinks(kernel, undefined, stale);
@@ -36,7 +39,8 @@ export async function syncHost(kernel: Kernel, plan: HostPlan, before: Namespace
     await removeEntries(kernel, undefined, changes);
     return { observed: wanted, isCertain: true, problems };
   } catch (error) {
-    // A host that became a new node still has its old address, which no route accepts as gateway.
+    // Old addresses are removed even after a failure. A host that became a new node still has its
+    // old address, which no route accepts as its gateway.
     const ip = changes.removed.ip.filter((line) => line.startsWith('addr '));
     await removeEntries(kernel, undefined, { removed: { ip, bridge: [] } }).catch(() => {});
     return { observed, isCertain: false, problems: [...problems, { message: `routes: ${messageOf(error)}` }] };
@@ -81,7 +85,7 @@ async function makeMissing(
  */
 const neighbourRoom = { gc_thresh3: 65_536, gc_thresh2: 49_152, gc_thresh1: 8_192 } as const;
 
-/** Never lowers a value. */
+/** Raises the limits of the host's neighbour table to `neighbourRoom`. Never lowers a value. */
 export async function growNeighbourTable(kernel: Kernel): Promise<void> {
   for (const family of ['ipv4', 'ipv6']) {
     for (const [name, room] of Object.entries(neighbourRoom)) {

@@ -7,7 +7,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { PortBinding } from './port-binding.ts';
 
 export interface UdpPort extends PortBinding {
-  /** Each as `address:port`. */
+  /** The port's backends, each as `address:port`. */
   readonly targets: readonly string[];
 }
 
@@ -18,7 +18,10 @@ interface Flow {
   readonly target: string;
 }
 
-/** The arguments of `conntrack` that delete them. `former`: ports that were published before. */
+/**
+ * Finds the UDP flows that lead to the wrong target, and returns the arguments of `conntrack` that
+ * delete them. `former`: ports that were published before.
+ */
 export async function staleFlows(
   kernel: Kernel,
   ports: readonly UdpPort[],

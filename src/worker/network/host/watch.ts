@@ -10,21 +10,27 @@ import { branchPrefix } from '../kernel/table.ts';
 import { ingressLink, linkPrefix } from './names.ts';
 
 export interface Watched {
-  /** Prints a line for each change. */
+  /** A command that prints a line for each change. */
   readonly program: string;
-  /** Its group `ours` matches where the change concerns what we wrote. */
+  /**
+   * Matches the lines that count as a change. The group `ours` matches if the change concerns what
+   * we wrote.
+   */
   readonly matters: RegExp;
   /** The delay from the first event to `changed`, which batches bursts. */
   readonly settleMs: number;
-  /** The program goes on after a change. Default: it ends, until the next `start`. */
+  /**
+   * Whether the program keeps running after a change. By default it ends, until the next `start`.
+   */
   readonly isLasting?: boolean;
 }
 
 /**
  * Sees other firewalls change, and our rules being deleted, e.g. by a firewall reload. Branch
- * chains are ignored, because they change with every task. A firewall changes in many steps, and
- * the last one must not fall between two runs. No filter for deletions suits every `nft`: `destroy`
- * became a keyword, which `nft monitor` then refused.
+ * chains are ignored, because they change with every task. The program keeps running, because a
+ * firewall changes in many steps, and the last step must not fall between two runs. `nft monitor`
+ * gets no filter for deletions, because none suits every version: `destroy` became a keyword, which
+ * `nft monitor` then refused.
  */
 export const firewallRules: Watched = {
   program: 'nft monitor',
@@ -63,7 +69,7 @@ export class Watch {
   readonly #backoff = new Backoff(restartMs);
   #running: Running | undefined;
   #mayBeOurs = false;
-  /** Until a change is reported. */
+  /** Cancels the pending report of a change. Undefined while no report is pending. */
   #cancelPause: Cancel | undefined;
 
   constructor(clock: Clock, watched: Watched, changed: (mayBeOurs: boolean) => void) {
@@ -72,7 +78,10 @@ export class Watch {
     this.#changed = changed;
   }
 
-  /** Does nothing if it watches already, or is about to report. */
+  /**
+   * Starts watching. Does nothing if the program already runs, or if a change is about to be
+   * reported.
+   */
   start(): void {
     if (this.#running !== undefined || this.#cancelPause !== undefined) return;
     const { program, matters, settleMs, isLasting = false } = this.#watched;

@@ -18,7 +18,10 @@ const waitingMax = 1_024;
 const everyAddress = '*';
 
 interface Waiting {
-  /** `translated`: those that were made to a virtual IP. */
+  /**
+   * Which entries to delete. `begun`: UDP flows and unanswered SYNs. `translated`: connections that
+   * were made to a virtual IP.
+   */
   readonly extent: 'begun' | 'translated' | 'all';
   readonly at: number;
 }
@@ -31,7 +34,7 @@ interface ConnectionsOptions {
   readonly log: Log;
 }
 
-/** The namespace of the local container that has an address on the network of `netns`. */
+/** Finds the namespace of the local container that has an address on the network of `netns`. */
 type FindContainer = (address: string, netns: Netns) => string | undefined;
 
 export class Connections {
@@ -59,32 +62,40 @@ export class Connections {
     return this.#isMissing;
   }
 
-  /** No new connections are sent to the address; it may finish those that it has. */
+  /** Notes that the address gets no new connections. Its established TCP connections may finish. */
   leaves(address: string, netns?: string): void {
     if (this.#waiting.get(netns)?.get(address)?.extent !== 'all') this.#wait(netns, address, 'begun', graceMs);
   }
 
-  /** Its node is down. Direct connections may outlast that; the others can go to another task. */
+  /**
+   * Notes that the address's node is down. Direct connections may outlast that, so only the entries
+   * of those to a virtual IP are deleted, which can go to another task.
+   */
   isLost(address: string, netns: string): void {
     this.#wait(netns, address, 'translated', 0);
   }
 
-  /** Its node is back, where the container is gone or is about to close its connections. */
+  /**
+   * Notes that the address's node is back, and that its container is gone or about to close its
+   * connections. All its entries are deleted after `closingMs`.
+   */
   goesSoon(address: string): void {
     this.#wait(undefined, address, 'all', closingMs);
   }
 
-  /** The container of the address is gone, or its node is. */
+  /** Deletes all entries of an address whose container or node is gone. */
   isGone(address: string, netns?: string): void {
     this.#wait(netns, address, 'all', 0);
   }
 
-  /** Connections are sent to the address again. */
+  /** Cancels the deletions for an address, because connections are sent to it again. */
   returns(address: string, netns?: string): void {
     this.#waiting.get(netns)?.delete(address);
   }
 
-  /** Replaces a sweep that has not begun. */
+  /**
+   * Schedules the deletion of the entries that `find` chooses. Replaces a sweep that has not begun.
+   */
   sweep(find: Sweep): void {
     this.#sweep = { find, at: this.#sweep?.at ?? this.#clock.monotonic() + graceMs };
     this.#wakeAt(this.#sweep.at);

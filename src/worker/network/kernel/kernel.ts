@@ -11,7 +11,9 @@ export interface Kernel {
   read(program: string, args: readonly string[], input?: string): Promise<string>;
   /** Counts as one change, whatever `input` contains. */
   change(program: string, args: readonly string[], input?: string): Promise<string>;
-  /** A setting in this process's namespace. Undefined: this kernel does not have it. */
+  /**
+   * Reads a setting in this process's namespace. Returns undefined if this kernel does not have it.
+   */
   setting(path: string): Promise<string | undefined>;
   set(path: string, value: string): Promise<void>;
   readonly changes: number;
@@ -46,7 +48,7 @@ class ProgramKernel implements Kernel {
 /** Name of a network namespace; undefined: the one of this process. */
 export type Netns = string | undefined;
 
-/** The command that runs a program in a namespace. */
+/** Returns the command that runs a program in a namespace. */
 export function within(
   netns: Netns,
   program: string,
@@ -94,12 +96,18 @@ export async function setUp(
   await kernel.change(...within(netns, 'sh', []), text([...settingLines(settings), ...fed('exec ip -batch -', lines)]));
 }
 
-/** Shell lines: a command with lines on its standard input. The script ends when it fails. */
+/**
+ * Returns shell lines that run a command with `lines` on its standard input. The script ends if the
+ * command fails.
+ */
 export function fed(command: string, lines: readonly string[]): readonly string[] {
   return [`${command} <<'END' || exit 1`, ...lines, 'END'];
 }
 
-/** Shell lines that write sysctls. They skip missing ones, e.g. when IPv6 is disabled. */
+/**
+ * Returns shell lines that write sysctls. The lines skip missing sysctls, e.g. when IPv6 is
+ * disabled.
+ */
 export function settingLines(settings: Settings): readonly string[] {
   return [...settings].map(([path, value]) => {
     const file = `/proc/sys/net/${path}`;
@@ -107,7 +115,7 @@ export function settingLines(settings: Settings): readonly string[] {
   });
 }
 
-/** Settings of this process's namespace. */
+/** Writes those settings of this process's namespace that differ. */
 export async function writeSettings(kernel: Kernel, settings: Settings): Promise<void> {
   await Promise.all(
     [...settings].map(async ([path, value]) => {

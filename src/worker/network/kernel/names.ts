@@ -5,16 +5,28 @@ import { createHash } from 'node:crypto';
 export const tableName = 'tsc';
 /** Our routes have this `protocol`. The kernel reserves no number for us. */
 export const routeProtocol = '116';
-/** Earlier versions used 84, which has since become OVN's. */
+/**
+ * The protocols by which we recognise our routes. Earlier versions used 84, which has since become
+ * OVN's.
+ */
 export const routeProtocols = [routeProtocol, '84'];
-/** `kernel`. When systemd-networkd starts, it deletes the routing rules of all other protocols. */
+/**
+ * The protocol of our routing rules, which is `kernel`. When systemd-networkd starts, it deletes
+ * the routing rules of all other protocols.
+ */
 export const ruleProtocol = '2';
-/** Earlier versions gave rules the protocol of their routes. */
+/**
+ * The protocols by which we recognise our rules. Earlier versions gave rules the protocol of their
+ * routes.
+ */
 export const ruleProtocols = [ruleProtocol, ...routeProtocols];
 /** Our addresses on a loopback device have this label. */
 export const loopbackLabel = 'lo:tsc';
 
-/** Short enough for the 15 characters that the kernel allows in names. */
+/**
+ * Hashes a text to 8 hex digits, which is short enough for the 15 characters that the kernel allows
+ * in names.
+ */
 export function hash8(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 8);
 }

@@ -11,8 +11,8 @@ export function netnsPath(name: string): string {
 }
 
 /**
- * Names that begin with `prefix`, in order. `broken` ones are plain files, which a kill inside `ip
- * netns add` leaves.
+ * Lists the namespaces whose names begin with `prefix`, in order. `broken` ones are plain files,
+ * which a kill inside `ip netns add` leaves.
  */
 export async function listNetns(
   prefix: string,
@@ -50,8 +50,9 @@ export async function addNetns(name: string): Promise<boolean> {
 }
 
 /**
- * As `addNetns`, for a container that may run. If another program deleted the name, the container's
- * main process `pid` still has the namespace, and it gets its name back.
+ * Makes sure that a container that may be running has a named namespace. If another program deleted
+ * the name, the container's main process `pid` still has the namespace, which then gets its name
+ * back. Otherwise this acts as `addNetns`.
  */
 export async function nameNetns(name: string, pid: number | undefined): Promise<void> {
   const paths = [netnsPath(name), `/proc/${pid}/ns/net`, '/proc/self/ns/net'];

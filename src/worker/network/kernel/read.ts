@@ -85,8 +85,8 @@ const globalScope = '0';
 const unreachableType = '7';
 
 /**
- * Links that are ours, with their addresses, neighbours and forwarding entries; and our addresses
- * on `lo`.
+ * Reads our links with their addresses, neighbours and forwarding entries, and our addresses on
+ * `lo`.
  */
 export async function readNamespace(
   kernel: Kernel,
@@ -110,8 +110,8 @@ export async function readNamespace(
 }
 
 /**
- * Our routes and routing rules, which are IPv4 only; and the routes of others. Another program may
- * use the same protocol number, so ours must also have one of our links or preferences.
+ * Reads our routes and routing rules, which are IPv4 only, and the routes of others. Another
+ * program may use the same protocol number, so ours must also have one of our links or preferences.
  */
 export async function readRoutes(
   kernel: Kernel,
@@ -119,7 +119,7 @@ export async function readRoutes(
 ): Promise<{ readonly entries: Entries; readonly foreign: readonly RouteJson[] }> {
   const [all, rules] = await Promise.all([
     readList<RouteJson>(kernel, undefined, 'ip', ['-4', 'route', 'show', 'table', 'all']),
-    // Only the details show the protocol `kernel`.
+    // `ip` shows the protocol `kernel` only with `-d`.
     readList<RuleJson>(kernel, undefined, 'ip', ['-4', '-d', 'rule', 'show']),
   ]);
   const isOurRoute = ({ protocol, type, dev = '', table }: RouteJson) =>
@@ -137,7 +137,7 @@ export function readLinks(kernel: Kernel, netns: Netns): Promise<readonly LinkJs
   return readList<LinkJson>(kernel, netns, 'ip', ['-d', 'addr', 'show']);
 }
 
-/** Settings of a namespace that is not this process's. */
+/** Reads settings of a namespace that is not this process's. */
 export async function readSettings(kernel: Kernel, netns: Netns, paths: Iterable<string>): Promise<Settings> {
   const script = `cd /proc/sys/net && grep -s '' ${[...paths].join(' ')}; true`;
   const lines = (await kernel.read(...within(netns, 'sh', ['-c', script]))).split('\n');
@@ -150,7 +150,7 @@ export interface Underlay {
   readonly isLocal: boolean;
   /** The largest packet that fits into VXLAN on the way to other nodes. */
   readonly innerMtu: number;
-  /** That of the interface. */
+  /** The MTU of the interface. */
   readonly mtu?: number;
   /** The interface by which other nodes reach this one. */
   readonly device?: string;
@@ -158,7 +158,7 @@ export interface Underlay {
   readonly uplink?: string;
 }
 
-/** The source address of VXLAN packets. Behind NAT, routing chooses it. */
+/** Returns the source address of VXLAN packets. Behind NAT, routing chooses it. */
 export function sourceOf({ address, isLocal }: Underlay): Pick<Vxlan, 'local'> {
   if (isLocal) return { local: address };
   return address.includes(':') ? { local: anyIpv6 } : {};
@@ -167,17 +167,23 @@ export function sourceOf({ address, isLocal }: Underlay): Pick<Vxlan, 'local'> {
 /** Outer IP and UDP headers, VXLAN's own, and the inner Ethernet header. */
 const overheadBytes = { 4: 50, 6: 70 } as const;
 const mtuMax = 65_535;
-/** Beyond NAT lies the internet, whatever the host's own network carries. */
+/**
+ * The largest MTU behind NAT. Packets then cross the internet, whatever the host's own network
+ * carries.
+ */
 const natMtuMax = 1500;
 
-/** The largest packet that fits into the tunnel. IPv6 allows no less than 1280. */
+/**
+ * Returns the size of the largest packet that fits into the tunnel. IPv6 allows no less than 1280.
+ */
 export function tunnelMtu({ address, mtu = 1500 }: Pick<Underlay, 'address' | 'mtu'>): number {
   return Math.max(mtu - tunnelBytes(address), address.includes(':') ? 1280 : 0);
 }
 
 /**
- * Derives the MTU from the interface that has the address, or else from the default route's. Until
- * the tunnel is sealed it stays that of the plain path, and the tunnel carries fragments.
+ * Reads how this host reaches the other nodes. The MTU comes from the interface that has the
+ * address, or else from the default route's. Until the tunnel is sealed, the inner MTU stays that
+ * of the plain path, and the tunnel carries fragments.
  */
 export async function readUnderlay(
   kernel: Kernel,
@@ -253,7 +259,10 @@ function words(parts: readonly (string | number | false | undefined)[]): string 
   return parts.filter(Boolean).join(' ');
 }
 
-/** The tools print nothing at all for an empty list. */
+/**
+ * Runs `ip` or `bridge`, and parses the JSON list that it prints. The tools print nothing at all
+ * for an empty list.
+ */
 export async function readList<T>(
   kernel: Kernel,
   netns: Netns,

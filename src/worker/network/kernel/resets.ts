@@ -4,7 +4,9 @@
  */
 import { canonicalAddress } from '../../../model/values/ip.ts';
 
-/** Keeps the filter of one run of `ss` small: the kernel takes 64 kB. */
+/**
+ * The most sockets in the filter of one run of `ss`. The kernel takes a filter of at most 64 kB.
+ */
 const socketsPerRun = 200;
 const established = / ESTABLISHED src=([\da-f.:]+) dst=([\da-f.:]+) sport=(\d+) dport=(\d+) /g;
 
@@ -15,7 +17,10 @@ export interface Reset {
   readonly args: readonly string[];
 }
 
-/** `deleted` is what `conntrack -D` printed. */
+/**
+ * Returns the runs of `ss` that end the sockets of deleted connections. `deleted` is what
+ * `conntrack -D` printed.
+ */
 export function resetsOf(deleted: string): readonly Reset[] {
   const filters = new Map<string, string[]>();
   for (const [, from = '', to = '', fromPort, toPort] of deleted.matchAll(established)) {

@@ -44,8 +44,8 @@ export function together(states: readonly NamespaceState[]): NamespaceState {
 }
 
 /**
- * `address` with its prefix length. No other interface has it, so IPv6 need not look for
- * duplicates.
+ * Returns the entry for `address`, which has its prefix length. No other interface has the address,
+ * so IPv6 need not look for duplicates.
  */
 export function addressEntry(address: string, device: string, label?: string): Entry {
   const [bare = '', prefix = ''] = address.split('/');
@@ -57,24 +57,27 @@ export function neighbourEntry(address: string, device: string, mac: string): En
   return [`neigh ${canonicalAddress(address)} dev ${device}`, `lladdr ${mac} nud permanent`];
 }
 
-/** A VXLAN device sends frames for this hardware address to this node. */
+/**
+ * Returns the entry by which a VXLAN device sends the frames for this hardware address to `node`.
+ */
 export function nodeEntry(mac: string, device: string, node: string): Entry {
   return [`fdb ${mac} dev ${device} self`, `dst ${canonicalAddress(node)} permanent`];
 }
 
-/** A bridge sends frames for this hardware address to this link. */
+/** Returns the entry by which a bridge sends the frames for this hardware address to `device`. */
 export function portEntry(mac: string, device: string): Entry {
   return [`fdb ${mac} dev ${device} master`, 'static'];
 }
 
-/** How a bridge treats one of its links; an attribute of the link. */
+/** Returns the attribute of a link that says how its bridge treats the link. */
 export function bridgePort(flags: Readonly<Record<'hairpin' | 'learning' | 'flood', boolean>>): Entry {
   const word = (name: keyof typeof flags) => `${name} ${flags[name] ? 'on' : 'off'}`;
   return ['type bridge_slave', [word('hairpin'), word('learning'), word('flood')].join(' ')];
 }
 
 /**
- * `to`: a destination, and a table other than `main`; `way`: e.g. `via 10.255.0.2 dev ing0 onlink`.
+ * Returns the entry for a route. `to` is the destination, with a table unless that is `main`. `way`
+ * is for example `via 10.255.0.2 dev ing0 onlink`.
  */
 export function routeEntry(to: string, way: string, protocol = routeProtocol): Entry {
   return [`route ${to} proto ${protocol}`, way];
@@ -95,10 +98,16 @@ export interface Vxlan {
   readonly proxy?: boolean;
 }
 
-/** As `local`, it leaves the choice to routing and still makes a device for IPv6. */
+/**
+ * As a device's `local`, this address makes the device use IPv6, and still leaves the source to
+ * routing.
+ */
 export const anyIpv6 = '::';
 
-/** The identity doubles as the arguments after `ip link add … type`. */
+/**
+ * Returns the identity of a VXLAN device, which doubles as the arguments after `ip link add …
+ * type`.
+ */
 export function vxlanIdentity({ id, port, local, learning = false, proxy = false }: Vxlan): string {
   const from = local === undefined || local === anyIpv6 ? '' : ` local ${canonicalAddress(local)}`;
   return `vxlan id ${id} dstport ${port}${from} ${learning ? 'learning' : 'nolearning'}${proxy ? ' proxy' : ''}`;
@@ -150,7 +159,7 @@ export function isNothing({ stale, missing, resized, settings, added, removed }:
   return settings.size === 0 && lists.every((list) => list.length === 0);
 }
 
-/** What is left when these links are deleted: their entries go with them. */
+/** Returns what is left of a state when these links are deleted. Their entries go with them. */
 export function withoutLinks(state: NamespaceState, names: readonly string[]): NamespaceState {
   if (names.length === 0) return state;
   const gone = new Set(names);
@@ -175,7 +184,7 @@ function missingFrom(observed: ReadonlyMap<string, string>, wanted: ReadonlyMap<
   return new Map([...wanted].filter(([key, value]) => observed.get(key) !== value));
 }
 
-/** Rules have no `replace`. */
+/** Chooses the verb that adds an entry. `ip rule` has no `replace`. */
 function addVerb(key: string): string {
   return key.startsWith('rule ') ? 'add' : 'replace';
 }

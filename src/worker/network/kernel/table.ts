@@ -16,7 +16,7 @@ export interface TablePlan {
   readonly sets: ReadonlyMap<string, { readonly kind: 'set' | 'map'; readonly type: string }>;
   /** Each chain comes after those it jumps to. The first line of a base chain is its hook. */
   readonly chains: ReadonlyMap<string, readonly string[]>;
-  /** By name, which hashes the rules. */
+  /** The branches by name. A name is the hash of the branch's rules. */
   readonly branches: ReadonlyMap<string, readonly string[]>;
   /** By set: key → value, empty for plain sets; in the syntax of `nft`: `tcp . 80`. */
   readonly elements: ReadonlyMap<string, ReadonlyMap<string, string>>;
@@ -47,13 +47,13 @@ export class Tables {
     this.#isNew = isNew;
   }
 
-  /** Undefined: there is no table. */
+  /** Returns our table of this family as the kernel has it, or undefined if there is none. */
   async observed(family: TableFamily): Promise<TableView | undefined> {
     if (!this.#isNew && !this.#observed.has(family)) this.#observed.set(family, await this.#read(family));
     return this.#observed.get(family);
   }
 
-  /** The next use reads the kernel. */
+  /** Forgets what was written, so that the next use reads the kernel. */
   forget(): void {
     this.#isNew = false;
     this.#observed.clear();
@@ -65,7 +65,8 @@ export class Tables {
     const text = texts.join('');
     if (text === '') return;
     this.forget();
-    // Another program may have changed the tables since they were read.
+    // If the change fails, write the whole tables: another program may have changed them since they
+    // were read.
     await this.#nft(text).catch(() => this.#nft(plans.map(wholeTable).join('')));
     for (const plan of plans) this.#observed.set(plan.family, viewOf(plan));
   }
@@ -89,7 +90,7 @@ export class Tables {
 
   async #read(family: TableFamily): Promise<TableView | undefined> {
     try {
-      // Numbers, because the names of protocols and marks come from the host's files.
+      // `-n` prints numbers, because the names of protocols and marks come from the host's files.
       const args = ['-j', '-n', 'list', 'table', family, tableName];
       return parseTable(await this.#kernel.read(...within(this.#netns, 'nft', args)));
     } catch (error) {
@@ -107,18 +108,20 @@ export class Tables {
 export const branchPrefix = 'p_';
 const markerPrefix = 'v_';
 
-/** The name of a branch with these rules. */
+/** Returns the name of a branch with these rules. */
 export function branchName(rules: readonly string[]): string {
   return branchPrefix + hash8(rules.join('\n'));
 }
 
-/** The nft script that turns `view` into `plan`. Empty if they match. */
+/** Returns the nft script that turns `view` into `plan`. The script is empty if they match. */
 export function changeOf(plan: TablePlan, view: TableView | undefined): string {
   if (view === undefined || !isIntact(plan, view)) return wholeTable(plan);
   return difference(plan, view);
 }
 
-/** The whole table in one transaction. It replaces what was there; connections continue. */
+/**
+ * Returns the nft script that replaces the whole table in one transaction. Connections continue.
+ */
 export function wholeTable(plan: TablePlan): string {
   const { family } = plan;
   const lines = [
@@ -144,7 +147,10 @@ function marker(plan: TablePlan): string {
   return markerPrefix + hash8(JSON.stringify([[...plan.sets], [...plan.chains], ...(plan.objects ?? [])]));
 }
 
-/** Another program may have flushed chains or deleted sets, which the marker does not show. */
+/**
+ * Whether the kernel's table has the plan's marker, chains and sets. Rules are counted too, because
+ * the marker does not show that another program has flushed chains or deleted sets.
+ */
 function isIntact(plan: TablePlan, view: TableView): boolean {
   const isRight = ([name, count]: readonly [string, number]) =>
     view.rules.get(name) === count || (plan.branches.has(name) && !view.rules.has(name));
@@ -192,7 +198,7 @@ function addElements({ family }: TablePlan, set: string, elements: ReadonlyMap<s
   return [`add element ${family} ${tableName} ${set} { ${list.join(', ')} }`];
 }
 
-/** The view that the kernel will show once it has this table. */
+/** Returns the view that the kernel will show once it has this table. */
 export function viewOf(plan: TablePlan): TableView {
   return {
     sets: new Map([...plan.sets.keys()].map((set) => [set, plan.elements.get(set) ?? new Map<string, string>()])),
@@ -237,7 +243,7 @@ function addressesIn(rules: string): readonly string[] {
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** The list in every answer of `nft -j`. */
+/** Parses an answer of `nft -j`, and returns the list of its objects. */
 export function entries(json: string): readonly Fields[] {
   const list = (JSON.parse(json) as { nftables?: unknown }).nftables;
   return Array.isArray(list) ? (list as Fields[]) : [];
@@ -252,7 +258,10 @@ export function text(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : '';
 }
 
-/** These are keywords of `nft`, so it accepts them on every host. */
+/**
+ * The names of IP protocols, by number. These names are keywords of `nft`, so it accepts them on
+ * every host.
+ */
 export const protocolNames: Readonly<Record<string, string>> = { 6: 'tcp', 17: 'udp', 50: 'esp', 132: 'sctp' };
 
 function parseElements({ type, elem: list }: Fields): Map<string, string> {
@@ -267,7 +276,7 @@ function parseElements({ type, elem: list }: Fields): Map<string, string> {
   return elements;
 }
 
-/** A key or a value the way nft writes it. */
+/** Formats a key or a value the way nft writes it. */
 function operand(value: unknown): string {
   if (typeof value !== 'object' || value === null) return text(value);
   const { concat, goto, elem } = value as Fields;

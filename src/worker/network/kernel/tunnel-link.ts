@@ -2,11 +2,12 @@
 import { hash8 } from './names.ts';
 
 export const tunnelPrefix = 'tscw';
-/** For `nft`. */
+/** Matches the tunnel's link in a rule of `nft`. */
 export const tunnelLinks = `"${tunnelPrefix}*"`;
 
 /**
- * Unique on the machine: `wireguard-go` names a socket in /run after it, whatever its namespace.
+ * Returns the name of the node's tunnel link. The name must be unique on the machine, because
+ * `wireguard-go` names a socket in /run after it, whatever the link's namespace.
  */
 export function tunnelLink(nodeId: string): string {
   return tunnelPrefix + hash8(nodeId);

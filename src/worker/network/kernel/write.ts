@@ -22,7 +22,8 @@ export async function addVxlan(
   { name, mac, ...device }: Vxlan & { readonly name: string; readonly mac?: string | undefined },
 ): Promise<void> {
   const where = netns === undefined ? [] : ['netns', netns];
-  // udev replaces the random address of a new link, and may overwrite one that is set meanwhile.
+  // The link gets its hardware address at once, because udev replaces a random one, and may
+  // overwrite an address that is set meanwhile.
   const address = mac === undefined ? [] : ['address', mac];
   const type = [...vxlanIdentity(device).split(' '), ...(device.local === anyIpv6 ? ['local', anyIpv6] : [])];
   try {
@@ -51,7 +52,7 @@ export function addByBridge(kernel: Kernel, netns: Netns, { added }: Changes): P
   return batchAll(kernel, netns, 'bridge', added.bridge);
 }
 
-/** Removed last, when nothing refers to them any more. */
+/** Deletes the unwanted entries. Call it last, when nothing refers to them any more. */
 export async function removeEntries(
   kernel: Kernel,
   netns: Netns,

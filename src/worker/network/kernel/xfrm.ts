@@ -10,7 +10,10 @@ export function aead(key: string): string {
   return `aead rfc4106(gcm(aes)) 0x${key} 128`;
 }
 
-/** Requires ESP for a UDP port. `ip` knows the name of protocol 17 from /etc/protocols only. */
+/**
+ * Returns the policy that requires ESP for a UDP port. UDP is written as 17, because `ip` knows its
+ * name from /etc/protocols only.
+ */
 export function policyEntry(ends: string, port: number, way: string, sourcePort?: number): Entry {
   const from = sourcePort === undefined ? '' : ` sport ${sourcePort}`;
   return [`policy ${ends} proto 17${from} dport ${port} dir ${way}`, `tmpl proto esp ${ours}`];
@@ -36,14 +39,14 @@ export function parseEncryption(text: string): Entries {
 
 export class Xfrm {
   readonly #kernel: Kernel;
-  /** Undefined: it has to be read. */
+  /** Our policies and states in the kernel. Undefined: they have to be read. */
   #observed: Entries | undefined;
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
   }
 
-  /** The next write reads the kernel first. */
+  /** Forgets what was written, so that the next write reads the kernel first. */
   forget(): void {
     this.#observed = undefined;
   }
@@ -73,7 +76,10 @@ export class Xfrm {
     }
   }
 
-  /** A kernel without IPsec refuses to list anything. */
+  /**
+   * Reads our policies and states. An error counts as none, because a kernel without IPsec refuses
+   * to list anything.
+   */
   async #read(): Promise<Entries> {
     return parseEncryption(await this.#kernel.read('sh', ['-c', 'ip xfrm state; ip xfrm policy']).catch(() => ''));
   }

@@ -22,7 +22,9 @@ export interface PortPlan {
   readonly alias: string;
 }
 
-/** The link of a container that is on the network. */
+/**
+ * Plans a container's link to the network. The list is empty if the container has no address there.
+ */
 export function portsOf(sandbox: SandboxRecord, network: NetworkRecord): readonly PortPlan[] {
   const index = sandbox.attachments.findIndex(({ networkId }) => networkId === network.id);
   const { addresses } = sandbox.attachments[index] ?? { addresses: [] };

@@ -4,12 +4,12 @@ import type { NetworkState } from '../../../model/networks/network.ts';
 import { withoutPrefix } from '../../../model/values/ip.ts';
 import type { Connections } from '../kernel/connections.ts';
 
-/** `leaving`: it finishes the connections that it has. `lost`: its node is down. */
+/** `leaving`: the endpoint only finishes the connections that it has. `lost`: its node is down. */
 type Phase = 'active' | 'leaving' | 'lost';
 
 export class Departures {
   readonly #connections: Connections;
-  /** By network and address, as of the last change that succeeded. */
+  /** The phases of endpoints by network and address, as of the last change that succeeded. */
   readonly #phases = new Map<string, ReadonlyMap<string, Phase>>();
 
   constructor(connections: Connections) {
@@ -17,7 +17,8 @@ export class Departures {
   }
 
   /**
-   * Call after `state` was applied. Diffs against the last success, so failed syncs lose nothing.
+   * Tells `Connections` which endpoints have changed their phase. Call it after `state` was
+   * applied. It compares with the last success, so failed syncs lose nothing.
    */
   changed(networkId: string, netns: string, state: NetworkState): void {
     const now = phasesOf(networkId, state);
@@ -48,7 +49,10 @@ function phasesOf(networkId: string, state: NetworkState): ReadonlyMap<string, P
   return phases;
 }
 
-/** Undefined: the node was removed, and so has no record. */
+/**
+ * Returns the phase of an inactive task of the given node. Returns undefined if that node was
+ * removed, and so has no record.
+ */
 function inactivePhase(nodeId: string, { self, peers }: NetworkState): Phase | undefined {
   if (nodeId === self?.nodeId) return 'leaving';
   const peer = peers.get(nodeId);

@@ -16,13 +16,16 @@ import { aead, canEncrypt, ours, policyEntry, Xfrm } from '../kernel/xfrm.ts';
 /** ESP overhead: header, IV, trailer and authentication tag. */
 const espBytes = 34;
 
-/** The inner MTU after ESP overhead. ESP pads to a multiple of four bytes. */
+/** Returns the inner MTU after ESP overhead. ESP pads to a multiple of four bytes. */
 export function encryptedMtu(innerMtu: number): number {
   const mtu = innerMtu - espBytes;
   return mtu - (mtu % 4);
 }
 
-/** The desired policies and SAs, in `ip xfrm` syntax. Existing SAs stay until the keys arrive. */
+/**
+ * Returns the desired policies and SAs, in `ip xfrm` syntax. Existing SAs stay until the keys
+ * arrive.
+ */
 export function encryptionEntries(self: SelfRecord, state: NetworkState, observed: Entries): Entries {
   if (self.tunnel?.step === 'sealed') return new Map();
   const keys = [...state.networks.values()].find((network) => network.keys !== undefined)?.keys;
@@ -38,8 +41,10 @@ export function encryptionEntries(self: SelfRecord, state: NetworkState, observe
 }
 
 /**
- * On the way into the tunnel, receivers stop requiring ESP a step before senders stop using it. The
- * host's table still drops what has neither. On the way back, test packets use it first.
+ * Returns the IPsec policies for the current step of the data path. On the way into the tunnel,
+ * receivers stop requiring ESP one step before senders stop using it. The host's table still drops
+ * packets that use neither ESP nor the tunnel. On the way back, the test packets are the first to
+ * use ESP.
  */
 function policiesOf(self: SelfRecord): readonly Entry[] {
   const { underlay, tunnel } = self;
@@ -57,7 +62,7 @@ function stateEntry({ number, secret }: NetworkKey, from: PeerRecord, to: PeerRe
   return [`state dst ${target} proto esp spi ${spiOf(number, from)}`, `src ${source} ${ours} ${aead(key)}`];
 }
 
-/** The SPI: 12 bits for the key number, and 20 for the sender. */
+/** Returns the SPI, which has 12 bits for the key number, and 20 for the sender. */
 function spiOf(keyNumber: number, { ingressAddress }: PeerRecord): string {
   const sender = (parseAddress(ingressAddress)?.value ?? 0n) & 0xfffffn;
   return `0x${(((keyNumber % 0xfff) + 1) * 2 ** 20 + Number(sender)).toString(16).padStart(8, '0')}`;
@@ -73,7 +78,7 @@ export class Encryption {
     this.#xfrm = new Xfrm(kernel);
   }
 
-  /** The next use reads the kernel. */
+  /** Forgets what was written, so that the next use reads the kernel. */
   forget(): void {
     this.#xfrm.forget();
     this.#latest = undefined;

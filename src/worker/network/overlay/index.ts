@@ -39,7 +39,7 @@ import { type NetworkPlan, networksInUse, planNetwork, remoteEntries } from './p
 import { applyPlan, type Observed } from './sync.ts';
 
 export interface OverlayPartOptions {
-  /** Distinguishes several daemons on one machine: prefix of namespaces. */
+  /** The prefix of the namespaces' names, which tells several daemons on one machine apart. */
   readonly prefix: string;
   readonly clock: Clock;
   readonly log: Log;
@@ -61,8 +61,8 @@ class OverlayPart implements DriverPart {
   readonly #encryption: Encryption;
   readonly #semaphore = new Semaphore(networksAtATime);
   /**
-   * The kernel's state by network, as far as this process has read or written it. Absent: it has to
-   * be read.
+   * The kernel's state by network, as far as this process has read or written it. A network that is
+   * absent has to be read.
    */
   readonly #observed = new Map<string, Observed>();
   #underlay: Underlay | undefined;
@@ -83,7 +83,9 @@ class OverlayPart implements DriverPart {
     this.#encryption = new Encryption(this.#kernel);
   }
 
-  /** A network that could not be changed routes to endpoints of an older state. */
+  /**
+   * Whether a network could not be changed, and so still routes to the endpoints of an older state.
+   */
   get isBehind(): boolean {
     return this.#isBehind;
   }
@@ -142,7 +144,8 @@ class OverlayPart implements DriverPart {
     this.#isBehind = false;
     if (self === undefined) return problems;
     const networks = listOverlays(desired);
-    // Only a sync that reads the kernel finds links missing.
+    // The order of links matters only after the cache was cleared, because only a sync that reads
+    // the kernel finds links missing.
     const ordered = this.#observed.size === 0 ? [...desired.sandboxes.values()] : [];
     const syncing = startInLinkOrder(networks, ordered, async (network) => {
       try {
@@ -215,7 +218,10 @@ class OverlayPart implements DriverPart {
     return { state: { ...observed, settings }, tables: new Tables(this.#kernel, netns) };
   }
 
-  /** Cached per state, because this dominates the cost of wiring a container in a large network. */
+  /**
+   * Returns the network's entries for endpoints on other nodes. They are cached per state, because
+   * computing them dominates the cost of wiring a container in a large network.
+   */
   #remoteEntries(network: NetworkRecord, self: SelfRecord, state: NetworkState): Entries {
     if (this.#remote.state !== state) this.#remote = { state, entries: new Map() };
     const entries = this.#remote.entries.get(network.id) ?? remoteEntries(network, self, state);
@@ -223,7 +229,10 @@ class OverlayPart implements DriverPart {
     return entries;
   }
 
-  /** Deletes the link only. Its nftables elements are harmless until the next sync removes them. */
+  /**
+   * Deletes a task's link to a network. The link's nftables elements are harmless until the next
+   * sync removes them.
+   */
   async #unplug(taskId: string, networkId: string): Promise<void> {
     const netns = networkNetns(this.#options.prefix, networkId);
     const name = portName(taskId, networkId);
@@ -249,7 +258,10 @@ class OverlayPart implements DriverPart {
     if (unwanted.length > 0 || (full && broken.length > 0)) await this.#remove(unwanted, broken);
   }
 
-  /** Deletes the VXLAN device first: a namespace that lingers would keep its VXLAN id in use. */
+  /**
+   * Removes the namespaces of networks. Deletes each VXLAN device first, because a namespace that
+   * lingers would keep its VXLAN id in use.
+   */
   async #remove(names: readonly string[], broken: readonly string[]): Promise<void> {
     await this.#each(names, async (name) => {
       const links = (await readLinks(this.#kernel, name)).map(({ ifname }) => ifname);
@@ -301,7 +313,10 @@ function selfOf({ state }: Desired): SelfRecord {
   throw new ClusterError('failed_precondition', 'this node has no addresses for its networks yet', { retryable: true });
 }
 
-/** Our IPsec does not traverse NAT. */
+/**
+ * Returns the error for an encrypted network on a node behind NAT, which our IPsec does not
+ * traverse.
+ */
 function notLocal({ underlay }: SelfRecord): ClusterError {
   const message = `encrypted networks do not work on this node: other nodes reach it at ${underlay}, which is not an address of this host, and IPsec does not pass NAT; run "tscluster update --data-path encrypted"`;
   return new ClusterError('failed_precondition', message);

@@ -30,7 +30,7 @@ export interface LanLink {
   readonly device: string;
   readonly index: number;
   readonly mode: string;
-  /** Absent: that of the parent. */
+  /** Absent: the link has the MTU of its parent. */
   readonly mtu?: number;
   readonly addresses: readonly string[];
   readonly alias: string;
@@ -41,7 +41,10 @@ const modes = {
   ipvlan: { option: ipvlanModeOption, fallback: 'l2', known: ipvlanModes },
 } as const;
 
-/** Routing tables of such interfaces in containers, and the preference of their rules. */
+/**
+ * The first routing table for such interfaces in a container, and below, the first preference of
+ * their rules.
+ */
 const firstTable = 100;
 const firstPreference = 5_460;
 
@@ -76,6 +79,7 @@ export async function syncLanLinks(kernel: Kernel, { sandboxes, state }: Desired
 }
 
 /**
+ * Creates a container's macvlan or ipvlan link, in place of any earlier one.
  * Errors: `failed_precondition` when the parent interface is not here; `invalid` for an unknown
  * mode.
  */

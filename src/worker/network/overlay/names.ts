@@ -6,7 +6,10 @@ import { hash8 } from '../kernel/names.ts';
 
 export const bridge = 'br0';
 
-/** Cannot collide with a task's namespace, which has no `-` after the prefix. */
+/**
+ * Returns the name of a network's namespace. The name cannot collide with that of a task's
+ * namespace, which has no `-` after the prefix.
+ */
 export function networkNetns(prefix: string, networkId: string): string {
   return `${networkNetnsBegin(prefix)}${networkId.slice(0, 12)}`;
 }
@@ -25,7 +28,10 @@ export function isVxlanName(name: string): boolean {
   return name.startsWith(vxlanPrefix);
 }
 
-/** The bridge's end of a container's link: never `vx…`, since x is no hex digit. */
+/**
+ * Returns the name of the bridge's end of a container's link. The name never begins with `vx`,
+ * since x is no hex digit.
+ */
 export function portName(taskId: string, networkId: string): string {
   return `v${hash8(`${taskId} ${networkId}`)}`;
 }

@@ -76,7 +76,7 @@ export function planNetwork(network: NetworkRecord, self: SelfRecord, context: N
   };
 }
 
-/** Networks that have a container here. */
+/** Lists the networks that have a container on this node. */
 export function networksInUse(desired: Desired): readonly NetworkRecord[] {
   const ids = new Set(
     [...desired.sandboxes.values()].flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId)),
@@ -85,8 +85,8 @@ export function networksInUse(desired: Desired): readonly NetworkRecord[] {
 }
 
 /**
- * Forwarding and neighbour entries for endpoints on other nodes. Virtual addresses and gateways are
- * not among them: every node has those itself.
+ * Returns the forwarding and neighbour entries for endpoints on other nodes. Virtual addresses and
+ * gateways are not among them: every node has those itself.
  */
 export function remoteEntries({ id, vni }: NetworkRecord, self: SelfRecord, state: NetworkState): Entries {
   const device = vxlanName(vni);
@@ -104,7 +104,8 @@ export function remoteEntries({ id, vni }: NetworkRecord, self: SelfRecord, stat
 }
 
 /**
- * The sysctls that virtual IPs need. A new namespace inherits some from the host, so all are set.
+ * Returns the sysctls that virtual IPs need. A new namespace inherits some from the host, so all
+ * are set.
  */
 function settingsOf(ipv6: boolean, bridgeNetfilter: boolean): Settings {
   const six = ipv6 ? '1' : '0';

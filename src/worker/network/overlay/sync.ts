@@ -36,7 +36,7 @@ export async function applyPlan(kernel: Kernel, plan: NetworkPlan, { state, tabl
   if (entries.status === 'rejected') throw entries.reason;
 }
 
-/** The container's end of a link. Other interfaces of its namespace are not touched. */
+/** Configures the container's end of a link. Other interfaces of its namespace are not touched. */
 function setUpContainer(kernel: Kernel, { netns, device, addresses, routes, ipv6 }: PortPlan): Promise<void> {
   return setUp(kernel, netns, {
     settings: interfaceSettings(device, ipv6),
@@ -48,7 +48,9 @@ function setUpContainer(kernel: Kernel, { netns, device, addresses, routes, ipv6
   });
 }
 
-/** The sysctls of a container's interface, which are written while it is down. */
+/**
+ * Returns the sysctls of a container's interface, which are written while the interface is down.
+ */
 export function interfaceSettings(device: string, ipv6: boolean): Settings {
   return new Map([
     [`ipv6/conf/${device}/disable_ipv6`, ipv6 ? '0' : '1'],

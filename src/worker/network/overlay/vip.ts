@@ -15,7 +15,7 @@ export interface VipInput {
   readonly network: NetworkRecord;
   readonly self: SelfRecord;
   readonly state: NetworkState;
-  /** Containers of the network here. */
+  /** The links of this node's containers to the network. */
   readonly ports: readonly PortPlan[];
 }
 
@@ -62,7 +62,9 @@ function virtualIps({ network, self, state, ports }: VipInput): readonly Virtual
   return found.toSorted((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-/** Backend addresses by service. Skips unreachable ones, which would black-hole traffic. */
+/**
+ * Lists the backends' addresses by service. Skips unreachable ones, which would black-hole traffic.
+ */
 function activeAddresses(networkId: string, self: SelfRecord, state: NetworkState, ports: readonly PortPlan[]) {
   const here = new Set(ports.flatMap((port) => port.addresses.map(plain)));
   const found = new Map<string, string[]>();

@@ -34,15 +34,15 @@ export function certificatesOf({ sites }: NetworkState, dir: string): readonly S
   });
 }
 
-/** By path: the hosts of the certificates in use. */
+/** Reads the certificates in use, and returns the host of each by its path. */
 async function servedCertificates(socket: ProxySocket): Promise<ReadonlyMap<string, string>> {
   const lines = await socket.list(`show ssl crt-list ${pathsIn(socket.dir).certificates}`);
   return new Map(lines.map((words) => [words[0] ?? '', words.at(-1) ?? '']));
 }
 
 /**
- * Gives HAProxy the wanted certificates, and removes the others. Returns, by host, why it refused
- * any. Such a host keeps its earlier certificate.
+ * Gives HAProxy the wanted certificates, and removes the others. Returns, by host, why HAProxy
+ * refused a certificate. Such a host keeps its earlier certificate.
  */
 export async function syncCertificates(
   socket: ProxySocket,

@@ -15,8 +15,8 @@ export class Leftovers {
    */
   #ends: ReadonlyMap<string, number | undefined> = new Map();
   /**
-   * When the sync began. All its rounds go by this time: if leftovers ended between them, each
-   * round might find another change.
+   * When the sync began. All rounds of the sync go by this time: if leftovers ended between them,
+   * each round might find another change.
    */
   #now = 0;
 

@@ -36,7 +36,10 @@ export class RequestRecorder {
     this.files = new RequestFiles(folder);
   }
 
-  /** Stores what has come, and reads from the process behind the socket. Call it every second. */
+  /**
+   * Stores the requests that have arrived, and starts reading from the process behind the socket if
+   * needed. Call it every second.
+   */
   keepUp(socket: ProxySocket, pid: number | undefined): void {
     const { clock, budgetBytes } = this.#folder;
     void this.files.flush();

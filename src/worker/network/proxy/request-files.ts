@@ -45,7 +45,10 @@ export function chooseGroup({ status, durationMs, reason, taskId }: LoggedReques
 
 export class RequestFiles {
   readonly #folder: PastFolder;
-  /** By group: the lines that wait to be written, and below, the file that they are added to. */
+  /**
+   * The lines that wait to be written, by group. `#current` has the file to which each group's
+   * lines are added.
+   */
   readonly #waiting = new Map<string, Lines>();
   readonly #current = new Map<string, { readonly firstEnd: number; readonly bytes: number }>();
   #writing: Promise<void> | undefined;
@@ -134,8 +137,9 @@ function listGroupsFor({ status, slowerThanMs = 0 }: RouteLogQuery): readonly st
 }
 
 /**
- * Tells whether no line before `texts` can be among the newest. Lines are in the order of their
- * ends, so a full answer alone does not show that.
+ * Whether a backward search can stop, because no line before `texts` can be among the newest
+ * requests. Lines are in the order of their ends, not their starts, so a full answer alone does not
+ * show that.
  */
 function hasReadEnough(newest: readonly NumberedRequest[], texts: readonly string[]): boolean {
   const leftOut = newest.at(-loggedRequestsMax - 1);

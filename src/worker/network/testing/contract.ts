@@ -213,7 +213,7 @@ function state({ subnet = '172.28.9.0/24', withNet = false }: { subnet?: string;
   };
 }
 
-/** A promise that can be asked for its state. */
+/** Wraps a promise so that a test can read its state. */
 function note<T>(work: Promise<T>): { state: 'waits' | 'done' | 'failed'; readonly done: Promise<T> } {
   const noted: { state: 'waits' | 'done' | 'failed'; readonly done: Promise<T> } = { state: 'waits', done: work };
   work.then(

@@ -45,7 +45,7 @@ export class FakeNetworkDriver implements NetworkDriver {
     this.#kept = kept;
   }
 
-  /** The next daemon on the same host. */
+  /** Returns the driver of the next daemon on the same host. */
   reopen(): FakeNetworkDriver {
     return new FakeNetworkDriver(this.#kept);
   }
@@ -153,7 +153,7 @@ export class FakeNetworkDriver implements NetworkDriver {
     return sandbox;
   }
 
-  /** A port of the ephemeral range. */
+  /** Returns the next port of the ephemeral range. */
   #freePort(): number {
     this.#kept.lastPort += 1;
     return this.#kept.lastPort;

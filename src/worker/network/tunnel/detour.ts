@@ -7,16 +7,19 @@ import { tunnelTable } from './plan.ts';
 /** A routing rule of another program that does not come after ours. */
 export interface EarlyRule {
   readonly preference: number;
-  /** As `ip rule` prints and takes it. */
+  /** The rule as `ip rule` prints and takes it. */
   readonly text: string;
-  /** Absent: it looks nothing up. */
+  /** The routing table that the rule looks up. Absent: the rule looks up none. */
   readonly table: string | undefined;
 }
 
 export interface Detour {
-  /** The peer's. */
+  /** The address of the peer whose packets miss the tunnel. */
   readonly address: string;
-  /** Where the kernel has found the route. Absent: it has refused to give one. */
+  /**
+   * The routing table in which the kernel has found the route. Absent: the kernel has refused to
+   * give a route.
+   */
   readonly table: string | undefined;
 }
 
@@ -28,8 +31,9 @@ export function detourProblem({ address, table }: Detour, early: readonly EarlyR
     return { kind: 'tunnel', message };
   }
   const cause = `the routing rule "${winner.preference}: ${winner.text}" comes before those of the tunnel, and takes its packets`;
-  // All of them move, so they keep their order. Without a preference, `delete` takes the first
-  // match, so the line also does no harm where the rules already come after ours.
+  // The commands move all early rules, so that the rules keep their order. Without a preference,
+  // `delete` takes the first match, so a command also does no harm where the rules already come
+  // after ours.
   const commands = early.map(
     ({ text }) => `${ip} rule add pref ${preferenceAfterOurs} ${text} && ${ip} rule delete ${text}`,
   );

@@ -30,7 +30,7 @@ export class TunnelDevice {
     this.#observed = undefined;
   }
 
-  /** Makes or repairs all but the peers. A device that is right is not touched. */
+  /** Creates or repairs the device, except for its peers. A device that is right is not touched. */
   async bring(self: SelfRecord, pair: KeyPair, mtu: number): Promise<void> {
     if (findProgram('wg') === undefined) throw new ClusterError('failed_precondition', notInstalled('wg'));
     const name = tunnelLink(self.nodeId);
@@ -55,7 +55,7 @@ export class TunnelDevice {
     this.#observed = { name, peers };
   }
 
-  /** `wireguard-go` ends with its device. */
+  /** Deletes the device. That also ends `wireguard-go`. */
   async remove(): Promise<void> {
     this.forget();
     const links = await readLinks(this.#kernel, undefined);
@@ -63,8 +63,9 @@ export class TunnelDevice {
   }
 
   /**
-   * The device has the node's data path address. Behind NAT that gives VXLAN the source which peers
-   * expect, and `rp_filter` drops what arrives on a device without any address.
+   * Creates or repairs the link, with its address and route. The link gets the node's data path
+   * address. Behind NAT that gives VXLAN the source which peers expect, and `rp_filter` drops what
+   * arrives on a device without any address.
    */
   async #bringLink(name: string, address: string, mtu: number): Promise<void> {
     const kernel = this.#kernel;
@@ -93,7 +94,8 @@ export class TunnelDevice {
       ),
     ]);
     const [family, table] = [isIpv6 ? '-6' : '-4', ['table', `${tunnelTable}`]];
-    // The kernel has no such table before its first route.
+    // Listing fails before the table's first route, because the kernel has no such table until
+    // then.
     const routes = await readList(kernel, undefined, 'ip', [family, 'route', 'show', ...table, 'dev', name]).catch(
       () => [],
     );
@@ -107,12 +109,15 @@ export class TunnelDevice {
     } catch (cause) {
       if (!/Unknown device type|not supported/.test(messageOf(cause))) throw cause;
       if (findProgram('wireguard-go') === undefined) throw noModule(cause);
-      // It outlives the daemon and its shells. With a log level it would keep their output open.
+      // `wireguard-go` outlives the daemon and its shells. With a log level it would keep the
+      // shell's output open.
       await this.#kernel.change('setsid', ['env', 'LOG_LEVEL=', 'wireguard-go', name]);
     }
   }
 
-  /** The first row is the device's own. */
+  /**
+   * Reads the rows of `wg show dump`. The first row describes the device, and the others its peers.
+   */
   async #dump(name: string): Promise<readonly (readonly string[])[]> {
     const text = await wg(this.#kernel, ['show', name, 'dump']);
     return text.split('\n').flatMap((line) => (line === '' ? [] : [line.split('\t')]));
@@ -123,7 +128,10 @@ export class TunnelDevice {
   }
 }
 
-/** Empty for anything but one address, so that such a peer is written again. */
+/**
+ * Returns the address in a peer's allowed IPs. Returns an empty text unless they are exactly one
+ * address, so that such a peer is written again.
+ */
 function addressOf(allowed: string): string {
   return /^[^,]+\/(32|128)$/.test(allowed) ? withoutPrefix(allowed) : '';
 }

@@ -1,21 +1,33 @@
 /** Which peers have stopped answering WireGuard's handshakes. Pure. */
 
-/** With keepalives a handshake comes every 145 s at the latest, and its keys end after 180 s. */
+/**
+ * A peer is stale this long after its last handshake. With keepalives a handshake comes every 145 s
+ * at the latest, and its keys end after 180 s.
+ */
 export const staleMs = 180_000;
-/** For a peer that is new or back. An idle device tries every 25 s, and then every five. */
+/**
+ * How long a peer that is new or back has for its first handshake. An idle device tries every 25 s,
+ * and then every 5 s.
+ */
 export const greetingMs = 40_000;
 
 export interface Handshake {
   /** Seconds since the epoch, as `wg` prints them. 0: never. */
   readonly atS: number;
-  /** On the monotonic clock, so that a step of the wall clock makes no peer stale. */
+  /**
+   * When the peer becomes stale. The time is on the monotonic clock, so that a step of the wall
+   * clock makes no peer stale.
+   */
   readonly staleAt: number;
 }
 
 /** By node id. */
 export type Handshakes = ReadonlyMap<string, Handshake>;
 
-/** `latest`: the time of the last handshake with each peer that is up. */
+/**
+ * Updates the known handshakes. `latest` has the time of the last handshake with each peer that is
+ * up.
+ */
 export function withLatest(
   known: Handshakes,
   latest: ReadonlyMap<string, number>,

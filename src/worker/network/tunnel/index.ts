@@ -1,6 +1,6 @@
 /**
  * The node's part of the encrypted data path: a WireGuard device, the routing rules that send VXLAN
- * into it, and a table that lets nothing pass beside it. No VXLAN device knows of it.
+ * into it, and a table that lets nothing pass beside it. No VXLAN device knows of the tunnel.
  * design/network.md
  */
 import type { Cancel, Clock } from '../../../lib/clock.ts';
@@ -36,8 +36,9 @@ export interface TunnelOptions {
 }
 
 /**
- * Traffic stops while the device or a rule is gone, or another rule comes first. So this does not
- * wait as the host's part does.
+ * Sees changes of the tunnel's device, and of routing rules up to ours. Traffic stops while the
+ * device or a rule is gone, or while another rule comes first. So this watch does not wait a
+ * minute, as that of the host's part does.
  */
 const tunnelChanges: Watched = {
   program: 'ip monitor link address route rule',
@@ -46,7 +47,10 @@ const tunnelChanges: Watched = {
   isLasting: true,
 };
 
-/** With `staleMs` and the minute that a notification waits, it stays below five minutes. */
+/**
+ * The time between measurements of the path. Together with `staleMs` and the minute that a
+ * notification waits, it stays below five minutes.
+ */
 const lookMs = 15_000;
 const nothingWrong: Measured = { stale: [] };
 
@@ -62,7 +66,10 @@ export class Tunnel implements TunnelPart {
   /** Undefined: there is no working device to measure. */
   #ends: Ends | undefined;
   #measured = nothingWrong;
-  /** What `#measured` is about. Undefined: the next sync measures again. */
+  /**
+   * The records for which `#measured` was measured, as JSON. Undefined: the next sync measures
+   * again.
+   */
   #subject: string | undefined;
   #cancelLook: Cancel | undefined;
   #trial: TunnelTest | undefined;
@@ -70,7 +77,10 @@ export class Tunnel implements TunnelPart {
   #key: string | undefined;
   #underlay: Underlay | undefined;
   #obstacle: string | undefined;
-  /** An earlier daemon may have left a tunnel, too. */
+  /**
+   * Whether the kernel may have a tunnel. It starts as true, because an earlier daemon may have
+   * left one.
+   */
   #mayExist = true;
 
   constructor(options: TunnelOptions) {
@@ -126,7 +136,10 @@ export class Tunnel implements TunnelPart {
     this.#endTrial();
   }
 
-  /** The seal goes first. It would drop what the rules no longer send into the tunnel. */
+  /**
+   * Removes the tunnel. The table with the seal goes first, because it would drop what the rules no
+   * longer send into the tunnel.
+   */
   async destroy(): Promise<void> {
     await this.close();
     this.#forget();
@@ -148,7 +161,11 @@ export class Tunnel implements TunnelPart {
     await this.#device.writePeers(self, state);
   }
 
-  /** Most syncs are about tasks, and start no program here. A failure keeps the last result. */
+  /**
+   * Measures the path if this node or its peers have changed, or stops measuring if `ends` is
+   * undefined. Most syncs are only about tasks, and start no program here. A failure keeps the last
+   * result.
+   */
   async #measure(ends: Ends | undefined): Promise<void> {
     this.#ends = ends;
     if (ends === undefined) {
@@ -163,7 +180,10 @@ export class Tunnel implements TunnelPart {
     this.#subject = subject;
   }
 
-  /** It may meet a sync halfway, so the next sync has to confirm what it finds. */
+  /**
+   * Measures the path periodically, and requests a sync if the result has changed. The measurement
+   * may meet a sync halfway, so the next sync has to confirm the result.
+   */
   async #look(): Promise<void> {
     this.#cancelLook = this.#options.clock.timer(lookMs, () => void this.#look());
     const seen = this.#ends && (await this.#path.measure(this.#ends).catch(() => undefined));
@@ -177,7 +197,8 @@ export class Tunnel implements TunnelPart {
     const { isLocal } = this.#underlay ?? (await readUnderlay(this.#kernel, self));
     const isBehindNat = order.wanted === 'plain' && !isLocal;
     if (isBehindNat && hasEncrypted(state)) throw noIpsec();
-    // Outside the tunnel, NAT expects the host's own address.
+    // Behind NAT, the kernel chooses the source: outside the tunnel, NAT expects the host's own
+    // address.
     const any = self.underlay.includes(':') ? '::' : '0.0.0.0';
     const address = isBehindNat ? any : canonicalAddress(self.underlay);
     const heardMore = () => again(false);

@@ -9,7 +9,7 @@ import type { Random } from '../../../lib/random.ts';
 import { tunnelKeyPattern } from '../../../model/networks/data-path.ts';
 import { readOrUndefined } from '../../system/files.ts';
 
-/** Both in base64. */
+/** A private and a public key, both in base64. */
 export interface KeyPair {
   readonly secret: string;
   readonly key: string;
@@ -33,7 +33,10 @@ export class KeyFile {
     this.#random = random;
   }
 
-  /** Replaces a missing or damaged key. The other nodes then get the new one from the managers. */
+  /**
+   * Reads the key, and replaces a missing or damaged one. The other nodes then get the new key from
+   * the managers.
+   */
   async load(): Promise<KeyPair> {
     const stored = (await readOrUndefined(this.#path))?.trim() ?? '';
     if (tunnelKeyPattern.test(stored)) return pairOf(stored);

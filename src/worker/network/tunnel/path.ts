@@ -29,13 +29,13 @@ export interface Ends {
 }
 
 export interface Measured {
-  /** Ids of nodes. */
+  /** The ids of the nodes without a recent handshake. */
   readonly stale: readonly string[];
   readonly detour?: NetworkProblem;
 }
 
 const mainTable = '254';
-/** One of those that VXLAN sends from. */
+/** A port of the range from which VXLAN sends. */
 const ephemeralPort = 50_000;
 const knockLimitMs = 1_500;
 
@@ -61,7 +61,10 @@ export class TunnelPath {
     return { stale: staleOf(this.#handshakes, monotonic).slice(0, unheardMax), ...defined({ detour: problem }) };
   }
 
-  /** A peer of an earlier release answers no knock, so its handshake counts as traffic. */
+  /**
+   * Finds out what passes the tunnel, by knocking at the peers that have made a handshake. A peer
+   * of an earlier release answers no knock, so its handshake counts as traffic.
+   */
   async reach(ends: Ends): Promise<Reach> {
     const latest = await this.#latestHandshakes(ends);
     const greeted = peersUp(ends).filter(({ nodeId }) => (latest.get(nodeId) ?? 0) > 0);
@@ -100,12 +103,15 @@ export class TunnelPath {
   }
 }
 
-/** Those that should answer through the tunnel. */
+/** Lists the peers that should answer through the tunnel. */
 export function peersUp({ self, state }: Pick<Ends, 'self' | 'state'>): readonly PeerRecord[] {
   return othersOf(self, state).filter(({ down, tunnelKey }) => down !== true && tunnelKey !== undefined);
 }
 
-/** The peer's kernel refuses the connection. Both packets travel as VXLAN, as all traffic does. */
+/**
+ * Whether a peer answers a TCP connection, which its kernel should refuse. Both packets travel as
+ * VXLAN, as all traffic does.
+ */
 async function knock(self: SelfRecord, peer: PeerRecord): Promise<boolean> {
   const socket = connect({ host: peer.ingressAddress, port: knockPort, localAddress: self.ingressAddress });
   try {

@@ -7,9 +7,9 @@ import { firstPreference } from '../kernel/names.ts';
 import type { TablePlan } from '../kernel/table.ts';
 import { tunnelLinks } from '../kernel/tunnel-link.ts';
 
-/** It has one route, into the tunnel. */
+/** The routing table whose only route leads into the tunnel. */
 export const tunnelTable = 5449;
-/** They end where those of the host's part begin. */
+/** The preferences of the tunnel's routing rules. They end where those of the host's part begin. */
 export const preferences = {
   wayBack: firstPreference,
   plainProbes: firstPreference + 1,
@@ -18,7 +18,7 @@ export const preferences = {
   neverClear: firstPreference + 4,
   end: firstPreference + 5,
 } as const;
-/** Those of 0.2.0, which came after the rules of VPNs. */
+/** The preferences that 0.2.0 used. Its rules came after those of VPNs. */
 export const earlierPreferences = [5445, 5446, 5447, 5448, 5449];
 
 /**
@@ -28,8 +28,9 @@ export const earlierPreferences = [5445, 5446, 5447, 5448, 5449];
 const fromTunnelMark = '0x54700000';
 
 /**
- * Routing rules by preference, in an order in which they can be added. Test packets take the way
- * that the traffic does not take yet. `iif lo` leaves out what containers send to these ports.
+ * Returns the routing rules by preference, in an order in which they can be added. Test packets
+ * take the way that the traffic does not take yet. `iif lo` leaves out what containers send to
+ * these ports.
  */
 export function rulesOf(self: SelfRecord, order: DataPathOrder): ReadonlyMap<number, string> {
   const vxlan = `iif lo ipproto 17 dport ${self.dataPathPort}-${encryptedPort(self)}`;
@@ -39,19 +40,25 @@ export function rulesOf(self: SelfRecord, order: DataPathOrder): ReadonlyMap<num
   if (!usesTunnel(order))
     return isTrial(order) ? rules.set(preferences.probes, `${probes} lookup ${tunnelTable}`) : rules;
   rules.set(preferences.all, `${vxlan} lookup ${tunnelTable}`);
-  // The route goes with its device.
+  // The route vanishes with its device. This rule then keeps the packets from leaving in clear.
   rules.set(preferences.neverClear, `${vxlan} unreachable`);
   if (isTrial(order))
     rules.set(preferences.end, 'nop').set(preferences.plainProbes, `${probes} goto ${preferences.end}`);
   return rules;
 }
 
-/** A set for each trial, so that none begins with what an earlier one heard. */
+/**
+ * Returns the name of the set of senders that a trial has heard. Each trial has its own set, so
+ * that none begins with what an earlier trial heard.
+ */
 export function heardSet({ turn }: DataPathOrder): string {
   return `heard_${turn}`;
 }
 
-/** The tunnel carries only VXLAN. Once it is sealed, nothing else does. */
+/**
+ * Plans the table that lets only VXLAN out of the tunnel. Once the tunnel is sealed, the table also
+ * lets VXLAN pass no other link.
+ */
 export function tunnelGuards(self: SelfRecord, order: DataPathOrder): TablePlan {
   const vxlan = `udp dport { ${self.dataPathPort}, ${encryptedPort(self)} }`;
   const seal = (link: string) => (order.step === 'sealed' ? [`${link} != "lo" ${vxlan} drop`] : []);
@@ -61,7 +68,7 @@ export function tunnelGuards(self: SelfRecord, order: DataPathOrder): TablePlan 
       [
         'type filter hook input priority filter;',
         `iifname ${tunnelLinks} ${vxlan} accept`,
-        // While encrypted networks change over, some of their packets have both.
+        // While encrypted networks change over, some of their packets use both ESP and the tunnel.
         `iifname ${tunnelLinks} meta l4proto 50 accept`,
         // IPv6 reassembles after this hook, and only a first fragment has a port.
         `iifname ${tunnelLinks} frag frag-off != 0 accept`,
@@ -85,7 +92,7 @@ export function tunnelGuards(self: SelfRecord, order: DataPathOrder): TablePlan 
   const [family, type] = self.underlay.includes(':') ? ['ip6', 'ipv6_addr'] : ['ip', 'ipv4_addr'];
   const way = `iifname ${order.wanted === 'encrypted' ? '' : '!= '}${tunnelLinks}`;
   chains.set('hear', [
-    // After every other firewall, so that only what they admit counts.
+    // This chain comes after every other firewall, so that only the packets that they admit count.
     'type filter hook input priority 10000;',
     `${way} ${vxlan} add @${heardSet(order)} { ${family} saddr . udp dport }`,
   ]);
@@ -94,8 +101,9 @@ export function tunnelGuards(self: SelfRecord, order: DataPathOrder): TablePlan 
 }
 
 /**
- * A firewall that rejects a packet from the tunnel, as firewalld does after a reload, quotes it in
- * an ICMP error. That would leave in clear. The offsets lead to the quoted protocol and port.
+ * Returns the chain that drops ICMP errors which quote a VXLAN packet. A firewall that rejects a
+ * packet from the tunnel, as firewalld does after a reload, sends such an error, and the quote
+ * would leave in clear. The offsets lead to the quoted protocol and port.
  */
 function quoteGuard(self: SelfRecord): readonly string[] {
   const [icmp, protocolAt, portAt] = self.underlay.includes(':') ? ['icmpv6', 112, 400] : ['icmp', 136, 240];
@@ -111,7 +119,10 @@ export interface Probed {
   readonly port: number;
 }
 
-/** On the way back to plain, IPsec is tried with the nodes that share an encrypted network. */
+/**
+ * Lists the nodes and ports to which the trial sends test packets. On the way back to plain, IPsec
+ * is also tried, with the nodes that share an encrypted network.
+ */
 export function probesOf(self: SelfRecord, order: DataPathOrder, state: NetworkState): readonly Probed[] {
   const isSealed = ({ networkId }: { readonly networkId: string }) =>
     isEncrypted(state.networks.get(networkId)?.options);
@@ -126,7 +137,10 @@ export function probesOf(self: SelfRecord, order: DataPathOrder, state: NetworkS
   );
 }
 
-/** A host that has left and joined again is in the records twice. */
+/**
+ * Lists the peers on other hosts. It compares addresses and not ids, because a host that has left
+ * and joined again is in the records twice.
+ */
 export function othersOf(self: SelfRecord, { peers }: NetworkState): readonly PeerRecord[] {
   const own = canonicalAddress(self.underlay);
   return [...peers.values()].filter(({ underlay }) => canonicalAddress(underlay) !== own);
@@ -136,8 +150,8 @@ export function othersOf(self: SelfRecord, { peers }: NetworkState): readonly Pe
 export type Peers = ReadonlyMap<string, string>;
 
 /**
- * An address can belong to one key. Its present owner keeps it unless that node is down, so no node
- * gets the traffic of another by naming its address.
+ * Chooses the peers of the device. An address can belong to only one key. Its present owner keeps
+ * it unless that node is down, so no node gets the traffic of another by naming its address.
  */
 export function peersOf(self: SelfRecord, state: NetworkState, present: Peers): Peers {
   const rank = ({ down, tunnelKey = '', underlay }: PeerRecord) =>
@@ -149,12 +163,14 @@ export function peersOf(self: SelfRecord, state: NetworkState, present: Peers): 
 }
 
 /**
- * Keeps the way open through NAT and stateful firewalls, and makes a new device greet its peers.
+ * The seconds between keepalives. A keepalive holds the way open through NAT and stateful
+ * firewalls, and makes a new device greet its peers.
  */
 const keepaliveS = 25;
 
 /**
- * For `wg addconf`. Only changed peers are in it, because the others may have a learned endpoint.
+ * Returns the peers' configuration for `wg addconf`. It has only the changed peers, because the
+ * others may have an endpoint that WireGuard has learned.
  */
 export function peerSections(wanted: Peers, present: Peers): readonly string[] {
   return [...wanted]

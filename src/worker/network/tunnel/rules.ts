@@ -12,7 +12,7 @@ import { earlierPreferences, preferences } from './plan.ts';
 interface Rule {
   readonly family: '-4' | '-6';
   readonly preference: number;
-  /** The first of the ports that it matches. */
+  /** The first of the destination ports that the rule matches. */
   readonly port: number | undefined;
 }
 
@@ -39,7 +39,8 @@ export class TunnelRules {
   }
 
   async add(self: SelfRecord, wanted: ReadonlyMap<number, string>): Promise<void> {
-    // A host that was in another cluster may have them with another port.
+    // A host that was in another cluster may still have the rules for another port or address
+    // family.
     await this.#remove(
       ({ family, port }) => family !== familyOf(self) || (port ?? self.dataPathPort) !== self.dataPathPort,
     );
@@ -54,7 +55,10 @@ export class TunnelRules {
     return this.#remove(({ preference }) => !wanted.has(preference));
   }
 
-  /** The last goes first, or the rule that refuses would see packets. */
+  /**
+   * Deletes the stale rules, the highest preference first. Otherwise the rule that refuses would
+   * see packets after the rule before it is gone.
+   */
   async #remove(isStale: (rule: Rule) => boolean): Promise<void> {
     const stale = (await this.#read()).filter(isStale).toSorted((one, other) => other.preference - one.preference);
     if (stale.length > 0) this.forget();
@@ -77,7 +81,10 @@ export class TunnelRules {
   }
 }
 
-/** We change none of them: the other program would put them back, or rely on their place. */
+/**
+ * Lists the routing rules of other programs that do not come after ours. We change none of them:
+ * the other program would put them back, or rely on their place.
+ */
 export async function readEarlyRules(kernel: Kernel, self: SelfRecord): Promise<readonly EarlyRule[]> {
   const [rules, listing] = await Promise.all([
     readList<RuleJson>(kernel, undefined, 'ip', [familyOf(self), '-d', 'rule', 'show']),

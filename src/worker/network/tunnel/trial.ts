@@ -15,9 +15,9 @@ import type { Probed } from './plan.ts';
 export interface TunnelTestOptions {
   readonly kernel: Kernel;
   readonly clock: Clock;
-  /** The name of the set. */
+  /** The name of the nftables set in which the senders are noted. */
   readonly set: string;
-  /** Where the packets come from. */
+  /** The address from which the test packets are sent. */
   readonly address: string;
   readonly heardMore: () => void;
 }
@@ -26,7 +26,10 @@ const roundMs = 500;
 
 export class TunnelTest {
   readonly set: string;
-  /** Sending goes on after all are heard, because the others may still be waiting. */
+  /**
+   * Where the test packets go. Sending continues after all nodes are heard, because the others may
+   * still be waiting.
+   */
   probes: readonly Probed[] = [];
   readonly #options: TunnelTestOptions;
   readonly #socket: Socket;
@@ -34,7 +37,7 @@ export class TunnelTest {
   #cancel: Cancel | undefined;
   #isStopped = false;
 
-  /** Errors: `failed_precondition`. */
+  /** Binds the socket and starts sending. Errors: `failed_precondition`. */
   static async start(options: TunnelTestOptions): Promise<TunnelTest> {
     const { address } = options;
     const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');
@@ -55,7 +58,7 @@ export class TunnelTest {
     this.#schedule(0);
   }
 
-  /** Ids of nodes. */
+  /** The ids of the nodes whose test packets have not arrived yet. */
   get unheard(): readonly string[] {
     const missing = this.probes.filter(({ address, port }) => !this.#heard.has(`${address} . ${port}`));
     return [...new Set(missing.map(({ nodeId }) => nodeId))];
@@ -72,7 +75,10 @@ export class TunnelTest {
     this.#cancel = this.#options.clock.timer(delayMs, () => void this.#round().then(() => this.#schedule(roundMs)));
   }
 
-  /** A failure looks like a lost packet, and the next round tries again. */
+  /**
+   * Sends one round of test packets, and reads whose packets have arrived. A failure looks like a
+   * lost packet, and the next round tries again.
+   */
   async #round(): Promise<void> {
     for (const { address, port } of this.probes) this.#socket.send(Buffer.alloc(1), port, address, () => {});
     const before = this.unheard.length;

@@ -18,15 +18,18 @@ interface OwnRule {
 
 interface Place {
   readonly chain: string;
-  /** The number that a new rule gets. Absent: it goes to the top. */
+  /** The position that a new rule gets in the chain. Absent: the rule goes to the top. */
   readonly number?: number;
-  /** The rules between this place and the refusal. 0.4.0 has put ours there, behind the logging. */
+  /**
+   * The rules between this place and the refusal. 0.4.0 put our rules there, behind the logging.
+   */
   readonly passed?: Lines;
 }
 
 /**
- * `iptables` writes the rules: it refuses a whole table that has a rule in a form of `nft` that it
- * does not know.
+ * Returns the commands that add our missing rules to an iptables listing, and delete those that are
+ * no longer needed. The commands use `iptables`, because it refuses a whole table in which `nft`
+ * has written a rule in a form that it does not know.
  */
 export function iptablesChanges(program: Iptables, listing: string, needs: readonly Need[]): readonly Command[] {
   const lines = linesOf(listing);
@@ -70,9 +73,10 @@ function listOurs(lines: Lines): readonly (OwnRule & { readonly words: readonly 
 }
 
 /**
- * ufw leaves the built-in chains alone when it reloads, and Docker leaves DOCKER-USER alone. Rules
- * go to the top, because both end in a verdict. In plain rules, such as those of Oracle Cloud's
- * images, ours override only the refusal of everything else.
+ * Returns the places for the rules that admit a need. With ufw they go into the built-in chains,
+ * which ufw leaves alone when it reloads. With Docker they go into DOCKER-USER, which Docker leaves
+ * alone. There they go to the top, because both programs' rules end in a verdict. In plain rules,
+ * such as those of Oracle Cloud's images, ours override only the refusal of everything else.
  */
 function placesFor({ kind, hook }: Need, lines: Lines): readonly Place[] {
   const has = (...chains: readonly string[]) =>
@@ -87,7 +91,10 @@ function placesFor({ kind, hook }: Need, lines: Lines): readonly Place[] {
   return hook === 'forward' && lines.some(forwardsOurLinks) ? [] : aheadOfRefusal(chain, lines);
 }
 
-/** An administrator who admits some traffic of our links means the rest to be refused. */
+/**
+ * Whether an administrator's rule in FORWARD may admit traffic of our links. An administrator who
+ * admits some of that traffic means the rest to be refused.
+ */
 function forwardsOurLinks(words: readonly string[]): boolean {
   const mayAdmit = !['DROP', 'REJECT', 'LOG', ''].includes(valueOf('-j', words) || valueOf('-g', words));
   return words[1] === 'FORWARD' && namesOurLinks(words) && mayAdmit && !isOurs(words);
@@ -135,8 +142,9 @@ function valueOf(option: string, words: readonly string[]): string {
 export const richRule = 'rule priority="5450"';
 
 /**
- * Docker makes a zone of its own. That takes a reload, which would discard what the administrator
- * has not saved. A link that the administrator has put into another zone stays there.
+ * Returns the commands that put our links into firewalld's zone `trusted`, and admit encrypted
+ * traffic. A zone of our own, as Docker makes one, would take a reload, which discards what the
+ * administrator has not saved. A link that the administrator has put into another zone stays there.
  */
 export function firewalldAdditions(ruleset: Ruleset, needs: readonly Need[]): readonly Command[] {
   const wanted = [...ourLinks, ...(needs.some(({ kind }) => kind === 'tunnel') ? [tunnelLinks] : [])];
@@ -168,7 +176,7 @@ function names({ conditions }: Rule, value: string): boolean {
   return conditions.some(({ values }) => values.includes(value));
 }
 
-/** The zones that may have our rich rules: those with a late rule for ESP. */
+/** Lists the zones that may have our rich rules: those whose `_post` chain has a rule for ESP. */
 export function zonesWithEsp({ chains }: Ruleset): readonly string[] {
   return [...chains].flatMap(([name, rules]) => {
     const hasEsp = rules.some((rule) => names(rule, 'esp'));

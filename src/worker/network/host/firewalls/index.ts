@@ -42,7 +42,7 @@ export class Firewalls {
   readonly #kernel: Kernel;
   readonly #options: FirewallsOptions;
   readonly #queue = new SerialQueue();
-  /** Undefined: it has to be read. */
+  /** The firewalls as last read. Undefined: they have to be read. */
   #observed: Observed | undefined;
   #needs: readonly Need[] = [];
   #problems: readonly NetworkProblem[] = [];
@@ -53,12 +53,18 @@ export class Firewalls {
     this.#options = options;
   }
 
-  /** Of the tunnel's VXLAN. Undefined: the firewalls have not been read yet. */
+  /**
+   * Whether the firewalls treat the tunnel's VXLAN the same without conntrack. Undefined: the
+   * firewalls have not been read yet.
+   */
   get passesUntracked(): boolean | undefined {
     return this.#passesUntracked;
   }
 
-  /** Unless `full`, it does nothing while the needs stay the same. */
+  /**
+   * Admits the needed traffic to the firewalls, and returns a problem for what is still blocked.
+   * Unless `full` is set, it does nothing while the needs stay the same.
+   */
   async sync(needs: readonly Need[], full: boolean): Promise<readonly NetworkProblem[]> {
     if (!full && JSON.stringify(needs) === JSON.stringify(this.#needs)) return this.#problems;
     this.#needs = needs;
@@ -66,7 +72,7 @@ export class Firewalls {
     return this.#problems;
   }
 
-  /** What was admitted stays admitted. */
+  /** Stops changing the firewalls. The rules that were added stay. */
   async stop(): Promise<void> {
     this.#needs = [];
     await this.#queue.idle();
@@ -84,7 +90,10 @@ export class Firewalls {
     await this.#run([...(await this.#changes(observed, [])), ...firewalld.map(firewalldRemoval)]);
   }
 
-  /** For when a firewall has changed. It costs less than a full sync of the node. */
+  /**
+   * Reads and repairs the firewalls again, after one of them has changed. That costs less than a
+   * full sync of the node.
+   */
   recheck(): void {
     if (this.#queue.size > 1) return; // one waits already
     void this.#queue.run(async () => {
@@ -95,7 +104,10 @@ export class Firewalls {
     });
   }
 
-  /** Never throws: a firewall that cannot be read must not hold up the rest of the network. */
+  /**
+   * Admits the needed traffic, and notes what is still blocked. Never throws: a firewall that
+   * cannot be read must not hold up the rest of the network.
+   */
   async #reconcile(full: boolean): Promise<void> {
     const needs = this.#needs;
     if (needs.length === 0) return;
@@ -133,7 +145,10 @@ export class Firewalls {
     return commands;
   }
 
-  /** What a failed command leaves blocked is reported afterwards. */
+  /**
+   * Runs the commands, and only logs failures. The traffic that a failed command leaves blocked is
+   * reported afterwards.
+   */
   async #run(commands: readonly Command[]): Promise<void> {
     for (const [program, ...args] of commands) {
       await this.#kernel.change(program, args).catch((error: unknown) => {
@@ -151,7 +166,8 @@ export class Firewalls {
     const listings = new Map<Iptables, string>();
     for (const program of new Set(programs.filter((one) => findProgram(one) !== undefined))) {
       const listing = await this.#kernel.read(program, ['-w', '-S']).catch((error: unknown) => {
-        // It refuses a table `filter` that was written for `nft`. Then `nft` reads that table.
+        // iptables refuses a table `filter` that was written for `nft`. That table is read with
+        // `nft` below.
         if (chains.some(({ name }) => /^(DOCKER-USER|ufw-user-input)$/.test(name)) && program === 'iptables')
           throw error;
       });

@@ -15,7 +15,7 @@ import {
 
 export type Iptables = 'iptables' | 'ip6tables';
 
-/** The words of each line. */
+/** Splits a listing into lines, and each line into words. */
 export function linesOf(listing: string): readonly (readonly string[])[] {
   const wordsOf = (line: string) => [...line.matchAll(/"((?:\\.|[^"\\])*)"|\S+/g)].map(([all, inner]) => inner ?? all);
   return listing.split('\n').map(wordsOf);
@@ -58,7 +58,7 @@ const verdicts = new Map<string, Verdict>([
   ['RETURN', 'return'],
 ]);
 
-/** A target such as `LOG` counts as an empty chain. */
+/** Parses the words of a rule. A target such as `LOG` counts as an empty chain. */
 function ruleOf(words: readonly string[]): readonly Rule[] {
   const conditions: Condition[] = [];
   for (let at = 0; at < words.length; at++) {

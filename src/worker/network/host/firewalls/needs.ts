@@ -14,9 +14,9 @@ import { type BaseChain, dropTrail, type Hook, mindsTracking, type Packet, type 
 
 /** A rule that accepts. */
 export interface Opening {
-  /** Tells it from our other rules in the chain. */
+  /** Tells this rule from our other rules in the chain. */
   readonly name: string;
-  /** Links; a final `+` stands for any ending. */
+  /** The links by which a packet comes and goes. A final `+` stands for any ending. */
   readonly from?: string;
   readonly to?: string;
   readonly protocol?: 'tcp' | 'udp' | 'esp';
@@ -28,17 +28,26 @@ export interface Need {
   readonly what: string;
   readonly traffic?: NetworkProblem['traffic'];
   /**
-   * `links`: traffic of our own links, which our table filters; `encrypted`: traffic that the
-   * kernel authenticates; `tunnel`: what has come through it; `port`: whom to admit is the
-   * administrator's choice, so we never do.
+   * The kind of traffic.
+   * - `links`: traffic of our own links, which our table filters.
+   * - `encrypted`: traffic that the kernel authenticates.
+   * - `tunnel`: traffic that has come through the tunnel.
+   * - `port`: traffic to a port of the host. We never admit it, because the administrator chooses
+   *   who may reach the port.
    */
   readonly kind: 'links' | 'encrypted' | 'tunnel' | 'port';
   readonly family: Packet['family'];
   readonly hook: Hook;
   readonly openings: readonly Opening[];
-  /** The addresses of the other nodes, to which alone a printed command opens. Absent: to all. */
+  /**
+   * The addresses of the other nodes. A printed command opens the port only to these addresses.
+   * Absent: it opens the port to everybody.
+   */
   readonly sources?: readonly string[];
-  /** Each inner list has the ways by which one packet may come. One of them must pass. */
+  /**
+   * Sample packets. Each inner list has the ways by which one packet may come, and one of those
+   * ways must pass.
+   */
   readonly packets: readonly (readonly Packet[])[];
 }
 
@@ -154,7 +163,11 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
   return [...needs, encrypted];
 }
 
-/** VXLAN passes the firewall when it leaves the tunnel, which only nodes can send into. */
+/**
+ * Turns the need for plain VXLAN into the need for VXLAN from the tunnel, which passes the firewall
+ * when it leaves the tunnel. The need names no sources, because only nodes can send into the
+ * tunnel.
+ */
 function innerNeed({ sources: _, ...plain }: Need, self: SelfRecord, state: NetworkState): Need {
   const ports = [self.dataPathPort, ...(hasEncrypted(state) ? [encryptedPort(self)] : [])];
   const from = tunnelLink(self.nodeId);
@@ -207,7 +220,11 @@ export function passesUntracked(rulesets: readonly Ruleset[], needs: readonly Ne
   return kinds.size > 0 && ![...kinds.values()].some((packet) => rulesets.some((one) => mindsTracking(one, packet)));
 }
 
-/** Chains that a zone's own one calls have endings, and come before it in a trail. */
+/**
+ * Matches firewalld's input chain of a zone, and captures the zone's name. It also matches the
+ * chains that this chain calls, whose names have a suffix. Those come earlier in a `dropTrail`, so
+ * the last match there names the zone.
+ */
 export const zoneChain = /^(?:filter_)?IN_(?!policy_|allow-host-ipv6)([\w-]+)$/;
 
 export function ownerOf({ table, chains }: Ruleset): 'firewalld' | 'ufw' | undefined {
@@ -251,7 +268,10 @@ export function commandsFor({ need, ruleset, base, zone, isByTailscale }: Block)
   );
 }
 
-/** A report is cut at 500 characters. The user fills in more addresses, or those of new nodes. */
+/**
+ * The most characters of addresses in a command, since a report is cut at 500 characters. With more
+ * addresses, or none yet, the command has a placeholder for the user to fill in.
+ */
 const sourceCharsMax = 100;
 
 function shownSources(sources: readonly string[]): readonly string[] {

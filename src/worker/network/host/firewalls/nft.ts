@@ -31,7 +31,7 @@ export function parseNft(table: string, json: string): Ruleset {
 /** Statements that neither match nor decide. */
 const neutral = ['counter', 'log', 'mangle'];
 
-/** A verdict map becomes a rule for each element. */
+/** Parses the statements of one nftables rule. A verdict map becomes one rule for each element. */
 function rulesOf(statements: readonly unknown[]): readonly Rule[] {
   const conditions: Condition[] = [];
   for (const statement of statements.map(fieldsOf)) {
@@ -96,7 +96,8 @@ function conditionsOf({ op, left, right }: Fields): readonly Condition[] {
   const { payload, meta, ct } = fieldsOf(left);
   const { protocol, field: part, key = part } = fieldsOf(payload ?? meta ?? ct);
   const header = headers[text(protocol)];
-  // `ct original saddr`, `ether saddr` and `meta protocol` are other things of the same name.
+  // `ct original saddr`, `ether saddr` and `meta protocol` share the names of our fields, but mean
+  // other things.
   const isMeant =
     payload === undefined ? !/addr|^protocol$/.test(text(key)) : header !== undefined || protocol === 'th';
   const name = isMeant ? fields[text(key)] : undefined;
@@ -110,7 +111,10 @@ function conditionsOf({ op, left, right }: Fields): readonly Condition[] {
 
 const familyNames: Readonly<Record<string, string>> = { 2: 'ipv4', 10: 'ipv6' };
 
-/** Empty: we cannot judge it, as with a named set. */
+/**
+ * Returns a condition's value as text. The text is empty if we cannot judge the value, as with a
+ * named set.
+ */
 function valueOf(value: unknown, name: keyof Packet | undefined): string {
   const { prefix, range } = fieldsOf(value);
   if (prefix !== undefined) return `${text(fieldsOf(prefix)['addr'])}/${text(fieldsOf(prefix)['len'])}`;

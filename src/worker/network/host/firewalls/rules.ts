@@ -6,27 +6,30 @@ import { contains, parseBlock } from '../../../../model/values/ip.ts';
 
 export type Hook = 'input' | 'forward';
 
-/** An absent field is not known. */
+/** A sample packet. A field is absent if its value is not known. */
 export interface Packet {
   readonly family: 'ipv4' | 'ipv6';
   readonly protocol: string;
-  /** Its conntrack state and status: `new`, or `new dnat`. */
+  /** The packet's conntrack state and status: `new`, or `new dnat`. */
   readonly state: string;
-  /** The links by which it comes and goes. */
+  /** The links by which the packet comes and goes. */
   readonly from: string;
   readonly to?: string;
   readonly source?: string;
   readonly target?: string;
   readonly sourcePort?: string;
   readonly port?: string;
-  /** How it is addressed on the link: `host`. */
+  /** How the packet is addressed on the link: `host`. */
   readonly cast?: string;
 }
 
 export interface Condition {
-  /** Absent: we cannot judge it. */
+  /** The field that the condition tests. Absent: we cannot judge the condition. */
   readonly field?: keyof Packet;
-  /** One must match: a word, `prefix*`, a range `1000-2000`, or a block of addresses. */
+  /**
+   * The field must match one of these values: a word, `prefix*`, a range `1000-2000`, or a block of
+   * addresses.
+   */
   readonly values: readonly string[];
   readonly isNegated?: boolean;
 }
@@ -47,9 +50,9 @@ export interface BaseChain {
 }
 
 export interface Ruleset {
-  /** As `nft` names it: `inet filter`. */
+  /** The table as `nft` names it: `inet filter`. */
   readonly table: string;
-  /** The program that read it, and that changes it. */
+  /** The program that has read the table, and with which it is changed. */
   readonly program: 'nft' | 'iptables' | 'ip6tables';
   readonly bases: readonly BaseChain[];
   readonly chains: ReadonlyMap<string, readonly Rule[]>;
@@ -57,7 +60,10 @@ export interface Ruleset {
 
 type Outcome = 'may pass' | 'may return' | 'dropped';
 
-/** The chains that the packet visits before it is dropped. Undefined: it may pass. */
+/**
+ * Lists the chains that the packet visits before it is dropped, each after the chains that it
+ * calls. Returns undefined if the packet may pass.
+ */
 export function dropTrail({ table, chains }: Ruleset, base: BaseChain, packet: Packet): readonly string[] | undefined {
   if (table.startsWith(packet.family === 'ipv4' ? 'ip6 ' : 'ip ')) return undefined;
   const visited = new Map<string, Outcome>();
@@ -71,8 +77,8 @@ export function dropTrail({ table, chains }: Ruleset, base: BaseChain, packet: P
 }
 
 /**
- * Whether any rule may treat the packet otherwise once it is untracked. ufw's chains of that name
- * only accept what the policy accepts too.
+ * Whether any rule may treat the packet differently once it is untracked. The `ufw-track-` chains
+ * do not count, because they only accept what the policy accepts too.
  */
 export function mindsTracking({ chains }: Ruleset, packet: Packet): boolean {
   const mayMatch = ({ conditions }: Rule, state: string) =>

@@ -4,10 +4,10 @@ import type { Kernel } from '../kernel.ts';
 export class NotedKernel implements Kernel {
   readonly given: string[] = [];
   readonly #answer: (program: string, args: readonly string[]) => string;
-  /** The next changes fail with it. */
+  /** While this is set, every `change` fails with this error. */
   error: Error | undefined;
 
-  /** `answer`: what programs print that only read. */
+  /** `answer` gives the output of the programs that only read. */
   constructor(answer: (program: string, args: readonly string[]) => string = () => '') {
     this.#answer = answer;
   }
@@ -26,7 +26,7 @@ export class NotedKernel implements Kernel {
     return '';
   }
 
-  /** There is every setting, and none is right. */
+  /** Pretends that every setting exists and has a wrong value. */
   async setting(): Promise<string | undefined> {
     return '';
   }
