@@ -21,9 +21,9 @@ export function warnOfAnonymousVolumes(key: string, entry: ServiceEntry): string
 
 /** The anonymous volumes that the tasks of a service have at one path. */
 export interface TaskVolumes {
-  /** That of the task that runs. */
+  /** The volume of the task that runs. */
   readonly present: string | undefined;
-  /** Those of ended tasks, newest first. */
+  /** The volumes of ended tasks, newest first. */
   readonly earlier: readonly string[];
 }
 

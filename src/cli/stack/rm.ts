@@ -25,9 +25,12 @@ export function define(command: Command, ctx: Context): void {
     });
 }
 
-/** For each network, if nothing has asked the command to wait. In nanoseconds. */
+/**
+ * How long the removal of each network is retried if the command was not asked to wait. In
+ * nanoseconds.
+ */
 const detachedTimeout = 30e9;
-/** Each look lists all tasks. */
+/** The interval between polls, each of which lists all tasks. */
 const pollMs = 500;
 
 interface Options {
@@ -115,8 +118,8 @@ async function find(client: Client, stack: string, services: readonly ApiService
 
 /**
  * Finds the volumes that have the stack's label, and describes the others that its services mount.
- * An import or another stack has made those, so they stay, and the next stack of this name would
- * start on their files.
+ * An import or another stack has made those other volumes, so they stay, and the next stack of this
+ * name would start on their files.
  */
 async function findVolumes(
   client: Client,

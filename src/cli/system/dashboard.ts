@@ -15,7 +15,7 @@ export function define(command: Command, ctx: Context): void {
     .action(({ port = 0 }: { readonly port?: number }) => serve(ctx, port));
 }
 
-/** Until Ctrl-C. */
+/** Serves the dashboard until Ctrl-C. */
 async function serve(ctx: Context, port: number): Promise<void> {
   if (port > 65_535) throw new CliError('Error: --port must be between 0 and 65535');
   const client = await ctx.client();

@@ -28,7 +28,7 @@ export function define(command: Command, ctx: Context): void {
     .action((options: Options) => showEvents(ctx, options));
 }
 
-/** Until it is interrupted. */
+/** Prints the events until the user interrupts, or the time of `--until` is reached. */
 async function showEvents(ctx: Context, { filter = {}, format = '', service, ...times }: Options): Promise<void> {
   const text = lineOf(format);
   const seconds = (flag: 'since' | 'until') => times[flag] && secondsOf(times[flag], { flag, now: ctx.clock.now() });
@@ -57,7 +57,7 @@ function lineOf(format: string): (event: ApiEvent) => string {
   return (event) => template.render(event);
 }
 
-/** As Docker's client: `TIME TYPE ACTION ID (name=web, …)`. */
+/** Formats an event as Docker's client does: `TIME TYPE ACTION ID (name=web, …)`. */
 function plain({ Type = '', Action = '', Actor, timeNano = 0 }: ApiEvent): string {
   const attributes = Object.entries(Actor?.Attributes ?? {})
     .map(([key, value]) => `${key}=${value}`)

@@ -13,7 +13,10 @@ export function define(command: Command, ctx: Context): void {
     .action((options: { format?: string }) => showVersion(ctx, options.format));
 }
 
-/** The client's part is shown even when no daemon answers; that is still a failure. */
+/**
+ * Prints the versions. The client's part is shown even if no daemon answers, but the command then
+ * fails.
+ */
 async function showVersion(ctx: Context, format: string | undefined): Promise<void> {
   const client = {
     Version: clientVersion,

@@ -13,7 +13,7 @@ import { showLogs } from '../service/logs/logs.ts';
 import type { Row } from './table.ts';
 import { keysOf } from './view.ts';
 
-/** `row`: a service or a task. The caller ends `input` afterwards. */
+/** What a key does with `row`, which is a service or a task. The caller ends `input` afterwards. */
 export type Action = (ctx: Context, row: Row, input: AsyncIterable<Uint8Array>) => Promise<void>;
 
 export const actions: Readonly<Record<string, Action>> = { l: logs, x: shell, e: explain };
@@ -58,8 +58,8 @@ async function shell(ctx: Context, row: Row, input: AsyncIterable<Uint8Array>): 
 }
 
 /**
- * Writes a title. Returns an output for lines, which escapes them. A raw terminal needs a carriage
- * return with each.
+ * Writes a title, and returns an output for the lines below it. That output escapes the lines, and
+ * adds the carriage return that a raw terminal needs with each.
  */
 function begin({ stdout }: Context, title: string): Output {
   stdout.write(`\r\n── ${printable(title)}\r\n`);

@@ -37,7 +37,7 @@ q             quit
 100% CPU is one core. "--" means that no node has reported a value.
 Graphs show the last 15 minutes.`;
 
-/** Exactly `height` lines. This is the one place that escapes and cuts texts. */
+/** Renders a view as exactly `height` lines. This is the one place that escapes and cuts texts. */
 export function screenOf(view: View, data: Data, options: ScreenOptions): string[] {
   const { width, height, hasColour, notice } = options;
   const head = headOf(view, data, options);
@@ -59,7 +59,7 @@ export function screenOf(view: View, data: Data, options: ScreenOptions): string
   });
 }
 
-/** A narrow terminal keeps the keys that lead to all others. */
+/** Lists the keys for the footer. A narrow terminal keeps the keys that lead to all others. */
 function footerOf({ list, subject }: View, width: number): string {
   const other = subject !== undefined ? 'esc back' : list === 'nodes' ? 'n services' : 'n nodes';
   const keys = ['enter open', other, '/ filter', 's sort', 'l logs', 'x shell', 'e explain', '? help', 'q quit'];
@@ -68,7 +68,10 @@ function footerOf({ list, subject }: View, width: number): string {
   return keys.join('  ');
 }
 
-/** Rewrites the changed lines in one synchronized update. Empty: none has changed. */
+/**
+ * Returns the escape codes that rewrite the changed lines in one synchronized update, or an empty
+ * string if no line has changed.
+ */
 export function redraw(before: readonly string[], after: readonly string[]): string {
   const changes = after.map((line, at) => (line === before[at] ? '' : `${esc}[${at + 1}H${esc}[2K${line}`)).join('');
   return changes && `${esc}[?2026h${changes}${esc}[?2026l`;
@@ -82,7 +85,7 @@ function headOf(view: View, { state, usage, now }: Data, { width, height }: Term
   if (height < 16) return [[text, level], title];
   const second = state.error || (state.loaded ? quorumText(state) : '');
   const problem = wrapText(text, width).map((line): Line => [line, level]);
-  // The rest of a long text is cut with the last of its lines.
+  // The rest of a long text is joined into its last line, which is then cut.
   const rest = problem
     .splice(problemLinesMax - 1)
     .map(([line]) => line)
@@ -98,7 +101,10 @@ function pathOf({ list, subject, parent }: View, state: ClusterState): string {
   return `${pathOf(parent, state)} > ${name ?? '(removed)'}`;
 }
 
-/** A column shows the highest of its samples, so that a narrow graph loses no peak. */
+/**
+ * Draws the graphs of CPU and memory. A column shows the highest of its samples, so that a narrow
+ * graph loses no peak.
+ */
 function graphs(usage: ClusterUsage | undefined, now: number, width: number): Line[] {
   if (usage === undefined || usage.history.length === 0) return [];
   const present = findPresentSample(usage, now);
@@ -117,7 +123,7 @@ function graphs(usage: ClusterUsage | undefined, now: number, width: number): Li
   return [graph('CPU   ', 'cpus', percent), graph('Memory', 'memoryBytes', binarySize)];
 }
 
-/** The page of rows that has the selected one. */
+/** Renders the page of the table that contains the selected row. */
 function tableLines(view: View, { headers, rows }: Table, { width, height }: TerminalSize): Line[] {
   if (rows.length === 0) return [[view.filter === '' ? '  None.' : '  No row matches the filter.', 'idle']];
   const at = selectedIndex(view, rows);
@@ -148,7 +154,7 @@ function tableLines(view: View, { headers, rows }: Table, { width, height }: Ter
   return [[`  ${join(headers)}`, 'heading'], ...lines, [range, 'idle']];
 }
 
-/** What the row of a single task has no room for. */
+/** Renders the details of a single task for which its row has no room. */
 function taskLines({ subject }: View, { state }: Data, width: number): Line[] {
   const task = state.tasks.get(subject?.id ?? '');
   if (task === undefined) return [];

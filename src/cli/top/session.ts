@@ -14,7 +14,10 @@ import { redraw, screenOf } from './screen.ts';
 import { type Data, type Row, tableOf } from './table.ts';
 import { firstView, keysOf, press, selectedIndex } from './view.ts';
 
-/** Resolves when the user quits. Errors: without a terminal, or without a manager at the start. */
+/**
+ * Shows the screen of `top`, and resolves when the user quits. Errors: without a terminal, or
+ * without a manager at the start.
+ */
 export async function showTop(ctx: Context): Promise<void> {
   if (!ctx.terminal.isTTY || ctx.stdout.isTTY !== true)
     throw new CliError(
@@ -84,7 +87,7 @@ class Session {
     }
   }
 
-  /** Asks only for what is shown, until the next call. */
+  /** Polls the usage of only what is shown, until this method is called again. */
   async #readUsage(): Promise<void> {
     this.#usageReader.abort();
     this.#usageReader = new AbortController();
@@ -146,7 +149,7 @@ class Session {
     return { state: this.#state, usage: this.#usage, now: this.#ctx.clock.now() };
   }
 
-  /** `shown`: the lines that the terminal has. */
+  /** Draws the view. `shown` are the lines that the terminal has now. */
   #draw(shown = this.#drawn): void {
     if (this.#leaveScreen === undefined) return;
     const { terminal, env, stdout } = this.#ctx;

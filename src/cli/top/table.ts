@@ -50,7 +50,7 @@ export function tableOf({ list, subject, filter, sort }: View, data: Data): Tabl
   };
 }
 
-/** Two more columns, if a row has a CPU limit. */
+/** Adds two columns if a row has a CPU limit. */
 function withLimits({ headers, rows }: Table): Table {
   if (rows.every(({ cpuLimit }) => cpuLimit === undefined)) return { headers, rows };
   const cells = ({ cpuLimit, rates }: Row) => [cpuLimit, rates?.throttled].map(optionalPercent);
@@ -64,7 +64,10 @@ export function cellsOf({ name, text, rates, details }: Row): readonly string[] 
   return [name, text, ...(rates ? [percent(rates.cpus), binarySize(rates.memoryBytes)] : ['--', '--']), ...details];
 }
 
-/** The services of a stack stand together, because their names begin with it. */
+/**
+ * Builds the table of services. The services of a stack stand together, because their names begin
+ * with the stack's name.
+ */
 function services({ state, usage }: Data): Table {
   const rows = sortedByName(state.services.values()).map((service): Row => {
     const { id, name } = service;
@@ -103,7 +106,7 @@ function nodes({ state, usage }: Data): Table {
   return { headers: ['TASKS', 'ROLE', 'FULL', 'DISK', 'RESERVED'], rows: troubleFirst(rows, (row) => row) };
 }
 
-/** Ended tasks come last, the newest first. */
+/** Builds the table of a subject's tasks. Ended tasks come last, the newest first. */
 function tasks({ state, usage, now }: Data, subject: Subject): Table {
   const key = ({ service: 'serviceId', node: 'nodeId', task: 'id' } as const)[subject.kind];
   const own = [...state.tasks.values()]

@@ -11,7 +11,7 @@ export interface View {
   readonly subject?: Subject;
   /** Where Escape leads. */
   readonly parent?: View;
-  /** An id, so that the selection stays with its row when rows move. */
+  /** The id of the selected row, so that the selection stays with its row when rows move. */
   readonly selected: string;
   readonly filter: string;
   readonly sort: 'name' | 'cpus' | 'memoryBytes';
@@ -29,7 +29,7 @@ const keyNames: Readonly<Record<string, string>> = {
   '\b': 'backspace',
   [esc]: 'escape',
 };
-/** By what follows `ESC [` or `ESC O`. */
+/** The names of keys, by what follows `ESC [` or `ESC O`. */
 const sequenceNames: Readonly<Record<string, string>> = {
   A: 'up',
   B: 'down',
@@ -65,7 +65,7 @@ const moves: Readonly<Record<string, number>> = {
 };
 const nextSort = { name: 'cpus', cpus: 'memoryBytes', memoryBytes: 'name' } as const;
 
-/** The first row takes the place of one that has gone. */
+/** Finds the index of the selected row. If that row has gone, the first row is selected. */
 export function selectedIndex({ selected }: View, rows: readonly Subject[]): number {
   return Math.max(
     0,
@@ -73,7 +73,7 @@ export function selectedIndex({ selected }: View, rows: readonly Subject[]): num
   );
 }
 
-/** `rows`: those of `view`, in the order shown. */
+/** Returns the view after a key. `rows` are the rows of `view`, in the order shown. */
 export function press(view: View, key: string, rows: readonly Subject[]): View {
   if (view.mode === 'help') return { ...view, mode: 'browse' };
   if (view.mode === 'filter') return editFilter(view, key);

@@ -7,7 +7,10 @@ import { CliError } from '../failure.ts';
 import { timeLimit, waitUntil } from '../waiting.ts';
 
 const see = 'tscluster volume ls';
-/** A drain begins the next move of a service when the task before it runs. */
+/**
+ * How long no move may be under way before `followDrain` gives up. A drain begins the next move of
+ * a service only when the task that moved before runs.
+ */
 const quietMs = 30_000;
 
 export async function followMove(ctx: Context, first: MoveDocument, timeout: number): Promise<void> {

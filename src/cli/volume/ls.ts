@@ -38,8 +38,8 @@ export function define(command: Command, ctx: Context): void {
       }
       const rows = volumes.flatMap(toRows);
       const hasBackups = rows.some(({ onNode }) => onNode?.LastBackup !== undefined);
-      // That column is the only one to tell an old copy, a dead node's or an ended task's from the
-      // one in use.
+      // The column USED BY is the only one that tells the copy in use from an old copy, a dead
+      // node's copy or an ended task's volume.
       const namesOwners = options.format === undefined && getWidth(ctx.stdout) !== undefined;
       const hasRemarks = rows.some(({ onNode }) => onNode?.Mark || onNode?.NodeDown || (namesOwners && onNode?.Owner));
       printList(ctx, columns(ctx.clock.now(), hasBackups, namesOwners), rows, {
@@ -55,8 +55,8 @@ function toRows(volume: ApiVolume): readonly Row[] {
 }
 
 /**
- * Names the task of an anonymous volume also after its end. Scripts get only the tasks that use
- * one.
+ * Says which tasks use a copy. With `namesOwners`, names the task of an anonymous volume also after
+ * that task has ended. Scripts get only the tasks that use a volume.
  */
 function describeUse(onNode: ApiVolumeOnNode | undefined, namesOwners: boolean): string {
   const owner = namesOwners ? onNode?.Owner : undefined;

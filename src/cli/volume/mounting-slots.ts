@@ -8,7 +8,7 @@ import { listMounts } from '../../tasks/volumes/volumes.ts';
 /**
  * Keeps those slots of a volume's claim, such as `db.1`, whose service is among `services` and
  * still mounts the volume. A claim outlives both its service and that service's mount, for the next
- * one of that name.
+ * service of that name.
  */
 export function keepMountingSlots(
   slots: readonly string[],

@@ -25,7 +25,10 @@ export function define(command: Command, ctx: Context): void {
     .action((options: Options) => prune(ctx, options));
 }
 
-/** Docker's client asks for confirmation. Here the user repeats the command with `--force`. */
+/**
+ * Removes the unused volumes. Where Docker's client asks for confirmation, here the user repeats
+ * the command with `--force`.
+ */
 async function prune(ctx: Context, { all = false, filter, force = false }: Options): Promise<void> {
   if (!force) {
     const which = all ? 'all volumes' : 'all volumes without a name';

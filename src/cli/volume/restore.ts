@@ -59,8 +59,9 @@ async function restore(ctx: Context, volume: string | undefined, options: Option
 }
 
 /**
- * Returns the state of the service to wait for. The tasks return with the spec that they ran, so an
- * update that failed before is no failure. Nor is another replica, which may need a restore too.
+ * Builds the target of the wait for a service after a restore. The tasks return with the spec that
+ * they ran, so an update that failed earlier does not fail the wait. Only the restored slots are
+ * awaited, because another replica may need a restore too.
  */
 async function readWaitTarget(ctx: Context, name: string, restored: readonly string[] | undefined): Promise<Target> {
   const before = await withStatus(await ctx.client(), name).catch(() => undefined);

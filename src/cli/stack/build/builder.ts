@@ -14,17 +14,22 @@ export const builderNames = ['docker', 'podman', 'buildah'] as const;
 export interface Builder {
   readonly name: (typeof builderNames)[number];
   readonly env: World['env'];
-  /** Whose flags it takes. podman has those of buildah. */
+  /** Whose flags the builder takes. podman has those of buildah. */
   readonly dialect: 'buildx' | 'classic' | 'buildah';
   readonly flags: readonly string[];
 }
 
-/** Without these, an image loses its HEALTHCHECK, and an unchanged one gets a new digest. */
+/**
+ * Without these flags, an image loses its HEALTHCHECK, and an unchanged image gets a new digest.
+ */
 const buildahFlags = ['--format=docker', '--layers'];
 const probeLimitMs = 60_000;
 const outputCharsMax = 32_000;
 
-/** The first that works. Errors: `failed_precondition`, with the reason of each. */
+/**
+ * Finds the first builder that works. Errors: `failed_precondition`, with the reason for each
+ * builder.
+ */
 export async function findBuilder(env: World['env'], only?: Builder['name']): Promise<Builder> {
   const reasons: string[] = [];
   for (const name of only === undefined ? builderNames : [only]) {
@@ -44,8 +49,9 @@ async function findBuildah(builder: Builder): Promise<Builder | string> {
 }
 
 /**
- * Lists the ways to a Docker Engine. Variables may point Docker at a cluster, which builds nothing.
- * Without them it uses its saved context, such as Colima's. That may be a cluster too.
+ * Lists the environments in which Docker's client may reach a Docker Engine. Variables may point
+ * the client at a cluster, which builds nothing. Without them the client uses its saved context,
+ * such as Colima's, which may be a cluster too.
  */
 function listDockerEnvs(given: World['env']): readonly World['env'][] {
   const { DOCKER_HOST: host, DOCKER_TLS_VERIFY: _tls, ...withoutHost } = given;
@@ -60,7 +66,8 @@ async function findDocker(given: World['env']): Promise<Builder | string> {
     const [server, help] = await Promise.all([ask('version', '--format', '{{json .Server}}'), ask('build', '--help')]);
     if (!server.ok) reason ||= server.output.replace(/^null$/m, '');
     if (!server.ok || /"Name":"tscluster/.test(server.output)) continue;
-    // `docker` may be buildx, the old builder or podman. Provenance changes with each build.
+    // `docker` may be buildx, the old builder or podman. Provenance is turned off, because it
+    // changes with each build.
     const ofBuildx = ['--load', '--provenance=false'].filter((flag) => help.output.includes(flag.replace(/=.*/, '')));
     if (help.output.includes('--layers')) return { name: 'docker', env, dialect: 'buildah', flags: buildahFlags };
     return { name: 'docker', env, dialect: ofBuildx.length > 0 ? 'buildx' : 'classic', flags: ofBuildx };
@@ -68,7 +75,10 @@ async function findDocker(given: World['env']): Promise<Builder | string> {
   return reason || 'it talks to a cluster, not to a Docker Engine';
 }
 
-/** Undefined: the builder lacks it, and the image runs the same without. */
+/**
+ * Spells a build option as the builder's flag. Returns undefined if the builder lacks the option,
+ * and the image runs the same without it.
+ */
 export function flagOf({ dialect }: Pick<Builder, 'dialect'>, [flag, value]: BuildOption): string | undefined {
   if (dialect === 'buildx') return `--${flag}=${value}`;
   if (flag === 'provenance' || flag === 'sbom') return undefined;
@@ -89,8 +99,9 @@ interface Job {
 }
 
 /**
- * Writes the image to `archive`. A builder does not push: in a virtual machine it may not reach the
- * cluster. Returns why it failed, if it did. Without `progress` that has the builder's last output.
+ * Builds an image, and writes it to `archive`. The builder does not push, because in a virtual
+ * machine it may not reach the cluster. Returns the reason if the build has failed. Without
+ * `progress`, the reason includes the builder's last output.
  */
 export async function buildImage(builder: Builder, build: Build, progress: Job): Promise<string | undefined> {
   if (build.dockerfileText === undefined) return buildAndSave(builder, build, progress);
@@ -110,7 +121,8 @@ async function buildAndSave(
   { platform, archive, progress }: Job,
 ): Promise<string | undefined> {
   const { image, context, dockerfile, target, args, secrets, ssh } = build;
-  // Another checkout may build the same name meanwhile. This tag also keeps each platform's cache.
+  // Save the image under a tag of its own, because another checkout may build the same name
+  // meanwhile. This tag also keeps each platform's cache.
   const hash = createHash('sha256').update(JSON.stringify([image, context, platform]));
   const tag = `localhost/tscluster-build:${hash.digest('hex').slice(0, 16)}`;
   const variable = (at: number) => `TSCLUSTER_BUILD_SECRET_${at}`;

@@ -14,13 +14,19 @@ import type { Context } from '../../context.ts';
 import type { ListPushed } from './earlier-builds.ts';
 import { isAncestor, lacksCommit } from './git.ts';
 
-/** A side is absent if its image is no build, or git did not know it. */
+/**
+ * The commits before and after a deploy. A side is absent if its image is no build, or git did not
+ * know the commit.
+ */
 export interface CommitChange {
   readonly Old?: string;
   readonly New?: string;
 }
 
-/** Finds the commits before and after a write, if they differ. `built`: this deploy's commit. */
+/**
+ * Finds the commits of a service before and after a write, if they differ. `built` is the commit
+ * that this deploy has built from.
+ */
 export async function findCommitChange(
   { spec }: ServiceOperation,
   history: readonly ApiRevision[],

@@ -1,8 +1,14 @@
-/** The rules of a `.dockerignore` file, which differ from git's: each begins at the top. Pure. */
+/**
+ * The rules of a `.dockerignore` file, which differ from git's: each rule begins at the top of the
+ * context. Pure.
+ */
 
 import { posix } from 'node:path';
 
-/** The last rule decides that fits `path`, which is relative to the context, or a folder of it. */
+/**
+ * Whether the rules ignore `path`, which is relative to the context. The last rule that fits the
+ * path, or one of its parent folders, decides.
+ */
 export function isIgnored(rules: string, path: string): boolean {
   const last = rules
     .split('\n')

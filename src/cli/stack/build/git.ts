@@ -7,7 +7,10 @@ import { invalid, messageOf } from '../../../lib/errors.ts';
 import { codeOf } from '../../../lib/user-file.ts';
 import type { World } from '../../context.ts';
 
-/** The top of the checkout that holds `folder`. In a submodule or a worktree, `.git` is a file. */
+/**
+ * Finds the top of the checkout that holds `folder`. In a submodule or a worktree, `.git` is a
+ * file.
+ */
 export function checkoutOf(folder: string): string | undefined {
   const git = join(folder, '.git');
   if (statSync(git, { throwIfNoEntry: false })?.isFile() || existsSync(join(git, 'objects'))) return folder;
@@ -20,7 +23,10 @@ const selections = {
   ignored: ['--others', '--ignored', '--exclude-standard', '--directory'],
 };
 
-/** Absolute paths. Errors: `invalid`, because without git, ignored keys would travel. */
+/**
+ * Lists the absolute paths of one of git's `selections` of the files in `folder`.
+ * Errors: `invalid` if git fails, because without its answer ignored keys would be uploaded.
+ */
 export async function gitFiles(
   folder: string,
   which: keyof typeof selections,
@@ -71,7 +77,10 @@ export async function isAncestor(
   return false;
 }
 
-/** Whether the checkout that has `own` lacks `other`. A shallow one, as in CI, says nothing. */
+/**
+ * Whether the checkout that has the commit `own` lacks the commit `other`. The answer is false for
+ * a shallow checkout, as in CI, which cannot tell.
+ */
 export async function lacksCommit(
   folders: readonly string[],
   other: string,
@@ -90,7 +99,10 @@ function listCheckouts(folders: readonly string[]): ReadonlySet<string> {
   return new Set(folders.filter((folder) => existsSync(`${folder}/.`)).flatMap((folder) => checkoutOf(folder) ?? []));
 }
 
-/** Whether git says yes. The commits come from the cluster, so none may pass for an option. */
+/**
+ * Whether git succeeds with `args` and these commits. The commits come from the cluster, so only
+ * plain hashes are passed, which git cannot mistake for options.
+ */
 async function askOfCommits(
   folder: string,
   args: readonly string[],
@@ -106,7 +118,7 @@ async function askOfCommits(
 }
 
 async function runGit(folder: string, args: readonly string[], env: World['env']): Promise<string> {
-  // In a hook these are set, and relative to another folder.
+  // In a git hook these variables are set, and are relative to another folder.
   const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...rest } = env;
   const options = { cwd: folder, env: rest, timeout: 60_000, maxBuffer: 2 ** 26 };
   return (await promisify(execFile)('git', args, options)).stdout;

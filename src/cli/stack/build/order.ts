@@ -6,15 +6,16 @@ import { basesOf } from '../../../stack/build-bases.ts';
 import type { Build } from '../../../stack/index.ts';
 
 export interface BuildRun {
-  /** It has the names of all `makes` as its tags. */
+  /** The build to run. Its tags include the names of all builds in `makes`. */
   readonly build: Build;
   readonly platform: string;
   readonly makes: readonly Build[];
 }
 
 /**
- * An image comes after those that it is built on. One platform is finished before the next begins,
- * because on the user's machine a name means the image that was built last.
+ * Orders the runs of the builder. An image comes after the images that it is built on. One platform
+ * is finished before the next begins, because on the user's machine a name means the image that was
+ * built last.
  */
 export async function orderBuilds(platforms: ReadonlyMap<Build, readonly string[]>): Promise<readonly BuildRun[]> {
   const builds = [...platforms.keys()];
@@ -29,7 +30,7 @@ export async function orderBuilds(platforms: ReadonlyMap<Build, readonly string[
     const before = own.flatMap((base) =>
       runsFor(base, base.platforms.includes(platform) ? platform : (base.platforms[0] ?? platform)),
     );
-    // A pull would replace the base that was just built by the registry's older one.
+    // A pull would replace the base that was just built with the registry's older image.
     const options = build.options.filter(([flag]) => flag !== 'pull' || own.length === 0);
     const tags = makes.flatMap((one) => [one.image, ...one.tags]);
     return [...before, { build: { ...build, options, tags }, platform, makes }];
@@ -46,7 +47,10 @@ function sameRecipe(one: Build, other: Build): boolean {
   return isDeepStrictEqual({ ...one, image, services, tags, platforms }, other);
 }
 
-/** Empty for a remote context, and for a missing file, which the builder reports. */
+/**
+ * Reads a build's Dockerfile. Returns an empty text for a remote context, and for a missing file,
+ * which the builder reports.
+ */
 async function dockerfileOf({ context, dockerfile, dockerfileText }: Build): Promise<string> {
   if (dockerfileText !== undefined || !isAbsolute(context)) return dockerfileText ?? '';
   const names = dockerfile ? [dockerfile] : ['Containerfile', 'Dockerfile', 'dockerfile'];

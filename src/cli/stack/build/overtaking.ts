@@ -15,12 +15,12 @@ import { type Deploy, type StackSource } from '../deploy/plan.ts';
 import { listSourceFolders } from './commits.ts';
 import { hashOf, isAncestor } from './git.ts';
 
-/** By the id of a service, with its newest revision first. */
+/** The history of each service by the service's id, with the newest revision first. */
 export type Histories = ReadonlyMap<string, readonly ApiRevision[]>;
 
 interface Change {
   readonly revision: ApiRevision;
-  /** Absent: it created the service. */
+  /** The spec before the change. Undefined if the change created the service. */
   readonly from: ServiceSpec | undefined;
 }
 
@@ -36,8 +36,8 @@ export async function readHistories(ctx: Context, stack: string): Promise<Histor
 }
 
 /**
- * Throws if the plan changes a service that somebody has changed since `before`. It asks for the
- * plan only if there is such a service, because a plan looks up every image.
+ * Throws if the plan changes a service that somebody has changed since `before`. Calls `plan` only
+ * if there is such a service, because a plan looks up every image.
  */
 export async function refuseIfOvertaken(
   ctx: Context,
@@ -72,7 +72,7 @@ function listChangesSince(last: ApiRevision | undefined, history: readonly ApiRe
     .reverse();
 }
 
-/** Whether a deploy made the revision from a commit that this one builds on. */
+/** Whether a deploy made the revision from a commit that this deploy's commit contains. */
 async function isContained(ctx: Context, source: StackSource, { DeployedFrom }: ApiRevision): Promise<boolean> {
   if (DeployedFrom === undefined) return false;
   const folders = listSourceFolders(source.loaded);

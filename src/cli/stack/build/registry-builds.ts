@@ -1,6 +1,7 @@
 /**
  * A build whose name has a registry's host is pushed without that name, which would hide the
- * registry's image for good. It stands in for that image until the registry gets another one.
+ * registry's image for good. The build takes the place of that image until the registry gets
+ * another image under the name.
  */
 import { withDefaultTag } from '../../../client/images/image.ts';
 import type { Lookup } from '../../../client/images/lookup.ts';
@@ -17,7 +18,10 @@ import type { ServicePlan } from '../../../stack/convert.ts';
 import { isMigration } from '../../../stack/deploy/last-deploy.ts';
 import { type Choice, describeBuild, type ListPushed } from './earlier-builds.ts';
 
-/** Reads from a lookup what its name leads to now. Undefined: its registry cannot be asked. */
+/**
+ * Reads from a lookup what the image's name leads to now. Returns undefined if the registry cannot
+ * be asked.
+ */
 export function readRegistryTag({ image, answer, error }: Lookup): RegistryTag | undefined {
   const name = tagOf(image);
   if (answer === undefined) return isKind(error, 'not_found') ? { name, digest: '' } : undefined;
@@ -69,7 +73,10 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
     : choose(spec, 'replaced-build', `${takes}, because it has changed since`);
 }
 
-/** Pins the spec to what it runs under that name, or else to what another service does. */
+/**
+ * Pins the spec to the digest that its service runs under the image's name, or else to the digest
+ * that another service of the stack runs under that name.
+ */
 function pinAsInStack(spec: ServiceSpec, present: readonly ApiService[]): ServiceSpec | undefined {
   const own = keepingPin(spec, present.find(({ Spec }) => Spec.Name === spec.Name)?.Spec);
   if (own !== undefined) return own;

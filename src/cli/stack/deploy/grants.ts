@@ -1,4 +1,7 @@
-/** Tells a limited access of all that it may not deploy, each with its line in the file. */
+/**
+ * Tells the user of a limited access all that the access may not deploy, each item with its line in
+ * the file.
+ */
 import type { Client } from '../../../client/index.ts';
 import { ClusterError, toClusterError } from '../../../lib/errors.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
@@ -6,7 +9,10 @@ import { type LoadedStack, locatedRefusal, planBuilds, type StackPlan } from '..
 import { withObstacles } from '../../../stack/obstacles.ts';
 import { settleHostnames } from './hostnames.ts';
 
-/** It comes before the plan, to which the objects of other stacks would seem not to exist. */
+/**
+ * Refuses what a limited access may not deploy. This check comes before the plan, because a limited
+ * access does not see the objects of other stacks, and the plan would take them for missing.
+ */
 export async function checkGrants(
   client: Client,
   { stack, loaded, plan }: { readonly stack: string; readonly loaded: LoadedStack; readonly plan: StackPlan },

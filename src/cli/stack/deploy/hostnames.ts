@@ -10,8 +10,8 @@ import { addStableHostname, deriveHostname, sharesDataFolder } from '../../../st
 import { getDefaultHostname } from '../../../tasks/name.ts';
 
 /**
- * Adds the hostnames that are safe to add, and warns of the services that stay without one or are
- * renamed.
+ * Adds the hostnames that are safe to add, and warns of the services that stay without a hostname
+ * or are renamed.
  */
 export async function settleHostnames(
   client: Client,
@@ -48,8 +48,8 @@ async function describeMissingHostname(
 }
 
 /**
- * Warns of a new service that takes over the folder of one that has left the file, but not its
- * hostname.
+ * Warns of a new service that takes over the data folder of a service that has left the file, but
+ * not that service's hostname.
  */
 async function describeRenaming(
   client: Client,

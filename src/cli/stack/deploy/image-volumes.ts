@@ -1,4 +1,6 @@
-/** Warns of the volumes that an image declares. Mostly only a task tells which those are. */
+/**
+ * Warns of the volumes that an image declares. Usually only a task shows which volumes those are.
+ */
 
 import type { ApiContainer } from '../../../client/index.ts';
 import { printable } from '../../../lib/text.ts';
@@ -14,8 +16,8 @@ import { stackFilters } from '../filters.ts';
 import type { Deploy, StackSource } from './plan.ts';
 
 /**
- * Asks the tasks that there are now, before the deploy or after it. The subject of a notice is the
- * same for all tasks of a service, and its text is not.
+ * Warns of the images' volumes that the stack's present tasks show, before the deploy or after it.
+ * The subject of a notice is the same for all tasks of a service, whereas its text is not.
  */
 export async function findImageVolumes(
   ctx: Context,
@@ -52,7 +54,9 @@ export async function findImageVolumes(
 }
 
 /**
- * Lists the image's lost folders. Unless a task has shown them all, the image's tag may add one.
+ * Lists the folders whose files are lost because the image declares a volume there. Unless a task
+ * has shown all such volumes (`isKnown`), a volume may also be predicted from the image's name and
+ * tag.
  */
 function listImageFolders(spec: ServiceSpec, shown: readonly AnonymousVolume[], isKnown: boolean): LostFolder[] {
   const { ContainerSpec: container } = spec.TaskTemplate;
@@ -63,8 +67,8 @@ function listImageFolders(spec: ServiceSpec, shown: readonly AnonymousVolume[], 
 }
 
 /**
- * Keeps the containers of one replica: one that runs, and then the others as they come, newest
- * first.
+ * Keeps the containers of one replica: a running container first, if there is one, and then the
+ * others in the given order, which is newest first.
  */
 function pickSlot(containers: readonly ApiContainer[]): readonly ApiContainer[] {
   const readSlot = ({ Labels }: ApiContainer): string | undefined =>

@@ -29,8 +29,9 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy, adopt
 export function leaderNotices({ services }: StackPlan, { checked, operations }: Deploy): readonly Notice[] {
   return services.flatMap(({ key, spec }) => {
     const results = (checked.services ?? []).filter(({ name }) => name === spec.Name);
-    // The plan shows a service's own volume. Of Docker's socket, the file's warning has the line,
-    // whichever of its two texts the leader sends.
+    // Leave out two warnings. The plan itself shows that a service gets its own volume. The warning
+    // about Docker's socket comes from the file, with its line, whichever of the two texts the
+    // leader sends.
     const told = [false, true].flatMap((isGlobal) => socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts, isGlobal));
     const warnings = results.flatMap(({ warnings, kinds = [] }) =>
       warnings.flatMap((text, at) => {
@@ -48,14 +49,17 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
   });
 }
 
-/** Speaks if all tasks of a site stop at once, although old and new ones could run side by side. */
+/** Warns if all tasks of a site stop at once, although old and new tasks could run side by side. */
 function warnOfInterruption(spec: ServiceSpec, forecast: Forecast): readonly Notice[] {
   if (!stopsAll(effectiveUpdateConfig(spec.UpdateConfig), forecast) || mustRunAlone(spec)) return [];
   const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. To keep it up, write deploy: { update_config: { order: start-first, failure_action: rollback } }`;
   return [{ kind: 'interruption', text }];
 }
 
-/** Prefers a node that the task may use, and then one that its constraints allow. */
+/**
+ * Picks the node whose remedy the warning shows. Prefers a node that the task may use, and then a
+ * node that its constraints allow.
+ */
 function pickNodeToMend(nodes: readonly NodeFit[]): NodeFit | undefined {
   const refusing = nodes.filter(({ Remedy }) => Remedy !== '');
   const available = refusing.filter(({ Filter }) => Filter !== 'ready');

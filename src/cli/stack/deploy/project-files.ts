@@ -1,4 +1,4 @@
-/** Looks at the files that a project mounts, and packs those that travel. */
+/** Looks at the files that a project mounts, and packs those that are uploaded. */
 
 import { constants, createReadStream, existsSync, realpathSync } from 'node:fs';
 import { access, lstat, opendir, readlink, realpath, stat } from 'node:fs/promises';
@@ -18,16 +18,21 @@ import { isWindowsScript } from '../../../stack/windows-scripts.ts';
 import type { World } from '../../context.ts';
 import { checkoutOf, gitFiles } from '../build/git.ts';
 
-/** They keep an empty folder in git, or a file manager leaves them. */
+/**
+ * Files that do not count as content: they keep an empty folder in git, or a file manager leaves
+ * them.
+ */
 const placeholders = ['.gitkeep', '.keep', '.gitignore', '.DS_Store'];
-/** Each takes a block of the archive. */
+/** The most entries that an upload can have, since each entry takes a block of the archive. */
 const entriesMax = packedBytesMax / blockBytes;
 
 interface Packed extends LeftBehind {
   readonly archive: Buffer;
-  /** The paths in it that other users cannot read. That of the whole is empty. */
+  /**
+   * The paths in the archive that other users cannot read. The path of the whole upload is empty.
+   */
   readonly unreadable: readonly string[];
-  /** Likewise, the scripts whose `#!` line ends with a carriage return. */
+  /** The paths of the scripts in the archive whose `#!` line ends with a carriage return. */
   readonly windowsScripts: readonly string[];
 }
 
@@ -39,13 +44,13 @@ export class ProjectFiles {
 
   constructor({ directory, file }: LoadedStack, env: World['env']) {
     const checkout = checkoutOf(directory);
-    // People keep their settings in a checkout of the whole home folder.
+    // People keep their settings in a checkout of the whole home folder, which is no project.
     this.root = checkout === undefined || checkout === env['HOME'] ? directory : checkout;
     this.#env = env;
     this.#secrets = Object.values(file.secrets).flatMap((one) => one.file ?? []);
   }
 
-  /** Errors: `invalid` for a link out of the project. */
+  /** Classifies what is at `path`. Errors: `invalid` for a link out of the project. */
   async contentOf(path: string): Promise<Content> {
     const isThere = await lstat(path).catch((error: unknown) => {
       if (codeOf(error) !== 'ENOENT') throw error;
@@ -62,8 +67,10 @@ export class ProjectFiles {
   }
 
   /**
-   * The same files give the same archive on every machine: it has no times and no owners. Links
-   * stay links. `without`: the paths that are volumes. Errors: `invalid` once it is too large.
+   * Packs the file or folder at `path`, leaving out the paths in `without`, which are volumes. The
+   * same files give the same archive on every machine: it has no times and no owners. Links stay
+   * links.
+   * Errors: `invalid` once the archive is too large.
    */
   async pack(path: string, without: readonly string[]): Promise<Packed> {
     const [top, root] = [await realpath(path), await realpath(this.root)];
@@ -103,7 +110,7 @@ export class ProjectFiles {
     return { archive: Buffer.concat(parts), ignored, linksOut, unreadable, windowsScripts };
   }
 
-  /** Those at or below a folder that are not checked out. */
+  /** Lists the submodules at or below `folder` that are not checked out. */
   async missingSubmodules(folder: string): Promise<readonly string[]> {
     const missing: string[] = [];
     for (const path of await gitFiles(folder, 'submodules', this.#env).catch(() => []))
@@ -125,7 +132,7 @@ function tooLarge(): Error {
   return invalid(refusals.tooLarge());
 }
 
-/** Undefined for a socket, a pipe or a device. */
+/** Builds the tar entry of a file. Returns undefined for a socket, a pipe or a device. */
 async function entryOf(file: string, name: string): Promise<TarEntry | undefined> {
   const stats = await lstat(file);
   const common = {
@@ -159,13 +166,16 @@ async function namesIn(folder: string, omitted: ReadonlySet<string>): Promise<re
   return names.sort();
 }
 
-/** Git's test, which also passes old encodings. An empty file is there to be written. */
+/**
+ * Whether a file is text by git's test, which also passes old encodings. An empty file does not
+ * count, because it is there to be written.
+ */
 async function isText(file: string): Promise<boolean> {
   const start = await buffer(createReadStream(file, { end: 7_999 }));
   return start.length > 0 && !start.includes(0);
 }
 
-/** Folders in it may be empty, too. */
+/** Whether a folder holds nothing but placeholders and other such folders. */
 async function isEmpty(top: string): Promise<boolean> {
   const folders = [top];
   for (const folder of folders) {

@@ -18,7 +18,7 @@ import { fileNotices, readRequest } from '../load.ts';
 import { allVolumes, settleMounts, stackSpecs } from './mounts.ts';
 import type { PlanOptions, StackSource } from './plan.ts';
 
-/** It adds to `notices`, also if it fails. */
+/** Reads and checks the stack, and settles its mounts. Adds to `notices`, also if it fails. */
 export async function readStack(
   ctx: Context,
   given: string | undefined,
@@ -58,7 +58,10 @@ function checkedName(stack: string | undefined): string {
   return stack;
 }
 
-/** Names a volume or a folder of the stack that only the released reading mounts. */
+/**
+ * Warns if the stack has data in a volume or folder that it mounts only when its files are read as
+ * earlier versions read them, as in `released`.
+ */
 async function dataLosses(
   ctx: Context,
   released: StackSource,
@@ -95,7 +98,10 @@ function checkBuilds({ stack, loaded }: StackSource, { build }: PlanOptions): re
   return [];
 }
 
-/** The leader checks this too, but stops at the first service. */
+/**
+ * Refuses the published ports that the proxy of the routes needs. The leader checks this too, but
+ * stops at the first service.
+ */
 async function checkPorts(ctx: Context, { stack, loaded, plan }: StackSource): Promise<void> {
   if (!plan.services.some(({ spec }) => proxyPortOf(spec) !== undefined)) return;
   const routed = await (await ctx.client()).services.list({ label: [ownLabels.routes.name] });

@@ -24,16 +24,18 @@ import type { Deploy } from './plan.ts';
 interface AddedVolume {
   readonly name: string;
   readonly service: string;
-  /** False: its task has to wait, perhaps for this very backup. */
+  /** False if the volume's task has to wait, perhaps for this very backup. */
   readonly starts: boolean;
 }
 
-/** For the nodes, and again for the repository. A deploy must not depend on either. */
+/**
+ * How long to wait for the nodes, and again for the repository. A deploy must not depend on either.
+ */
 const waitLimitS = 5;
 
 /**
- * Returns, by service, warnings of volumes that would start empty although they have a backup. It
- * never fails.
+ * Returns, by service, warnings of volumes that would start empty although they have a backup.
+ * Never fails.
  */
 export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<ReadonlyMap<string, readonly string[]>> {
   const added = listAddedVolumes(deploy);
@@ -53,7 +55,7 @@ export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<Re
   return new Map([...groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]));
 }
 
-/** Whether a new service mounts a local volume that a node has already. It never fails. */
+/** Whether a new service mounts a local volume that a node has already. Never fails. */
 export async function adoptsVolume(ctx: Context, { operations }: Deploy): Promise<boolean> {
   const names = operations.flatMap((one) =>
     one.kind === 'service' && one.action === 'new' ? listLocalVolumeNames(one.spec) : [],
@@ -101,8 +103,8 @@ async function filterAbsent(client: Client, added: readonly AddedVolume[]): Prom
 }
 
 /**
- * Warns of an empty start. It names the backup, because the next run saves the empty volume as the
- * newest.
+ * Warns that a volume starts empty although it has a backup. The warning names that backup, because
+ * the next run saves the empty volume as the newest backup.
  */
 function warnOfEmptyStart(volume: AddedVolume, { Runs, Others }: BackupListing, now: number): readonly string[] {
   const { name, starts } = volume;

@@ -8,7 +8,10 @@ import { type SecretChange, secretChangesMax } from '../../../model/services/ser
 import type { Operation, Referenced } from '../../../stack/deploy/operations.ts';
 import { causeText } from '../../describe-error.ts';
 
-/** `secrets`: as they are after the deploy has written them. */
+/**
+ * Lists the secrets of routes whose content the deploy has changed. `secrets` are the cluster's
+ * secrets after the deploy has written them.
+ */
 export function changedRouteSecrets(
   operations: readonly Operation[],
   { secrets }: Referenced,
@@ -28,7 +31,10 @@ export interface NamedChange extends SecretChange {
   readonly name: string;
 }
 
-/** One that cannot return, such as a certificate that has expired since, must not stop the rest. */
+/**
+ * Keeps the changes of secrets that can be undone, and reports the others to `cannot`. A secret
+ * that cannot return, such as a certificate that has expired since, must not stop the rest.
+ */
 export async function restorable(
   client: Client,
   changes: readonly SecretChange[],
