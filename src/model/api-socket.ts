@@ -1,7 +1,7 @@
 import type { Mount } from './spec.ts';
 
 export const defaultSocket = '/run/tscluster/tscluster.sock';
-/** Its members may use the socket, which makes them as powerful as root. */
+/** Members of this group may use the socket, which makes them as powerful as root. */
 export const socketGroup = 'tscluster';
 export const defaultDataDir = '/var/lib/tscluster';
 

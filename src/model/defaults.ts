@@ -9,7 +9,7 @@ const second = 1_000_000_000;
 
 export const defaultStopGrace = 10 * second;
 
-/** For what neither the service nor its image sets. */
+/** The settings of a health check that apply if neither the service nor its image sets them. */
 export const defaultHealthcheck = {
   Interval: 30 * second,
   Timeout: 30 * second,
@@ -18,12 +18,15 @@ export const defaultHealthcheck = {
   Retries: 3,
 } satisfies Healthcheck;
 
-/** The first value of each is the default. */
+/** In each of these three lists, the first value is the default. */
 export const restartConditions = ['any', 'none', 'on-failure'] as const;
 export const failureActions = ['pause', 'continue', 'rollback'] as const;
 export const updateOrders = ['stop-first', 'start-first'] as const;
 
-/** Docker's clients send an empty text for the default. */
+/**
+ * Returns the given choice if it is known, and otherwise the default. Docker's clients send an
+ * empty text for the default.
+ */
 function choiceOf<const T extends string>(values: readonly [T, ...T[]], given: string | undefined): T {
   return values.find((value) => value === given) ?? values[0];
 }
@@ -72,7 +75,10 @@ export interface EffectiveUpdateConfig {
   readonly order: (typeof updateOrders)[number];
 }
 
-/** `docker stack deploy` sends empty values for defaults. Parallelism 0 means "all at once". */
+/**
+ * Applies the defaults to the settings of an update. `docker stack deploy` sends empty values for
+ * defaults. Parallelism 0 means "all at once".
+ */
 export function effectiveUpdateConfig(config: UpdateConfig | undefined): EffectiveUpdateConfig {
   return {
     parallelism: config?.Parallelism ?? defaultUpdateConfig.Parallelism,
@@ -114,7 +120,7 @@ export function stopGraceMs(spec: TaskSpec): number {
 }
 
 /**
- * The size of a replicated job. Without a total every concurrent task completes once, as in
+ * Returns the size of a replicated job. Without a total every concurrent task completes once, as in
  * Docker's API.
  */
 export function jobSizeOf(spec: ServiceSpec): { readonly maxConcurrent: number; readonly totalCompletions: number } {

@@ -12,9 +12,12 @@ export function isExclusive(labels: Labels): boolean {
   return ownLabels.exclusive.read(labels);
 }
 
-/** Counted from the agent's request. Outlasts an election, and a restart of the daemon. */
+/**
+ * How long a lease lasts, counted from the agent's request. A lease outlasts an election, and a
+ * restart of the daemon.
+ */
 export const leaseMs = 20_000;
-/** For the kill to take effect, and for clocks that run at different rates. */
+/** Extra time for the kill to take effect, and for clocks that run at different rates. */
 const marginMs = 5_000;
 
 /** How long after the last grant the container of a task is certain to be gone. */
@@ -23,7 +26,7 @@ export function leaseWaitMs(spec: TaskSpec): number {
 }
 
 export interface LeaseRequest {
-  /** By the agent's monotonic clock. The answer repeats it. */
+  /** When the agent asked, by its monotonic clock. The answer repeats this time. */
   readonly askedAt: number;
   /** Tasks whose lease has not expired. */
   readonly held: readonly string[];

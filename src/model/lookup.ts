@@ -23,8 +23,8 @@ const matchesMax = 100;
 const shownMax = 5;
 
 /**
- * Throws `not_found` (`service nope not found`) or `invalid` (`service a is ambiguous (2 matches
- * found)`).
+ * Finds the object that a user's reference names. Throws `not_found` (`service nope not found`) or
+ * `invalid` (`service a is ambiguous (2 matches found)`).
  */
 export function lookup<T extends keyof NamedTables>(view: ClusterView, table: T, reference: string): NamedTables[T] {
   const found = find(view, table, reference);
@@ -35,8 +35,9 @@ export function lookup<T extends keyof NamedTables>(view: ClusterView, table: T,
 }
 
 /**
- * For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. It does the same
- * for an alias, which is what `container_name` gives. Empty if none.
+ * Returns a hint at the full name that the user may have meant: `app_api` or `app_api.1` for a
+ * stack file's `api` or `api.1`. An alias, which is what `container_name` gives, gets a hint too.
+ * Returns '' if nothing matches.
  */
 export function stackHint(view: ClusterView, reference: string): string {
   return hintOf(namesInStacks(view, reference), matchesMax);
@@ -53,7 +54,7 @@ function namesInStacks(view: ClusterView, reference: string): readonly string[] 
   });
 }
 
-/** The same for the volume `data`, which a stack has as `app_data`. */
+/** Returns a hint at the full name of a stack's volume, such as `app_data` for `data`, or ''. */
 export function stackVolumeHint(view: ClusterView, name: string): string {
   const meant = [...view.list('service')].flatMap(({ spec: { Labels, TaskTemplate } }) => {
     const full = `${Labels[stackLabel]}_${name}`;
@@ -108,7 +109,10 @@ const byName: { readonly [T in keyof NamedTables]: (view: ClusterView, name: str
   task: taskByName,
 };
 
-/** `web.2.ID`, or the running or else the newest task of `web.2` or `web.HOSTNAME`. */
+/**
+ * Finds a task by its name. `web.2.ID` names one task. `web.2` and `web.HOSTNAME` name the slot's
+ * running task, or else its newest.
+ */
 function taskByName(view: ClusterView, name: string): readonly Task[] {
   const [, serviceName = '', slot = ''] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
   const [service] = exactly(view.serviceByName(serviceName), serviceName);
@@ -122,7 +126,10 @@ function taskByName(view: ClusterView, name: string): readonly Task[] {
   return found === undefined ? [] : [found];
 }
 
-/** The store's name index ignores case. References do not. */
+/**
+ * Keeps the object only if its name matches exactly. The store's name index ignores case, but
+ * references do not.
+ */
 function exactly<O extends { readonly spec: { readonly Name: string } }>(
   object: O | undefined,
   name: string,

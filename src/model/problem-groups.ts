@@ -1,6 +1,6 @@
 /**
- * A dead node and what waits for it. Every view tells the outage before it offers the node's
- * removal. Pure.
+ * Groups the problem of a dead node with the problems of the services that wait for it. Every view
+ * reports the outage before it offers the node's removal. Pure.
  */
 
 import { type Problem, stepText, type Way } from './problem.ts';
@@ -8,11 +8,14 @@ import { outlineProblem } from './problem-text.ts';
 
 export interface ProblemGroup {
   readonly problem: Problem;
-  /** The problems of services that its remedy ends too. */
+  /** The problems of services that the remedy of `problem` ends too. */
   readonly effects: readonly Problem[];
 }
 
-/** Puts what waits for a dead node under that node's problem, so that it is told once. */
+/**
+ * Puts the problems of services that wait for a dead node under that node's problem, so that the
+ * outage is reported once.
+ */
 export function groupByDeadNode(problems: readonly Problem[]): readonly ProblemGroup[] {
   const groups = problems.map((problem) => ({ problem, effects: [] as Problem[] }));
   const deaths = groups.filter(({ problem }) => problem.code === 'node-down');

@@ -1,22 +1,27 @@
 /**
- * A problem as people read it: one short sentence, and then the ways on. Commands are never taken
- * from a text, since texts quote users, nodes and registries. Pure.
+ * Presents a problem as people read it: one short sentence, and then the ways to proceed. Commands
+ * are never taken from a text, since texts quote users, nodes and registries. Pure.
  */
 
 import type { Outline, Problem, Way } from './problem.ts';
 
-/** A piece of advice. If it names commands, it has them both in its text and apart. */
+/**
+ * A piece of advice. Advice that names commands has them both in `text` and, separately, in `ways`.
+ */
 export type Advice = string | { readonly text: string; readonly ways: readonly Way[] };
 
 /** What is wrong and what to do, in the two forms that a problem has. */
 export type Advised = Required<Pick<Problem, 'text' | 'outline'>>;
 
-/** With a label before it, this fills a line of 80. */
+/** With a label before it, a summary of this length fills a line of 80 columns. */
 const summaryCharsMax = 70;
-/** Fewer words only name the subject, as in `node n1: …`. */
+/** A summary with fewer words would only name the subject, as in `node n1: …`. */
 const summaryWordsMin = 3;
 
-/** Returns the outline of any problem. The rest of a long summary comes before the ways on. */
+/**
+ * Returns the outline of any problem. A long summary is cut after its first clause, and the rest
+ * becomes a remark before the other ways.
+ */
 export function outlineProblem({ text, remedy, outline }: Pick<Problem, 'text' | 'remedy' | 'outline'>): Outline {
   const { summary, ways } = outline ?? { summary: text, ways: remedy.length > 0 ? [{ text: '', steps: remedy }] : [] };
   const end = summary.length > summaryCharsMax ? findClauseEnd(summary) : undefined;
@@ -36,7 +41,7 @@ export function makeWay(text: string, ...commands: readonly string[]): Way {
   return { text, steps: commands.map((run) => ({ run })) };
 }
 
-/** Makes the advice to run one command. `cost` is what else that does. */
+/** Makes the advice to run one command. `cost` names the command's side effects. */
 export function offerCommand(purpose: string, command: string, cost?: string): Advice {
   const aside = cost === undefined ? '' : ` (${cost})`;
   return { text: `${purpose}: ${command}${aside}`, ways: [makeWay(purpose + aside, command)] };

@@ -41,7 +41,7 @@ export interface TaskSpec {
   readonly Placement?: Placement;
   readonly Networks?: readonly NetworkAttachmentConfig[];
   readonly LogDriver?: { readonly Name?: string; readonly Options?: Labels };
-  /** `service update --force` raises it, so that equal specs differ. */
+  /** `service update --force` raises this number, so that otherwise equal specs differ. */
   readonly ForceUpdate?: number;
   readonly Runtime?: string;
 }
@@ -274,7 +274,7 @@ export interface ClusterSpec {
   readonly EncryptionConfig: { readonly AutoLockManagers: boolean };
 }
 
-/** `manager/controlapi/network-spec.ts` checks it. */
+/** `manager/controlapi/network-spec.ts` checks this spec. */
 export interface NetworkSpec {
   readonly Name: string;
   readonly Labels: Labels;

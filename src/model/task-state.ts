@@ -38,7 +38,7 @@ export function stateOf(name: string): TaskState | undefined {
   return Object.hasOwn(TaskState, name) ? TaskState[name as TaskStateName] : undefined;
 }
 
-/** The task has ended. It is kept as history. */
+/** Whether a task in this state has ended. Such a task is kept as history. */
 export function isTerminal(state: TaskState): boolean {
   return state >= TaskState.complete;
 }

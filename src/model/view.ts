@@ -6,8 +6,9 @@ import type { Cluster, Config, Network, Node, Secret, Service, TableName, Tables
  */
 export interface ClusterView {
   /**
-   * Set if this view hides other stacks. It is for sums and for yes or no, such as a node's free
-   * memory, which would be wrong without them. No name from it may reach an answer.
+   * The view of the whole cluster, set if this view hides other stacks. Use it only for sums and
+   * for yes-or-no questions, such as a node's free memory, which would be wrong without the other
+   * stacks. No name from it may reach an answer.
    */
   readonly whole?: ClusterView;
   /** Raft index of the last change applied. */
@@ -60,8 +61,8 @@ export interface TableChange<T extends TableName> {
   readonly id: string;
   readonly expected: number;
   /**
-   * For a new task: the newest task of its slot ('' = none). If there is another one when the entry
-   * is applied, the whole transaction is refused.
+   * For a new task: the newest task of its slot ('' = none). If the slot's newest task is another
+   * one when the entry is applied, the whole transaction is refused.
    */
   readonly newest?: string;
   /** The store sets version and times in `meta`. Absent for remove. */

@@ -1,9 +1,9 @@
 /** What the store records of scheduled backups. See `design/backups.md`. */
 import type { StoreObject } from '../store-object.ts';
 
-/** In the cluster object. Times are ms since the epoch. */
+/** The status of backups, which the cluster object stores. Times are ms since the epoch. */
 export interface BackupStatus {
-  /** The schedule counts from here. */
+  /** The time from which the schedule counts. */
   readonly since: number;
   /**
    * Runs are suspended: the cluster was restored, and the original may still use the repository.
@@ -25,13 +25,16 @@ export interface RunMark {
 
 export interface EndedRun extends RunMark {
   readonly endedAt: number;
-  /** Empty: it has saved everything. */
+  /** What the run could not save. Empty: the run has saved everything. */
   readonly failures: readonly string[];
   /** How many runs in a row have ended without a manifest. */
   readonly cuts: number;
   /** Why old backups were not removed. */
   readonly pruneError?: string;
-  /** The longest first. Absent: it has paused nothing, or 0.2.0 has led. */
+  /**
+   * The pauses of the run, longest first. Absent: the run has paused nothing, or the leader was of
+   * 0.2.0.
+   */
   readonly pauses?: readonly Pause[];
 }
 
@@ -41,7 +44,10 @@ export interface Pause {
   readonly ms: number;
 }
 
-/** A claim as it was saved. One name has several lineages if its writers are pinned apart. */
+/**
+ * A claim as a backup saved it. One volume name has several lineages if its writers are pinned to
+ * different nodes.
+ */
 export interface SavedClaim {
   readonly volume: string;
   readonly lineage: string;
@@ -51,12 +57,18 @@ export interface SavedClaim {
 
 /** The store's record that the repository has a backup of one copy. */
 export interface BackupRecord extends SavedClaim {
-  /** The newest complete run with it. Absent: the store predates the end of its first one. */
+  /**
+   * The newest complete run that has this copy. Absent: this state of the store is from before the
+   * end of the first such run.
+   */
   readonly last?: RunMark;
 }
 
-/** The row of a volume that the repository has, until its owner deletes it. Its id is the name. */
+/**
+ * Records that the repository has backups of a volume, until its owner deletes the volume. The id
+ * is the volume's name.
+ */
 export interface Backup extends StoreObject {
-  /** One for each lineage. */
+  /** One record for each lineage. */
   readonly folders: readonly BackupRecord[];
 }

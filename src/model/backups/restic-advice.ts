@@ -5,7 +5,10 @@ import { findLinesThatShellsMisread, getStorageKind, type ResticEnv } from './re
 
 const always = /^RESTIC_(REPOSITORY|PASSWORD|COMPRESSION|PACK_SIZE)$/;
 const forHttp = /^(RESTIC_CACERT|(HTTPS?|NO)_PROXY)$/;
-/** From restic's "Environment Variables", and its libraries. rclone passes on those of others. */
+/**
+ * The variables that restic reads for each kind of storage, according to restic's "Environment
+ * Variables" and its libraries. rclone also takes the variables of other kinds.
+ */
 const readFor: Readonly<Record<string, RegExp>> = {
   azure: /^AZURE_ACCOUNT_(NAME|KEY|SAS)$/,
   b2: /^B2_ACCOUNT_(ID|KEY)$/,
@@ -47,7 +50,7 @@ function listProgramsAndKeys(env: ResticEnv): readonly string[] {
 function isRead(env: ResticEnv, name: string): boolean {
   const kind = getStorageKind(env);
   if (always.test(name) || (forHttp.test(name) && !['local', 'sftp', 'rclone'].includes(kind))) return true;
-  // A login in the address wins.
+  // A login in the address takes precedence over the variables.
   if (kind === 'rest' && /^rest:\w+:\/\/[^/]*@/.test(env.RESTIC_REPOSITORY)) return false;
   return readFor[kind]?.test(name) === true;
 }
@@ -59,7 +62,10 @@ function warnOfUnused(env: ResticEnv): readonly string[] {
   return [...(names.length > 0 ? [unused] : []), ...(env['RESTIC_CACERT']?.includes(',') ? [list] : [])];
 }
 
-/** restic ignores these values, except that 0.18 does not start with such a compression. */
+/**
+ * Warns of an invalid compression or pack size. restic ignores such values, except that 0.18 does
+ * not start with an invalid compression.
+ */
 function warnOfWrongValues({ RESTIC_COMPRESSION: mode, RESTIC_PACK_SIZE: size }: ResticEnv): readonly string[] {
   const rules = [
     ...(mode && !['auto', 'off', 'max'].includes(mode) ? ['RESTIC_COMPRESSION to auto, off or max'] : []),

@@ -1,7 +1,8 @@
 /**
- * `restic.env`: the address of a repository and its credentials. A shell should read the same
- * values, so that the file opens the repository without tscluster. What a release has accepted
- * keeps its meaning. No message quotes a line, since each may hold a password.
+ * Reads `restic.env`, the file with the address of a repository and its credentials. A shell should
+ * read the same values, so that the file opens the repository without tscluster. A file that any
+ * release has accepted keeps its meaning. No message quotes a line, since any line may hold a
+ * password.
  */
 import { invalid } from '../../lib/errors.ts';
 import { secretText } from '../secret.ts';
@@ -13,7 +14,10 @@ export type ResticEnv = Readonly<Record<string, string>> & { readonly RESTIC_REP
 const known =
   /^(RESTIC_(REPOSITORY|PASSWORD|COMPRESSION|PACK_SIZE|CACERT|REST_\w+)|(AWS|AZURE|B2|GOOGLE|OS|RCLONE|ST)_\w+|(HTTPS?|NO)_PROXY)$/;
 const assignment = /^(?:export\s+)?([A-Za-z_]\w*)=(.*)$/;
-/** A shell expands `~` also after a colon. Curly quotes come from a word processor. */
+/**
+ * Matches a value that a shell reads literally. A shell expands `~` at the start and also after a
+ * colon. Curly quotes are refused, since they come from a word processor.
+ */
 const value = /^(?:'([^']*)'|"([^"$`\\]*)"|(?![~\u2018-\u201e]|\S*:~)([^\s'"$`\\;&|<>()]*))(?:\s+#.*)?$/;
 const backends = /^(\/|(local):\/|(azure|b2|gs|rclone|rest|s3|sftp|swift):)/;
 const charsMax = 16_384;

@@ -5,10 +5,14 @@ import type { Labels } from '../spec.ts';
 import { parseCron } from '../values/cron.ts';
 import { backupSettings } from './settings.ts';
 
-/** The second retry comes after the half hour for which the lock of a dead restic holds. */
+/**
+ * How a run that ended without a manifest is retried. The second retry comes after the half hour
+ * for which the lock of a dead restic holds.
+ */
 const retry = { afterMs: 20 * 60_000, timesMax: 2 };
 /**
- * A time that is further ahead comes from a clock that was wrong, and must not put off all runs.
+ * A stored time that lies further in the future than this comes from a clock that was wrong. Such a
+ * time is ignored, so that it does not put off all runs.
  */
 const aheadMaxMs = 3_600_000;
 
@@ -26,12 +30,12 @@ export function computeNextBackupAt({ spec, meta, backups }: Cluster, now: numbe
   const { since = meta.createdAt, isHeld, last } = backups ?? {};
   if (backupSettings.backupTo.read(spec.Labels) === '' || isHeld) return Number.POSITIVE_INFINITY;
   const after = Math.max(0, ...[since, last?.endedAt ?? 0].filter((time) => time <= now + aheadMaxMs));
-  // A run that has saved some volumes is not repeated: each one pauses the databases.
+  // A run that has saved some volumes is not repeated, because every run pauses the databases.
   const isRetried = last !== undefined && last.cuts > 0 && last.cuts <= retry.timesMax;
   try {
     const due = parseCron(backupSettings.backupSchedule.read(spec.Labels), 'UTC')(after);
     return isRetried ? Math.min(due, last.endedAt + retry.afterMs) : due;
   } catch {
-    return Number.POSITIVE_INFINITY; // an older leader has stored it unchecked
+    return Number.POSITIVE_INFINITY; // an older leader has stored the schedule unchecked
   }
 }

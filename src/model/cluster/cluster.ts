@@ -24,13 +24,16 @@ export interface Cluster extends StoreObject {
   readonly removedNodes: Readonly<Record<string, number>>;
   /** Removed managers, kept separately so that removed workers never displace them. */
   readonly removedManagers?: Readonly<Record<string, number>>;
-  /** The longest certificate lifetime that was ever set, in ns. Absent: it was never lowered. */
+  /**
+   * The longest certificate lifetime that was ever set, in ns. Absent: the lifetime was never
+   * lowered.
+   */
   readonly longestCertExpiry?: number;
   /** The next Raft member id. No id is used twice. */
   readonly nextRaftId: number;
   /**
-   * When it was last recovered or restored, ms since the epoch. Absent: never. Each recovery starts
-   * a new Raft group, which supersedes the earlier ones.
+   * When the cluster was last recovered or restored, ms since the epoch. Absent: never. Each
+   * recovery starts a new Raft group, which supersedes the earlier ones.
    */
   readonly recoveredAt?: number;
   /**
@@ -38,7 +41,10 @@ export interface Cluster extends StoreObject {
    * `node rm`, because a removed manager that starts again must still learn of the recovery.
    */
   readonly earlierManagers?: readonly string[];
-  /** It is a rehearsal, made from the backups of the cluster with this id. It only reads those. */
+  /**
+   * Set in a rehearsal: the id of the cluster from whose backups the rehearsal was made. A
+   * rehearsal only reads those backups.
+   */
   readonly rehearsalOf?: string;
   /** Chosen at `init`; absent: the defaults (`defaultClusterNetwork`). */
   readonly network?: ClusterNetwork;
@@ -47,31 +53,32 @@ export interface Cluster extends StoreObject {
    * epoch).
    */
   readonly restingPlaces?: Readonly<Record<string, NodeNetwork & { readonly until: number }>>;
-  /** Absent: it was always plain. */
+  /** Absent: the data path has always been plain. */
   readonly dataPath?: DataPath;
   /** Absent: there was no encrypted network yet. */
   readonly networkKeys?: NetworkKeys;
   /**
-   * The kinds that were written and that every manager must read (`model/kinds.ts`). It only grows.
+   * The kinds that were written and that every manager must read (`model/kinds.ts`). The list only
+   * grows.
    */
   readonly kinds?: readonly string[];
-  /** A later release has taken over the tasks of the first one (`manager/legacy/objects.ts`). */
+  /** The tasks that the first release stored have been converted (`manager/legacy/objects.ts`). */
   readonly isConverted?: true;
-  /** It was founded with rebalancing as its default. */
+  /** The cluster was created by a release in which rebalancing is on by default. */
   readonly rebalances?: true;
   readonly rebalancing?: Rebalancing;
   readonly notified?: NotifyStatus;
   readonly backups?: BackupStatus;
   /** The last generation that a claim got. */
   readonly generation?: number;
-  /** The claims of removed nodes, oldest first, until their slots have others. */
+  /** The claims of removed nodes, oldest first. Each stays until its slots have other claims. */
   readonly lostClaims?: readonly LostClaim[];
   readonly volumeHolds?: readonly VolumeHold[];
 }
 
 /** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */
 export interface NetworkKeys {
-  /** Nodes encrypt with the first one and accept all. */
+  /** Nodes encrypt with the first key and accept all keys. */
   readonly keys: readonly NetworkKey[];
   /** Ms since the epoch. */
   readonly changedAt: number;
@@ -124,15 +131,18 @@ export interface ClusterNetwork {
   readonly ingressPool: string;
 }
 
-/** What a new leader has to know, so that it repeats no message. */
+/** What the notifier has sent. It is stored so that a new leader repeats no message. */
 export interface NotifyStatus {
   readonly notices: Notices;
   readonly missed?: Missed;
-  /** Why the last request to a receiver failed, without any part of its URL. Empty: it did not. */
+  /**
+   * Why the last request to a receiver failed, without any part of its URL. Empty: the request did
+   * not fail.
+   */
   readonly failures: { readonly notify?: string; readonly notifyPing?: string };
 }
 
-/** By code and subject. */
+/** The last message about each problem, by the problem's code and subject. */
 export type Notices = Readonly<Record<string, Notice>>;
 
 /** The titles of the problems whose message was not delivered, by code and subject. */
@@ -140,16 +150,19 @@ export type Missed = Readonly<Record<string, string>>;
 
 /** The last message about one kind of problem of one subject. */
 export interface Notice {
-  /** Such as `node n2 (node-down)`, for the message about its end. */
+  /** Names the problem in the message about its end, such as `node n2 (node-down)`. */
   readonly title: string;
   /** Ms since the epoch. */
   readonly at: number;
   readonly isOver: boolean;
-  /** It has come back soon after its end, or has got worse again. */
+  /** The problem has come back soon after its end, or has got worse again. */
   readonly isFlapping: boolean;
-  /** How bad the receiver takes it to be. 0.2.0 stores neither: what is bad is told again. */
+  /**
+   * This field and `parts` record how bad the receiver was told that the problem is. 0.2.0 stores
+   * neither, so a bad problem is then reported again.
+   */
   readonly isCritical?: boolean;
   readonly parts?: readonly string[];
-  /** It has got better since that message. */
+  /** The problem has got better since the last message. */
   readonly hasEased?: boolean;
 }

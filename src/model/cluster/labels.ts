@@ -18,7 +18,7 @@ export const certGraceLabel = label('tscluster.cert-grace', duration(), 90 * 24 
 /** How long nodes keep the logs of dropped tasks, and the requests of routes. `0` = not at all. */
 export const logRetentionLabel = label('tscluster.log-retention', duration('168h'), 7 * 24 * 3600_000);
 
-/** Which services the leader rebalances unasked: all, those with a health check, or none. */
+/** Which services the leader rebalances by itself: all, those with a health check, or none. */
 export const rebalanceLabel = label<string | undefined>(
   'tscluster.rebalance',
   choice('auto', 'checked', 'off'),
@@ -34,10 +34,10 @@ export function rebalanceMode(cluster: Cluster | undefined): string {
  * first pools are used up.
  */
 export const addressPoolsLabel = 'tscluster.addr-pools';
-/** Pools in the label. */
+/** The most pools that the label may list. */
 export const addressPoolsMax = 64;
 
-/** The label's pools as they are written. The control API checks that they are blocks. */
+/** Reads the label's pools as they are written. The control API checks that they are blocks. */
 export const addedAddressPools = label(addressPoolsLabel, list(String), []).read;
 
 /** The cluster's address plan, including pools added after `init`. */

@@ -1,4 +1,4 @@
-/** A run of moves that spread tasks again. The cluster object keeps the last one. */
+/** A run of task moves that spreads tasks evenly again. The cluster object keeps the last run. */
 
 export interface RebalanceMove {
   readonly TaskID: string;
@@ -20,13 +20,13 @@ export interface Rebalancing {
   /** Counts the runs of the cluster. */
   readonly Number: number;
   readonly Moves: readonly RebalanceMove[];
-  /** How many of them are complete. */
+  /** How many of the moves are complete. */
   readonly Done: number;
   /** The new task of the move that is under way. */
   readonly TaskID?: string;
-  /** The leader began it by itself. */
+  /** The leader began the run without a user's request. */
   readonly Unasked?: true;
-  /** Why it stopped before its end. */
+  /** Why the run stopped before its end. */
   readonly Err?: string;
 }
 

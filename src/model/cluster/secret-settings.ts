@@ -14,7 +14,10 @@ export interface SecretSetting {
   readonly purpose: string;
   readonly label: Label<string>;
   readonly form: string;
-  /** Gives undefined or throws if the content does not have that form. */
+  /**
+   * Parses the secret's content. Returns undefined or throws if the content does not have the
+   * expected `form`.
+   */
   readonly parse: (secret: Pick<Secret, 'spec'>) => unknown;
 }
 

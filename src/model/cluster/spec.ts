@@ -12,7 +12,10 @@ const hour = 3_600_000_000_000;
 /** Settings that are absent or zero keep their value. */
 export type ClusterChanges = { readonly [K in keyof ClusterSpec]?: Partial<ClusterSpec[K]> };
 
-/** Docker's clients send zero for settings that they do not change. */
+/**
+ * Merges changes into the stored spec. Docker's clients send zero for settings that they do not
+ * change.
+ */
 export function mergeClusterSpec(stored: ClusterSpec, given: ClusterChanges): ClusterSpec {
   return {
     Name: given.Name || stored.Name,
@@ -31,8 +34,8 @@ function nonZero<T extends object>(group: T | undefined): Partial<T> {
 }
 
 /**
- * Applies to `init` and to later changes. Errors: `invalid`; `unimplemented` for settings that
- * would have no effect.
+ * Checks a cluster spec, at `init` and at later changes. Errors: `invalid`; `unimplemented` for
+ * settings that would have no effect.
  */
 export function checkClusterSpec(spec: ClusterSpec, stored: ClusterSpec): void {
   if (spec.Name !== stored.Name) throw invalid(`swarm spec must be named "${stored.Name}"`);
@@ -57,7 +60,10 @@ function checkNodeGrace({ Labels: labels, Dispatcher: { HeartbeatPeriod: period 
   throw invalid(`label ${nodeGraceLabel.name}: "${labels[nodeGraceLabel.name]}" is less than two heartbeat periods`);
 }
 
-/** Managers have fixed election times, and each snapshot replaces the one before it. */
+/**
+ * Refuses changes of the Raft settings that would have no effect: managers have fixed election
+ * times, and each snapshot replaces the one before it.
+ */
 function checkRaft(raft: ClusterSpec['Raft']): void {
   for (const key of ['KeepOldSnapshots', 'ElectionTick', 'HeartbeatTick'] as const) {
     if (raft[key] !== defaultClusterSpec.Raft[key]) throw unsupported(`changing Raft.${key} is`);

@@ -7,17 +7,19 @@ export interface DiskRoom {
 
 /** A blob stays while an owner pins it, or an image of the node has it. Pins outlive the daemon. */
 export interface BlobStore {
-  /** Undefined: it is not here. */
+  /** Returns the size of a blob, or undefined if this host lacks the blob. */
   size(digest: string): Promise<number | undefined>;
-  /** Reads only as fast as the caller does. Errors: `not_found`. */
+  /**
+   * Reads a blob from `offset`, only as fast as the caller takes the bytes. Errors: `not_found`.
+   */
   read(digest: string, offset: number): AsyncIterable<Uint8Array>;
-  /** Begins a blob. An owner writes one at a time. */
+  /** Begins to write a blob. An owner writes one blob at a time. */
   write(owner: string): Promise<BlobWriter>;
-  /** Deletes a damaged blob. Its pins stay, for the one that replaces it. */
+  /** Deletes a damaged blob. The pins stay, and keep the blob that replaces it. */
   discard(digest: string): Promise<void>;
   /** Adds to the owner's pins. The blobs need not exist yet. */
   pin(owner: string, digests: readonly string[]): Promise<void>;
-  /** Ends the owner, if it exists, and frees what only it kept. */
+  /** Removes the owner, if it exists, and frees the blobs that only this owner kept. */
   release(owner: string): Promise<void>;
   /** Resolves when the blobs that nothing keeps are gone, which may be later than `release`. */
   sweep(): Promise<void>;
@@ -28,13 +30,16 @@ export interface BlobStore {
 export interface BlobWriter {
   /** Resolves when there is room for more. */
   append(bytes: Uint8Array): Promise<void>;
-  /** The caller has verified the digest, and pinned it. */
+  /** Stores the bytes under `digest`. The caller has already verified and pinned the digest. */
   commit(digest: string): Promise<void>;
   /** Frees the bytes, unless they are committed. Never throws. */
   abort(): Promise<void>;
 }
 
-/** Percentages count of no more than this: a tenth of a large disk is plenty. */
+/**
+ * A larger disk counts as this size in percentages, because a tenth of a large disk is still plenty
+ * of room.
+ */
 const diskBytesCounted = 200e9;
 /** With less free space, nodes remove unneeded images, and managers copy no pulled ones. */
 export const shortBelowPercent = 15;

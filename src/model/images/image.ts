@@ -1,22 +1,30 @@
 import type { StoreObject } from '../store-object.ts';
 import type { ImagePlatform } from './manifest.ts';
 
-/** The cluster refuses a further image. */
+/** The most pushed images of a cluster, which refuses any further image. */
 export const pushedImagesMax = 2_000;
 
-/** A pushed image. Its id is the digest of its manifest or index. No blob is in the store. */
+/**
+ * A pushed image. Its id is the digest of its manifest or index. The store holds none of its blobs.
+ */
 export interface Image extends StoreObject, ImageSummary {
-  /** Of the last push, in short form. */
+  /** The repository of the last push, in short form. */
   readonly repository: string;
   /** Short forms with a tag: `shop/web:1`. */
   readonly names: readonly string[];
   /** Ms since the epoch. */
   readonly pushedAt: number;
-  /** What registries had under the names for which it was built, at its last build for each. */
+  /**
+   * For each name that the image was built for: what the registry had under that name at the last
+   * such build.
+   */
   readonly standsFor?: readonly RegistryTag[];
-  /** When it last lost a name to another image. */
+  /** When the image last lost a name to another image. */
   readonly renamedAt?: number;
-  /** Ids of the nodes that have all its platforms. A demoted manager stays until it is spare. */
+  /**
+   * The ids of the nodes that have all platforms of the image. A demoted manager stays listed until
+   * its copy is no longer needed.
+   */
   readonly holders: readonly string[];
 }
 
@@ -30,17 +38,21 @@ export interface RegistryTag {
 export interface ImageSummary {
   readonly id: string;
   readonly mediaType: string;
-  /** Of the manifest or index alone. */
+  /** The size of the manifest or index alone, without the layers. */
   readonly size: number;
   readonly totalBytes: number;
-  /** Each with the digest of its manifest. An index may list more than were pushed. */
+  /**
+   * The platforms, each with the digest of its manifest. An index may list more than were pushed.
+   */
   readonly platforms: readonly (ImagePlatform & { readonly digest: string })[];
 }
 
 /** Tells a node that the managers have the image of its task. */
 export interface ImageCopy {
   readonly digest: string;
-  /** No registry may be asked: the name can be a stranger's there. */
+  /**
+   * The node must not ask a registry for a pushed image, since a stranger may own the name there.
+   */
   readonly isPushed: boolean;
 }
 

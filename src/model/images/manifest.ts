@@ -167,9 +167,9 @@ function invalid(what: string): ClusterError {
 }
 
 /**
- * The entry for this host, in containerd's order: its own variant, older ones, its 32-bit relative,
- * entries without a platform. A newer variant comes last, since the processor may lack its
- * instructions.
+ * Chooses the index's entry for this host, in containerd's order: the host's own variant, older
+ * variants, its 32-bit relative, entries without a platform. A newer variant comes last, since the
+ * processor may lack its instructions.
  */
 export function choosePlatform(entries: readonly IndexEntry[], host: ImagePlatform): IndexEntry {
   const ranked = entries
@@ -190,7 +190,7 @@ const fallbacks: Readonly<Record<string, readonly string[]>> = {
   'arm/7': arm32.slice(2),
 };
 
-/** Lower is better, −1 = does not run here. */
+/** Ranks a platform for this host. Lower is better, and −1 means that it does not run here. */
 function rank(candidate: ImagePlatform | undefined, host: ImagePlatform): number {
   if (candidate === undefined) return 100;
   if (candidate.os.toLowerCase() !== host.os) return -1;
@@ -200,7 +200,10 @@ function rank(candidate: ImagePlatform | undefined, host: ImagePlatform): number
   return 200 + (other.level || 100);
 }
 
-/** `arm64`, `aarch64/v8` and `arm64/v8.0` are all `arm64/8`. */
+/**
+ * Gives all spellings of a platform one name: `arm64`, `aarch64/v8` and `arm64/v8.0` are all
+ * `arm64/8`.
+ */
 function normalized(platform: ImagePlatform): { architecture: string; level: number; name: string } {
   const given = canonicalArchitecture(platform.architecture);
   const architecture = given === 'i386' ? '386' : given;

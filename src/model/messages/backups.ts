@@ -10,26 +10,29 @@ export type BackupRequest =
       /** The id of a run. Absent: the newest that has each volume. */
       readonly at?: string;
       readonly node?: string;
-      /** It may replace files that a node has. */
+      /** The restore may replace files that a node has. */
       readonly force?: boolean;
     };
 
-/** Only the leader's memory has it. */
+/** The progress of a `BackupRequest`. The leader keeps it in memory only. */
 export interface BackupJob {
   readonly ID: string;
   readonly IsOver: boolean;
-  /** What it has done so far. */
+  /** What the job has done so far. */
   readonly Lines: readonly string[];
-  /** What it does now, with the bytes so far and, if known, in all. */
+  /** What the job does now, with the bytes so far and, if known, in all. */
   readonly Step?: { readonly Text: string; readonly Bytes: number; readonly Total?: number };
   readonly Warnings: readonly string[];
-  /** It has failed, unless this is empty. */
+  /** The job has failed, unless this list is empty. */
   readonly Failures: readonly string[];
-  /** A restore needs `force` for this, and has changed nothing. */
+  /** Why a restore needs `force`. The restore has then changed nothing. */
   readonly Refusal?: string;
   /** The names of the services that a restore has given all their volumes. */
   readonly Services: readonly string[];
-  /** Their slots that own a restored volume, such as `db.2`. Leaders up to 0.3.0 name none. */
+  /**
+   * The slots of those services that own a restored volume, such as `db.2`. Leaders up to 0.3.0
+   * name none.
+   */
   readonly Slots?: readonly string[];
 }
 
@@ -37,11 +40,14 @@ export interface BackupJob {
 export interface BackupRun {
   readonly ID: string;
   readonly CreatedAt: string;
-  /** Of all its archives, before restic removes duplicates. */
+  /** The size of all archives of the run, before restic removes duplicates. */
   readonly Size: number;
-  /** How many volumes, and images as one, it could not save. */
+  /** How many volumes the run could not save. The images together count as one more. */
   readonly Failed: number;
-  /** What it has saved and no longer has. Absent: nothing, or a manager up to 0.6.0 answers. */
+  /**
+   * What the run saved and the repository no longer has. Absent: nothing, or a manager up to 0.6.0
+   * answers.
+   */
   readonly Removed?: { readonly Volumes: number; readonly Images: boolean };
   readonly Volumes: readonly BackupOfVolume[];
   /** The id of the cluster that has made the run, unless that is this one. */
@@ -50,7 +56,7 @@ export interface BackupRun {
 
 /** What the repository holds. */
 export interface BackupListing {
-  /** This cluster's, oldest first. */
+  /** This cluster's runs, oldest first. */
   readonly Runs: readonly BackupRun[];
   /** Absent: no other cluster has a backup there, the access is limited, or 0.7.0 answers. */
   readonly Others?: OtherBackups;
@@ -58,11 +64,11 @@ export interface BackupListing {
 
 /** The backups that other clusters have made in the repository. */
 export interface OtherBackups {
-  /** One line with their number, the time of the newest, and the manual's page. */
+  /** One line with the number of backups, the time of the newest, and the manual's page. */
   readonly Summary: string;
-  /** The commands that bring such a cluster back. Absent: this one has a backup of its own. */
+  /** The commands that bring such a cluster back. Absent: this cluster has a backup of its own. */
   readonly Advice?: string;
-  /** Those of each cluster oldest first. Absent: this cluster has a backup of its own. */
+  /** The runs, oldest first within each cluster. Absent: this cluster has a backup of its own. */
   readonly Runs?: readonly BackupRun[];
 }
 
@@ -78,7 +84,7 @@ export interface BackupOfVolume {
 
 /** One manager's access to the repository. */
 export interface ClusterBackups {
-  /** Lists the runs of all clusters, those of each oldest first. */
+  /** Lists the runs of all clusters, oldest first within each cluster. */
   list(): Promise<readonly BackupRun[]>;
   /**
    * Creates the repository of this `restic.env` if there is none, and has every manager open it.
@@ -87,5 +93,8 @@ export interface ClusterBackups {
   prepare(text: string, what: string): Promise<readonly string[]>;
 }
 
-/** How long restic may take to open a repository. It would retry a dead server for 15 minutes. */
+/**
+ * How long restic may take to open a repository. Without a limit, restic would retry a dead server
+ * for 15 minutes.
+ */
 export const openLimitMs = 30_000;

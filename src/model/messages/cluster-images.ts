@@ -13,7 +13,7 @@ const refusalKinds = {
   /** Another request is writing to this upload. */
   BLOB_UPLOAD_INVALID: 'conflict',
   TOOMANYREQUESTS: 'exhausted',
-  /** Not in the specification. */
+  /** This code is ours, and not in the OCI specification. */
   DISK_FULL: 'exhausted',
 } as const satisfies Record<string, ErrorKind>;
 
@@ -33,7 +33,9 @@ export const manifestBytesMax = 4 * 1024 * 1024;
 export interface ManifestName {
   readonly repository: string;
   readonly reference: string;
-  /** In the push of a build: what a registry has under the name that it was built for. */
+  /**
+   * Set in the push of a build: what a registry has under the name that the image was built for.
+   */
   readonly standsFor?: RegistryTag;
 }
 
@@ -44,7 +46,10 @@ export interface ManifestBytes {
 
 export interface PushedManifest {
   readonly digest: string;
-  /** Set if no majority of the managers holds the image yet. Putting it again waits again. */
+  /**
+   * Set if no majority of the managers holds the image yet. Putting the manifest again repeats the
+   * wait.
+   */
   readonly warning?: string;
 }
 
@@ -53,23 +58,30 @@ export interface PushedManifest {
  * quorum, and `failed_precondition` while a manager is too old to store images.
  */
 export interface ClusterImages {
-  /** Sorted. */
+  /** Lists the tags of a repository, sorted. */
   tags(repository: string): readonly string[];
   /** Removes the pushed images that no name, task or revision refers to. */
   prune(filter: PruneFilter, by: string): Promise<PrunedBuilds>;
-  /** `onlyPushed`: no other manager has to be asked. */
+  /**
+   * Lists the images that the managers keep. With `onlyPushed`, no other manager has to be asked.
+   */
   list(onlyPushed?: boolean): Promise<readonly ClusterImageRow[]>;
-  /** Undefined: this manager lacks the blob. Otherwise the blob stays for at least an hour. */
+  /**
+   * Returns the size of a blob, which then stays for at least an hour, or undefined if this manager
+   * lacks the blob.
+   */
   blobSize(digest: string): Promise<number | undefined>;
-  /** Reads only as fast as the caller does. Errors: `not_found`. */
+  /**
+   * Reads a blob from `offset`, only as fast as the caller takes the bytes. Errors: `not_found`.
+   */
   readBlob(digest: string, offset: number): AsyncIterable<Uint8Array>;
-  /** Returns the upload's id. An upload ends after an hour without bytes. */
+  /** Begins an upload and returns its id. An upload ends after an hour without bytes. */
   beginUpload(): Promise<string>;
-  /** The bytes that it has so far. */
+  /** Returns how many bytes the upload has so far. */
   uploadSize(id: string): number;
-  /** Returns the new size. If `bytes` throws, what has arrived stays. */
+  /** Appends to an upload and returns its new size. If `bytes` throws, what has arrived stays. */
   appendUpload(id: string, bytes: AsyncIterable<Uint8Array>): Promise<number>;
-  /** Ends the upload, also if the digest is wrong. */
+  /** Stores the upload as a blob. The upload ends even if the digest is wrong. */
   commitUpload(id: string, digest: string): Promise<void>;
   abortUpload(id: string): Promise<void>;
   /**
@@ -78,7 +90,7 @@ export interface ClusterImages {
    * `by` and `limitedTo`: see `ControlRequest`.
    */
   putManifest(name: ManifestName, manifest: ManifestBytes, by: string, limitedTo?: string): Promise<PushedManifest>;
-  /** Undefined: this manager lacks it. */
+  /** Returns a manifest, or undefined if this manager lacks it. */
   getManifest(name: ManifestName): Promise<(ManifestBytes & { readonly digest: string }) | undefined>;
 }
 
@@ -92,18 +104,23 @@ export interface ClusterImageRow {
   readonly origin: 'pushed' | 'pulled';
   /** `linux/amd64`. */
   readonly platforms: readonly string[];
-  /** Of one copy, which is not unpacked. */
+  /** The size of one copy, which is not unpacked. */
   readonly sizeBytes: number;
-  /** Of the last push, or the last change of its service. Ms since the epoch. */
+  /**
+   * The time of the last push, or of the last change of the image's service. Ms since the epoch.
+   */
   readonly storedAt: number;
-  /** Hostnames of the managers that hold it. None: it is lost, unless a node still has it. */
+  /**
+   * Hostnames of the managers that hold the image. None: the image is lost, unless a node still has
+   * it.
+   */
   readonly holders: readonly string[];
   readonly managers: number;
-  /** Names of the services that keep it. */
+  /** Names of the services that need the image. */
   readonly neededBy: readonly string[];
-  /** Services that a limited access does not see keep it, too. */
+  /** Further services need the image, which the caller's limited access does not see. */
   readonly hasHiddenUsers?: true;
-  /** The git commit that it was built from, as long as a service remembers that. */
+  /** The git commit that the image was built from, as long as a service remembers that. */
   readonly commit?: string;
   readonly standsFor?: readonly RegistryTag[];
 }
@@ -112,7 +129,7 @@ export interface ClusterImageRow {
 export type RemovedImage = readonly ({ readonly Untagged: string } | { readonly Deleted: string })[];
 
 export interface PruneFilter {
-  /** Only what was pushed by then. */
+  /** Prunes only the images that were pushed by this time. */
   readonly until?: number;
   readonly digests?: readonly string[];
 }
@@ -120,6 +137,6 @@ export interface PruneFilter {
 export interface PrunedBuilds {
   /** `REPOSITORY@DIGEST`. */
   readonly names: readonly string[];
-  /** On one manager, without the layers that other pushed images keep. */
+  /** The bytes freed on one manager, without the layers that other pushed images keep. */
   readonly freedBytes: number;
 }

@@ -9,6 +9,9 @@ export interface ApiDistribution {
 
 /** The answer to a lookup with a service's stored login. */
 export interface ServiceDistribution extends ApiDistribution {
-  /** Set in place of the other fields if that login does not serve. */
+  /**
+   * Set in place of the other fields if the service has no stored login, or the registry refuses
+   * it.
+   */
   readonly StoredLogin?: 'absent' | 'refused';
 }

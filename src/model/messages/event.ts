@@ -19,7 +19,7 @@ export interface ClusterEvent {
 /** A user's action in a container. It changes no object, so its entry has to describe it. */
 export type AuditRecord = Pick<ClusterEvent, 'action' | 'id' | 'attributes'>;
 
-/** Why an entry of the log was written. It has no effect on the state. */
+/** Why an entry of the log was written. The origin has no effect on the state. */
 export interface Origin {
   /** `socket[:USER]@HOST`, `access:NAME`, or a part of the leader such as `scheduler`. */
   readonly by: string;
@@ -36,7 +36,7 @@ export interface EventQuery {
 export interface EventSource {
   /** Calls `handle` with each later event. Returns the function that unsubscribes. */
   listen(handle: (event: ClusterEvent) => void): () => void;
-  /** The kept events up to this call, in batches. Errors: those of the disk. */
+  /** Reads the kept events up to this call, in batches. Errors: those of the disk. */
   read(query: EventQuery): AsyncIterable<readonly ClusterEvent[]>;
 }
 

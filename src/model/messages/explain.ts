@@ -26,7 +26,7 @@ export interface ApiTaskOutput {
   readonly HealthCheck?: string;
 }
 
-/** Begins the wait of each task that the scheduler has not placed. The reason follows it. */
+/** The start of `WaitsFor` for a task that the scheduler has not placed. The reason follows. */
 export const unplacedPrefix = 'a node: ';
 
 export interface TaskExplanation {
@@ -40,9 +40,9 @@ export interface TaskExplanation {
   readonly Hostname: string;
   /** What the task waits for, or how it ended. Empty: it runs. */
   readonly WaitsFor: string;
-  /** `WaitsFor` with its advice apart. Absent: it gives none. */
+  /** `WaitsFor`, split into a summary and advice. Absent: `WaitsFor` gives no advice. */
   readonly Outline?: Outline;
-  /** How it ended, if it has. */
+  /** How the task ended, if it has. */
   readonly Ended?: string;
   /** When the wait ends by itself, if it does. */
   readonly Until?: number;
@@ -62,11 +62,11 @@ export interface ServiceExplanation {
   readonly Completed: number;
   /** Findings about the service as a whole. Empty: it is in its desired state. */
   readonly Findings: readonly string[];
-  /** About its schedule, autoscaling and CPU limit. Absent: it has none of them. */
+  /** Notes about the service's schedule, autoscaling and CPU limit. Absent: it has none of them. */
   readonly Notes?: readonly string[];
   /** Tasks that do not run come first. */
   readonly Tasks: readonly TaskExplanation[];
-  /** Running tasks that the list leaves out. */
+  /** How many running tasks the list leaves out. */
   readonly More: number;
   /** The task that failed last, unless `Tasks` has it. */
   readonly LastFailure?: TaskExplanation;
@@ -74,19 +74,19 @@ export interface ServiceExplanation {
   readonly LastError?: { readonly TaskID: string; readonly Err: string };
   /** Nodes without a task of a global service, with the reason. Absent: there are none. */
   readonly Nodes?: readonly NodeFit[];
-  /** Nodes that the list leaves out. */
+  /** How many nodes the list leaves out. */
   readonly MoreNodes?: number;
 }
 
 export interface PlannedTask {
   /** `web.1`; of a global service `web.HOST`. */
   readonly Name: string;
-  /** Empty: no node can run it. */
+  /** Empty: no node can run the task. */
   readonly NodeID: string;
   readonly Hostname: string;
   /** Several nodes fit, so the real task may get another. */
   readonly MayDiffer?: true;
-  /** Why no node can run it. */
+  /** Why no node can run the task. */
   readonly Err: string;
   readonly Nodes?: readonly NodeFit[];
 }
@@ -95,7 +95,7 @@ export interface PlannedTask {
 export interface Forecast {
   /** New tasks, in new slots or instead of outdated ones. */
   readonly Created: readonly PlannedTask[];
-  /** New tasks that the list leaves out. */
+  /** How many new tasks the list leaves out. */
   readonly More: number;
   /** Tasks that stay as they are. */
   readonly Kept: number;
@@ -109,11 +109,11 @@ export interface Forecast {
 
 /** What a change of a node would do, in sentences; nothing was written. */
 export interface NodeForecast {
-  /** The slots whose volumes would move with them. */
+  /** The slots that would move together with their volumes. */
   readonly Moving?: readonly string[];
   /** The volumes whose files a removal takes out of the cluster. */
   readonly Lost?: readonly string[];
   readonly Effects: readonly string[];
-  /** About tasks that would not run, and data that they would not have. */
+  /** Warnings about tasks that would not run, and data that they would not have. */
   readonly Warnings: readonly string[];
 }

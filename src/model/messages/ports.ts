@@ -13,7 +13,9 @@ export interface PortQuestion {
   readonly ports: readonly number[];
 }
 
-/** What a node has found for one task. It sends none for a task of which it cannot tell. */
+/**
+ * What a node has found for one task. The node sends no finding for a task that it cannot judge.
+ */
 export interface PortFinding {
   readonly taskId: string;
   /** Where the task listens instead, if it refuses all the ports. Absent: it accepts one. */

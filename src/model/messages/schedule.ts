@@ -12,9 +12,9 @@ export interface ApiSchedule {
 }
 
 export interface ApiRun {
-  /** The `JobIteration` of its tasks. */
+  /** The `JobIteration` of the run's tasks. */
   readonly Iteration: number;
-  /** Absent: a user started it. */
+  /** Absent: a user started the run. */
   readonly DueAt?: string;
   readonly StartedAt: string;
   readonly EndedAt?: string;

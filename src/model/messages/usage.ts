@@ -4,11 +4,11 @@
  */
 import type { DiskRoom } from '../images/blob-store.ts';
 
-/** Between two samples. */
+/** The time between two samples. */
 export const usageStepMs = 10_000;
-/** Samples of a history: 15 minutes. */
+/** The most samples in a history, which then covers 15 minutes. */
 export const usageStepsMax = 90;
-/** Tasks of one node with a history, ended ones included. */
+/** The most tasks of one node that have a history, ended ones included. */
 export const usageTasksMax = 2_000;
 
 /** Rates are averages since the sample before. */
@@ -24,11 +24,14 @@ export interface UsageRates {
    * highest one. Absent: there is no limit, or the node is older.
    */
   readonly throttled?: number;
-  /** Only of a host, and not in histories: its fullest disk. Older nodes report none. */
+  /** The fullest disk. Set only for a host, and not in histories. Older nodes report none. */
   readonly disk?: DiskRoom;
 }
 
-/** Selects tasks of a node. Without an id it selects all, and the history is that of the host. */
+/**
+ * Selects tasks of a node. A query without an id selects all tasks, and gets the history of the
+ * host.
+ */
 export interface UsageQuery {
   readonly serviceId?: string;
   readonly taskId?: string;
@@ -57,7 +60,10 @@ export interface ClusterUsage {
   readonly nodes: Readonly<Record<string, UsageRates>>;
   /** The nodes that did not answer, with the reason. The sums lack their tasks. */
   readonly unreported: Readonly<Record<string, string>>;
-  /** When the manager answered, by the clock of `history`. Absent: it is of an earlier release. */
+  /**
+   * When the manager answered, by the clock of `history`. Absent: the manager is of an earlier
+   * release.
+   */
   readonly at?: number;
   /** The sum of the selection, oldest first. `at`: ms since the epoch. */
   readonly history: readonly (UsageRates & { readonly at: number })[];
@@ -83,7 +89,10 @@ export function addHistories(histories: readonly NodeUsage['history'][]): NodeUs
   });
 }
 
-/** Of a container with a CPU limit. The kernel counts only periods in which it had work. */
+/**
+ * How much a container's CPU limit has slowed it. The kernel counts only periods in which the
+ * container had work.
+ */
 export interface Throttling {
   readonly periods: number;
   readonly throttledPeriods: number;

@@ -41,8 +41,8 @@ interface Asked {
 }
 
 /**
- * The checks that need no knowledge of the host. Errors: `invalid`, with Docker's message where one
- * exists.
+ * Makes the checks of an address plan that need no knowledge of the host. Errors: `invalid`, with
+ * Docker's message where one exists.
  */
 export function checkAddressPlan(given: Partial<ClusterNetwork>): void {
   askedBlocks(given);
@@ -55,10 +55,10 @@ export function checkAddressPlan(given: Partial<ClusterNetwork>): void {
 }
 
 /**
- * The whole plan. `routes`: networks that the host reaches through a gateway. A given block may
- * overlap them. A default does so only when nothing else is free, because many hosts have a route
- * to all private addresses. Errors: `invalid`, naming the conflicting interface and the flag to
- * set.
+ * Completes the given blocks to a whole address plan. `routes`: networks that the host reaches
+ * through a gateway. A given block may overlap them. A default does so only when nothing else is
+ * free, because many hosts have a route to all private addresses. Errors: `invalid`, naming the
+ * conflicting interface and the flag to set.
  */
 export function planAddresses(
   given: Partial<ClusterNetwork>,
@@ -121,7 +121,10 @@ function askedBlocks(given: Partial<ClusterNetwork>): readonly Asked[] {
   return asked;
 }
 
-/** `longest`: the prefix length of the subnets that the pool is divided into. */
+/**
+ * Parses and checks one pool. `longest`: the prefix length of the subnets that the pool is divided
+ * into.
+ */
 function read(flag: Flag, text: string, longest: number): Asked {
   const block = parseBlock(text);
   if (block === undefined) throw invalid(`invalid base pool ${JSON.stringify(text)}: invalid CIDR address: ${text}`);
@@ -133,13 +136,15 @@ function read(flag: Flag, text: string, longest: number): Asked {
 interface Search {
   readonly candidates: readonly string[];
   readonly avoided: readonly Block[];
-  /** Also avoided: the first of these lists that leaves anything. */
+  /**
+   * Lists of further blocks to avoid. The search uses the first list that leaves any block free.
+   */
   readonly spared: readonly (readonly Block[])[];
   /** The longest usable prefix length. */
   readonly longest: number;
 }
 
-/** The free blocks of the first candidate that has any. */
+/** Returns the free blocks of the first candidate that has any. */
 function freeParts(flag: Flag, { candidates, avoided, spared, longest }: Search): readonly string[] {
   for (const blocks of spared) {
     for (const candidate of blocksOf(candidates)) {

@@ -41,7 +41,10 @@ export class Ring {
     return this.capacity - this.#reserved.size;
   }
 
-  /** The next free address, with its prefix length; it stays free until it is reserved. */
+  /**
+   * Returns the next free address, with its prefix length. The address stays free until it is
+   * reserved.
+   */
   next(): string | undefined {
     if (this.free <= 0) return undefined;
     for (let step = 0; step < this.#size; step++) {
@@ -51,7 +54,9 @@ export class Ring {
     return undefined;
   }
 
-  /** False: the address is in another subnet, or is never allocated. */
+  /**
+   * Adds a reservation. Returns false if the address is in another subnet, or is never allocated.
+   */
   reserve(address: string): boolean {
     const offset = this.#offset(address);
     if (offset === undefined || this.#excluded.has(offset)) return false;
@@ -59,7 +64,7 @@ export class Ring {
     return true;
   }
 
-  /** The search for free addresses continues after this one. */
+  /** Makes the search for free addresses continue after this address. */
   advance(address: string): void {
     const offset = this.#offset(address);
     if (offset !== undefined) this.#next = (offset + 1) % this.#size;

@@ -1,5 +1,6 @@
 /**
- * Which aliases of a service count. On a shared network, one can take any name from others. Pure.
+ * Decides which aliases of a service count. On a shared network, an alias could otherwise take any
+ * name away from other services. Pure.
  */
 import type { Service } from '../services/service.ts';
 

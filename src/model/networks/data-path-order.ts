@@ -4,7 +4,10 @@ import type { Node } from '../objects.ts';
 import type { ClusterView } from '../view.ts';
 import { type DataPathOrder, dataPathOf, type TunnelReport, usesTunnel } from './data-path.ts';
 
-/** A node that has never connected has no address, and carries no traffic. */
+/**
+ * Lists the nodes that take part in the data path. A node that has never connected has no address,
+ * and carries no traffic.
+ */
 export function membersOf(view: ClusterView): readonly Node[] {
   return [...view.list('node')].filter(({ description, status }) => description !== undefined && status.addr !== '');
 }
@@ -14,8 +17,9 @@ export function hasCarriedOut({ tunnel }: Node, { step, turn }: DataPathOrder): 
 }
 
 /**
- * The order of a restored cluster whose node was told to encrypt after the backup. Undefined: the
- * stored one holds. A node's word counts only in this direction, and only until its first report.
+ * Returns the order that keeps a restored cluster encrypted, if this node was told to encrypt after
+ * the backup was made. Returns undefined if the stored order holds. The cluster believes a node
+ * only in favour of encryption, and only until the node's first report.
  */
 export function keptEncryption(
   view: ClusterView,
@@ -28,7 +32,10 @@ export function keptEncryption(
   return reached.turn < order.turn ? undefined : { step: reached.step, wanted: 'encrypted', turn: reached.turn + 1 };
 }
 
-/** Those that have not carried out the order, or miss the test packets of another. */
+/**
+ * Lists the nodes that have not carried out the order, or that miss the test packets of another
+ * node.
+ */
 export function lateNodes(view: ClusterView, order: DataPathOrder): readonly Node[] {
   return membersOf(view).filter((node) => !hasCarriedOut(node, order) || node.tunnel?.unheard !== undefined);
 }

@@ -1,10 +1,15 @@
-/** Finds the names of a stack that a shared network leads to another stack. Pure. */
+/**
+ * Finds the names within a stack that, because of a shared network, resolve to a service of another
+ * stack. Pure.
+ */
 
 import { stackLabel } from '../services/labels.ts';
 import type { ServiceSpec } from '../spec.ts';
 import type { IdleAlias } from './aliases.ts';
 
-/** The three services go by their full names. */
+/**
+ * A name that leads `asker` to `reached` in place of `meant`. All three are full names of services.
+ */
 export interface ForeignName {
   readonly asker: string;
   readonly name: string;
@@ -15,8 +20,9 @@ export interface ForeignName {
 }
 
 /**
- * Lists those that the `askers` would meet. `specs`: all services, with the same word for a network
- * in each. As in DNS, the first of the asker's networks that has a name decides.
+ * Lists the foreign names that the `askers` would meet. `specs` has all services, which must all
+ * refer to a network in the same way. As in DNS, the first of the asker's networks that has a name
+ * decides.
  */
 export function listForeignNames(
   askers: readonly ServiceSpec[],

@@ -1,15 +1,17 @@
 /**
- * Finds another program's VXLAN, which a new node would cut: the guards of our ports cannot tell it
- * from ours, since Swarm even has the same ids. `install` asks before a daemon exists. Pure.
+ * Finds another program's VXLAN traffic, which a new node would cut off. The rules that guard our
+ * ports cannot tell that traffic from ours, since Swarm even uses the same ids. `install` makes
+ * this check before a daemon exists. Pure.
  */
 import { encryptedPort } from './network.ts';
 
-/** In the data directory: the data path port of the host's last cluster. */
+/** The file in the data directory that has the data path port of the host's last cluster. */
 export const usedPortFile = 'data-path-port';
 
 /**
- * Needs `$data`, the data directory, and `$prefix`, that of our namespaces. Swarm's links are in
- * namespaces of their own, so only their socket shows, and no process owns that.
+ * A shell script that lists the UDP ports in use. It needs `$data`, the data directory, and
+ * `$prefix`, the prefix of our namespaces. Swarm's links are in namespaces of their own, so only
+ * their socket shows, and no process owns that socket.
  */
 export const vxlanScript = `{
 sed -n 's/^ *[0-9]*: 00*:\\([0-9A-F]*\\) .*/bound 0x\\1/p' /proc/net/udp /proc/net/udp6
@@ -20,7 +22,10 @@ echo "used $(cat "$data/${usedPortFile}")"
 } | sed -n 's/.* dstport \\([0-9]*\\) .*/leftover \\1/p'
 } 2>/dev/null`;
 
-/** The UDP ports that are open on all addresses, as VXLAN's are, and have not been ours. */
+/**
+ * Reads from the output of `vxlanScript` the UDP ports that are open on all addresses, as VXLAN's
+ * are, and have not been ours.
+ */
 export function parseForeignPorts(output: string): readonly number[] {
   const rows = output.split('\n').map((line) => line.split(' '));
   const read = (key: string) => rows.filter(([first]) => first === key).map(([, port]) => Number(port));
@@ -35,7 +40,7 @@ export interface VxlanUse {
   readonly isEncrypted: boolean;
 }
 
-/** Why a host with these foreign ports should not become a node. */
+/** Returns why a host with these foreign ports should not become a node, or undefined if it may. */
 export function findVxlanObstacle(foreign: readonly number[], use: VxlanUse): string | undefined {
   const port = foreign.find((one) => one === use.dataPathPort || (use.isEncrypted && one === encryptedPort(use)));
   if (port === undefined) return undefined;

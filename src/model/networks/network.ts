@@ -34,14 +34,14 @@ export interface SelfRecord extends NodeNetwork {
 export interface PeerRecord extends NodeNetwork {
   readonly nodeId: string;
   readonly underlay: string;
-  /** Its advertise address, where its data path has another one. */
+  /** The peer's advertised address, if its data path uses another one. */
   readonly advertised?: string;
   readonly managerPort?: number;
   /** The node counts as down. Connections to its tasks are closed at once. */
   readonly down?: boolean;
   /** Its public WireGuard key. */
   readonly tunnelKey?: string;
-  /** Its release answers at `knockPort`. */
+  /** The peer's release answers at `knockPort`. */
   readonly answersKnock?: boolean;
 }
 
@@ -50,7 +50,7 @@ export interface NetworkRecord {
   readonly id: string;
   readonly name: string;
   readonly driver: 'overlay' | 'macvlan' | 'ipvlan';
-  /** 0 for drivers without one. */
+  /** The VXLAN id, or 0 for drivers without one. */
   readonly vni: number;
   readonly subnets: readonly NetworkSubnet[];
   /** No connections to or from outside the network. */
@@ -58,8 +58,8 @@ export interface NetworkRecord {
   /** Docker's driver options, e.g. `com.docker.network.driver.mtu`, `parent`. */
   readonly options: Labels;
   /**
-   * For encrypted networks, which share them: the node encrypts with the first one and accepts all.
-   * Absent: not known yet.
+   * The keys that all encrypted networks share. The node encrypts with the first key and accepts
+   * all. Absent: not known yet.
    */
   readonly keys?: readonly NetworkKey[];
 }
@@ -87,9 +87,14 @@ export interface TaskRecord {
    * published ports lead to it.
    */
   readonly active: boolean;
-  /** It is on its way to being active. Its own names resolve, so that it can join its peers. */
+  /**
+   * The task is on its way to being active. Its own names resolve, so that it can join its peers.
+   */
   readonly starting?: boolean;
-  /** Its slot had these open, and it refuses them. So clients prefer the other tasks. */
+  /**
+   * Ports that the task's slot had open and that the task refuses. Clients therefore prefer the
+   * other tasks.
+   */
   readonly owedPorts?: readonly number[];
 }
 
@@ -142,8 +147,8 @@ export interface ProxyRecords {
   readonly sites: readonly SiteRecord[];
   readonly trust: TrustRecord;
   /**
-   * Its own routed tasks. An orderly shutdown has taken them out of the records, but they start
-   * again.
+   * The manager's own routed tasks. An orderly shutdown has taken them out of the records, but they
+   * start again.
    */
   readonly tasks: readonly TaskRecord[];
 }
@@ -170,7 +175,7 @@ export interface NetworkSet {
   readonly removedTasks: readonly string[];
   readonly services: readonly ServiceRecord[];
   readonly removedServices: readonly string[];
-  /** These three go to proxy nodes only. */
+  /** This field and the next two go to proxy nodes only. */
   readonly sites?: readonly SiteRecord[];
   readonly removedSites?: readonly string[];
   readonly trust?: TrustRecord;
@@ -200,7 +205,10 @@ export function publishedAddress(ingressPool: string): string {
 
 /** VXLAN id of the ingress network. Those of overlay networks follow it. */
 export const ingressVni = 4096;
-/** The UDP port of encrypted networks. Only ESP packets carry it between hosts. */
+/**
+ * Returns the UDP port of encrypted networks. Between hosts, its traffic travels only inside ESP
+ * packets.
+ */
 export function encryptedPort({ dataPathPort }: Pick<SelfRecord, 'dataPathPort'>): number {
   return dataPathPort + 1;
 }
@@ -220,12 +228,12 @@ export function isPseudoNetwork(target: string): target is PseudoNetwork {
   return (pseudoNetworks as readonly string[]).includes(target);
 }
 
-/** Ids of the store's networks that a task of this spec is on. */
+/** Lists the ids of the store's networks that a task of this spec is on. */
 export function networksOf(spec: TaskSpec): readonly string[] {
   return (spec.Networks ?? []).map((network) => network.Target).filter((target) => !isPseudoNetwork(target));
 }
 
-/** Whether a task of this spec is on an encrypted network. */
+/** Returns a task's field `encrypted`, which is set if the spec is on an encrypted network. */
 export function encryptionOf(spec: TaskSpec, view: Pick<ClusterView, 'get'>): Pick<Task, 'encrypted'> {
   const isNeeded = networksOf(spec).some((id) => isEncrypted(view.get('network', id)?.spec.Options));
   return isNeeded ? { encrypted: true } : {};

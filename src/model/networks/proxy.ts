@@ -4,7 +4,10 @@ import { contains, parseAddress, parseBlock } from '../values/ip.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The proxy for a request, if any. Errors never quote the variable: it may contain a password. */
+/**
+ * Returns the proxy for a request, if any. Errors never quote the variable, which may contain a
+ * password.
+ */
 export function proxyFor(url: URL, env: Environment): URL | undefined {
   const name = url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY';
   const value = variable(env, name);
@@ -13,7 +16,8 @@ export function proxyFor(url: URL, env: Environment): URL | undefined {
     return undefined;
   const text = value.includes('://') ? value : `http://${value}`;
   const proxy = URL.canParse(text) ? new URL(text) : undefined;
-  // After a bare `/`, `?` or `#` in a password, its start would pass for the proxy's address.
+  // If a password has an unencoded `/`, `?` or `#`, the text before that character would pass for
+  // the proxy's address.
   if (proxy !== undefined && /^https?:$/.test(proxy.protocol) && proxy.pathname + proxy.search + proxy.hash === '/')
     return proxy;
   const form = 'http(s)://[USER:PASSWORD@]HOST[:PORT], with special characters of the password percent-encoded';
@@ -37,7 +41,10 @@ function variable(env: Environment, name: string): string {
   return (env[name] || env[name.toLowerCase()] || '').trim();
 }
 
-/** A network exempts addresses only: behind a proxy, the host may be unable to resolve names. */
+/**
+ * Whether an entry of `NO_PROXY` exempts the URL. An entry that is a network exempts only
+ * addresses, because a host behind a proxy may be unable to resolve names.
+ */
 function exempts(entry: string, url: URL): boolean {
   if (entry === '*') return true;
   const host = hostOf(url);

@@ -3,7 +3,10 @@
 import type { Platform, ServiceSpec } from '../spec.ts';
 import { canonicalName, parseImageReference } from '../values/image-reference.ts';
 
-/** The same for all spellings of a tag, with or without a digest. Invalid names stay. */
+/**
+ * Returns the image's canonical name without a digest, which is the same for all spellings of a
+ * tag. An invalid name is returned unchanged.
+ */
 export function tagOf(image: string): string {
   try {
     return canonicalName({ ...parseImageReference(image), digest: undefined });
@@ -30,8 +33,8 @@ export function digestIn(image: string): string | undefined {
 }
 
 /**
- * `spec` with the digest and the platforms of `current`. Undefined unless `spec` names only the tag
- * that `current` has pinned.
+ * Returns `spec` with the digest and the platforms of `current`. Returns undefined unless `spec`
+ * names only the tag that `current` has pinned.
  */
 export function keepingPin(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec | undefined {
   if (current === undefined) return undefined;
@@ -44,7 +47,7 @@ export function keptPinText({ Name, TaskTemplate }: ServiceSpec): string {
   return `service ${Name} keeps its image ${TaskTemplate.ContainerSpec.Image} on all nodes`;
 }
 
-/** Without `platforms`, those of `spec` stay. */
+/** Returns the spec with another image. Without `platforms`, the platforms of `spec` stay. */
 export function withImage(spec: ServiceSpec, image: string, platforms: readonly Platform[] = []): ServiceSpec {
   const { TaskTemplate: task } = spec;
   return {

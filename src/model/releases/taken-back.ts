@@ -1,6 +1,7 @@
 /**
- * A rollback leaves a migration its spec, because the earlier one would undo nothing. If it has not
- * succeeded, it gets a record of what its dependants may run without it. Pure.
+ * Records that a release with a migration was taken back. A rollback leaves the migration's spec as
+ * it is, because running the earlier spec would undo nothing. A migration that has not succeeded
+ * gets a record of the code that its dependants may run without it. Pure.
  */
 import { isPacked } from '../services/packed-files.ts';
 import type { KeptCode, Service, TakenBack } from '../services/service.ts';
@@ -11,12 +12,18 @@ export function getRunNumber({ jobStatus, specVersion }: Service): number {
   return jobStatus?.iteration ?? specVersion;
 }
 
-/** Returns the migration's record, unless it was asked to run again since. */
+/**
+ * Returns the record that the migration was taken back, unless the migration was asked to run again
+ * since.
+ */
 export function findTakenBack(job: Service): TakenBack | undefined {
   return job.takenBack?.Run === getRunNumber(job) ? job.takenBack : undefined;
 }
 
-/** Describes what a dependant has returned to, and how the release that it has left differed. */
+/**
+ * Describes the code that a dependant has returned to (`kept`), and how the release that it has
+ * left (`left`) differed.
+ */
 export function describeKeptCode(left: ServiceSpec, kept: ServiceSpec): KeptCode {
   const [undone, container] = [left.TaskTemplate.ContainerSpec, kept.TaskTemplate.ContainerSpec];
   const common = { Service: kept.Name, Image: container.Image };
@@ -27,8 +34,9 @@ export function describeKeptCode(left: ServiceSpec, kept: ServiceSpec): KeptCode
 }
 
 /**
- * Whether a dependant with this container stays off the release that was taken back. Images tell
- * releases apart. Only a release without a new image is known by the settings that it has changed.
+ * Whether a dependant with this container runs other code than the release that was taken back.
+ * Images tell releases apart. Only a release without a new image is recognized by the settings that
+ * it has changed.
  */
 export function staysOffRelease({ Kept }: TakenBack, name: string, container: ContainerSpec): boolean {
   const alike = Kept.filter(({ Image }) => Image === container.Image);
@@ -45,12 +53,18 @@ export function hasChanged({ HadOtherImage, Settings }: KeptCode): boolean {
   return HadOtherImage === true || Object.keys(Settings).length > 0;
 }
 
-/** Whether a migration would do the same. Its SQL may be in a config, a mount or an upload. */
+/**
+ * Whether two containers of a migration would do the same work. A migration's SQL may be in a
+ * config, a mount or an upload.
+ */
 export function sameProgram(one: ContainerSpec, other: ContainerSpec): boolean {
   return one.Image === other.Image && formatProgram(one) === formatProgram(other);
 }
 
-/** Uploads are stored as secrets. The other secrets and the variables only say where it works. */
+/**
+ * Formats the settings that decide what a migration does. Uploads, which are stored as secrets,
+ * count. The other secrets and the variables do not, since they only say where the migration works.
+ */
 function formatProgram({ Env: _, Secrets = [], ...container }: ContainerSpec): string {
   const uploads = Secrets.filter(({ File }) => isPacked(File));
   return JSON.stringify([...readSettings({ ...container, Secrets: uploads })].map(String).sort());

@@ -1,17 +1,22 @@
-/** The table `certificate`. Its keys are protected like secrets, and no API answer has them. */
+/**
+ * The table `certificate`. Its private keys are protected like secrets, and no API answer has them.
+ */
 import type { StoreObject } from '../store-object.ts';
 
 export const certificateSources = ['auto', 'own', 'internal'] as const;
 export type CertificateSource = (typeof certificateSources)[number];
 
-/** A host keeps what it has from one source while it uses another, so going back orders nothing. */
+/**
+ * Returns the id of a host's certificate from one source. A host keeps the certificate of one
+ * source while it uses another, so going back needs no new order.
+ */
 export function certificateId(source: CertificateSource, host: string): string {
   return `${source}:${host}`;
 }
 
-/** The root behind `tls: internal`. It has only `issued`. */
+/** The id of the root behind `tls: internal`. That object has only `issued`. */
 export const internalRootId = 'root';
-/** It has only `account`. */
+/** The id of the ACME account. That object has only `account`. */
 export const acmeAccountId = 'account';
 
 /** All times are ms since the epoch. */
@@ -21,9 +26,9 @@ export interface Certificate extends StoreObject {
   /** What `issued` came from: the URL of an ACME directory, or the id of a secret. */
   readonly origin?: string;
   readonly renewAt?: number;
-  /** When the CA wants it renewed (RFC 9773), and when to ask again. */
+  /** When the CA wants the certificate renewed (RFC 9773), and when to ask again. */
   readonly advice?: { readonly start?: number; readonly end?: number; readonly askAt: number };
-  /** Stored before the CA signs, so that the next leader can finish it. */
+  /** The order is stored before the CA signs, so that the next leader can finish it. */
   readonly order?: Order;
   /** Why there is no certificate, or no newer one. */
   readonly error?: string;
@@ -31,14 +36,14 @@ export interface Certificate extends StoreObject {
     readonly failures: number;
     /** The end of the back-off. */
     readonly at: number;
-    /** What the CA's limits demand. */
+    /** The earliest retry that the CA's limits allow. */
     readonly earliest: number;
-    /** Other ACME settings than these end the wait. */
+    /** The ACME settings of the failed attempt. A change of the settings ends the wait. */
     readonly settings: string;
   };
   /** The host does not lead to the proxy, as far as the leader can see. */
   readonly unreached?: { readonly since: number; readonly reason?: string };
-  /** Less than a sixth of its lifetime is left. */
+  /** Less than a sixth of the certificate's lifetime is left. */
   readonly isExpiring?: true;
   readonly account?: AcmeAccount;
 }
@@ -50,7 +55,7 @@ export interface Order {
   readonly at: number;
   /** The CA was asked to validate. Let's Encrypt does not show that, and counts each request. */
   readonly isChallenged?: true;
-  /** Since then the CA signs, or has signed. */
+  /** From this time on, the CA is signing or has signed. */
   readonly finalizedAt?: number;
 }
 

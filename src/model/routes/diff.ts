@@ -4,7 +4,10 @@ import { parseRoute, type Route, routeAddress } from './route.ts';
 
 const none = '(none)';
 
-/** Compares two labels. It leaves out routes that stay, and the keys that stay in a changed one. */
+/**
+ * Describes the differences between two labels of routes. Unchanged routes are left out, and so are
+ * the unchanged keys of a changed route.
+ */
 export function describeRouteChanges(before = '', after = ''): string {
   const [olds, news] = [listEntries(before), listEntries(after)];
   const removed = new Set([...olds].filter((entry) => !news.has(entry)));
@@ -32,7 +35,7 @@ function formatChange(old: string | undefined, fresh: string | undefined): strin
   return `${old || none} -> ${fresh || none}`;
 }
 
-/** Reads routes by their address. It passes over one with the keys of a later release. */
+/** Reads routes into a map by address. A route with the keys of a later release is skipped. */
 function readRoutes(entries: Iterable<string>): ReadonlyMap<string, { entry: string; route: Route }> {
   const routes = new Map<string, { entry: string; route: Route }>();
   for (const entry of entries) {

@@ -2,7 +2,10 @@
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
 
-/** A new name goes last, and needs a kind: a proxy finds a value by the place of its name. */
+/**
+ * A new name must go last, because a proxy finds a value by the position of its name. A new name
+ * also needs a kind (`kinds.ts`).
+ */
 export const headerNames = [
   'Strict-Transport-Security',
   'Content-Security-Policy',
@@ -26,7 +29,9 @@ export type HeaderName = (typeof headerNames)[number];
 export type RouteHeaders = { readonly [Name in HeaderName]?: string };
 type Header = readonly [name: string, value: string];
 
-/** Of all values of one route. The proxy keeps that much room in each buffer. */
+/**
+ * The most bytes of all header values of one route. The proxy keeps that much room in each buffer.
+ */
 const headerBytesMax = 3_000;
 
 /** Checks the headers of one route, and puts them in the list's order. Errors: `invalid`. */
@@ -54,7 +59,10 @@ export function readHeaders(given: readonly Header[]): RouteHeaders {
   return Object.fromEntries(headerNames.filter((name) => values.has(name)).map((name) => [name, values.get(name)]));
 }
 
-/** In a label, blanks separate routes, and commas their fields. */
+/**
+ * The characters that a header's value escapes, because in a label blanks separate routes, and
+ * commas separate their fields.
+ */
 const escaped = /[%,\s]/g;
 
 /** Writes `NAME:VALUE` for a label or flag. */
@@ -62,7 +70,9 @@ export function formatHeader([name, value]: Header): string {
   return `${name}:${value.replace(escaped, encodeURIComponent)}`;
 }
 
-/** Undoes only the escapes that `formatHeader` writes. Errors: `invalid`. */
+/**
+ * Parses `NAME:VALUE`, and undoes only the escapes that `formatHeader` writes. Errors: `invalid`.
+ */
 export function parseHeader(field: string): Header {
   const [, name, value = ''] = /^([^:]*):(.*)$/s.exec(field) ?? [];
   if (name === undefined) throw invalid('use NAME:VALUE, or NAME: to remove a header');

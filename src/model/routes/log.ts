@@ -1,13 +1,13 @@
-/** The requests that a proxy keeps. They have no query and no header. */
+/** The log of requests that a proxy keeps. It records no query string and no header. */
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
 
-/** In one answer of a proxy. */
+/** The most requests in one answer of a proxy. */
 export const loggedRequestsMax = 1_000;
 export const loggedPathCharsMax = 256;
 
 export interface LoggedRequest {
-  /** When it began, in ms since the epoch. */
+  /** When the request began, in ms since the epoch. */
   readonly at: number;
   readonly durationMs: number;
   readonly status: number;
@@ -16,18 +16,18 @@ export interface LoggedRequest {
   readonly method: string;
   readonly path: string;
   readonly taskId?: string;
-  /** Why the proxy answered in place of the task, or the answer is not whole. */
+  /** Why the proxy answered in place of the task, or why the answer is incomplete. */
   readonly reason?: string;
 }
 
 export interface RouteLogQuery {
-  /** As in a route. */
+  /** The host, written as in a route. */
   readonly host?: string;
   /** `502` or `5xx`. */
   readonly status?: string;
-  /** They began at or after this time, in ms since the epoch. */
+  /** Only requests that began at or after this time, in ms since the epoch. */
   readonly since?: number;
-  /** They began before this time. */
+  /** Only requests that began before this time. */
   readonly until?: number;
   readonly slowerThanMs?: number;
   /** The cursor of an earlier answer to the same query. */
@@ -35,20 +35,20 @@ export interface RouteLogQuery {
 }
 
 export interface RouteLog {
-  /** In the order of their starts; up to 0.4.0, of their ends. */
+  /** Ordered by their start. Releases up to 0.4.0 order them by their end. */
   readonly requests: readonly LoggedRequest[];
   readonly cursor: string;
   /** Some requests since `after` are missing. */
   readonly hasGap: boolean;
   /** Without `after`: the proxy may lack requests from before this time. */
   readonly wholeSince?: number;
-  /** Too many match. Those that are left out began before this time. */
+  /** Too many requests match. Those that are left out began before this time. */
   readonly cutAt?: number;
   /** The proxy could not read all of its files in time. */
   readonly isUnfinished?: true;
 }
 
-/** Errors: `invalid`. */
+/** Parses a filter for HTTP statuses, such as `502` or `5xx`. Errors: `invalid`. */
 export function statusPattern(text: string): string {
   if (/^[1-5](\d\d|xx)$/i.test(text)) return text.toLowerCase();
   throw invalid(`${quote(text)} is not a status: use a number such as 502, or a class such as 5xx`);

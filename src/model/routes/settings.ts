@@ -24,7 +24,7 @@ export const routeSettings = {
   acmeEab: label('tscluster.acme-eab', secretValue, ''),
 };
 
-/** Errors: `invalid`. */
+/** Checks the cluster's labels for routes. Errors: `invalid`. */
 export function checkRouteSettings(labels: Labels): void {
   for (const { parse } of Object.values(routeSettings)) parse(labels);
   const trusted = routeSettings.trustedProxies.read(labels).length;
@@ -36,7 +36,10 @@ export function checkRouteSettings(labels: Labels): void {
 
 const otherSources = 'use "tls: internal", or "certificate" with a secret of your own';
 
-/** Undefined: the CA may sign it. A private CA signs private names. */
+/**
+ * Returns why the CA would sign no certificate for the host, or undefined if it may. A private CA
+ * signs private names.
+ */
 export function whyNoCaSigns(host: string, directory: string): string | undefined {
   if (host.startsWith('*')) return `a wildcard cannot be ordered over HTTP: ${otherSources}`;
   const isPrivate =
@@ -44,7 +47,11 @@ export function whyNoCaSigns(host: string, directory: string): string | undefine
   return isPrivate && directory === letsEncrypt ? `Let's Encrypt signs only public names: ${otherSources}` : undefined;
 }
 
-/** A file that was copied from a manual deploys, but troubles no public server. */
+/**
+ * Returns why the cluster orders no certificate for the host, if so. Example names are not ordered
+ * from Let's Encrypt, so that a file copied from a manual deploys without troubling a public
+ * server.
+ */
 export function whyNotOrdered(host: string, directory: string): string | undefined {
   const isExample = directory === letsEncrypt && /(^|\.)example(\.(com|net|org))?$/.test(host);
   return isExample ? `${host} is reserved for examples: use a name of your own` : whyNoCaSigns(host, directory);

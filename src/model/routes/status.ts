@@ -8,7 +8,10 @@ import { type Route, routeAddress, tlsOf } from './route.ts';
 import { clusterRoutes, credentialsIn, type ServiceRoute } from './routing.ts';
 import { routeSettings } from './settings.ts';
 
-/** A list of services asks for each of them. */
+/**
+ * Caches the served routes of each view, because a listing of services looks them up for every
+ * service.
+ */
 const served = new WeakMap<ClusterView, { version: number; byAddress: ReadonlyMap<string, ServiceRoute> }>();
 
 function servedAt(view: ClusterView, address: string): ServiceRoute | undefined {
@@ -19,7 +22,10 @@ function servedAt(view: ClusterView, address: string): ServiceRoute | undefined 
   return served.get(view)?.byAddress.get(address);
 }
 
-/** `tscluster dev` serves every route as plain HTTP on this port. Undefined in other clusters. */
+/**
+ * Returns the port on which `tscluster dev` serves every route as plain HTTP, or undefined in other
+ * clusters.
+ */
 export function devRoutePort(view: ClusterView): number | undefined {
   const manager = [...view.list('node')].find(({ role }) => role === 'manager');
   return Number(manager?.description?.engine.labels?.[devRoutePortLabel]) || undefined;
@@ -38,7 +44,10 @@ export function awaitsCertificate(view: ClusterView, route: Route): boolean {
   );
 }
 
-/** `isUrgent` is false while a certificate with enough time left serves. */
+/**
+ * Describes what is wrong with a route, if anything. `isUrgent` is false while a certificate with
+ * enough time left serves.
+ */
 export function routeProblem(
   view: ClusterView,
   { service, route }: ServiceRoute,

@@ -204,7 +204,10 @@ function checkImage(image: string): void {
   }
 }
 
-/** The node checks the hostname that a template expands to. */
+/**
+ * Checks a hostname. Of a template, only the syntax is checked here: the node checks the hostname
+ * that it expands to.
+ */
 function checkHostname(text: string): void {
   checkTemplate(text, 'hostname');
   if (!text.includes('{{')) within('ContainerSpec: Hostname', () => hostname(text));

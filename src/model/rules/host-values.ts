@@ -5,7 +5,7 @@ import { quote } from '../../lib/text.ts';
 export interface DeviceUse {
   /** A device, or a folder of devices. */
   readonly host: string;
-  /** In the container. */
+  /** The device's path in the container. */
   readonly path: string;
   /** Any of `r`, `w` and `m`. */
   readonly access: string;
@@ -28,7 +28,7 @@ export function runtimeName(text: string): string {
 
 const isMode = (text: string) => /^(?!.*(.).*\1)[rwm]{1,3}$/.test(text);
 
-/** Docker's `HOST[:CONTAINER][:rwm]`. */
+/** Parses Docker's `HOST[:CONTAINER][:rwm]`. */
 export function deviceUse(text: string): DeviceUse {
   const [host = '', second, third, ...others] = text.split(':');
   const path = second === undefined || isMode(second) ? host : second;

@@ -25,7 +25,10 @@ export interface HostAccess {
   readonly isExclusive: boolean;
 }
 
-/** Errors: `invalid`, for a label that cannot be read. */
+/**
+ * Reads the host access that a service's labels ask for. Errors: `invalid`, for a label that cannot
+ * be read.
+ */
 export function hostAccess(labels: Labels = {}): HostAccess {
   const devices = ownLabels.devices.parse(labels);
   const security = ownLabels.securityOptions.parse(labels);

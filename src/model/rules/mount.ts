@@ -17,7 +17,7 @@ export const mount = object<Mount>(
     Source: mountPath,
     Target: mountPath,
     ReadOnly: boolean,
-    // Only Docker on macOS uses it.
+    // Only Docker on macOS uses this option.
     Consistency: option(string, { defaultAliases: ['default', 'consistent', 'cached', 'delegated'] }),
     BindOptions: object<NonNullable<Mount['BindOptions']>>({
       Propagation: choice(propagations, (mode) => mountError('bind', `invalid propagation mode: ${mode}`)),
@@ -94,7 +94,10 @@ function checkSubpath(path: string): void {
   throw mountError('volume', 'subpath must be a relative path within the volume');
 }
 
-/** Docker supports only `exec`. The others are those of a Compose file's `tmpfs`. */
+/**
+ * The options of a tmpfs. Docker supports only `exec`. The others are those of a Compose file's
+ * `tmpfs`.
+ */
 const tmpfsOptions = 'exec noexec rw ro suid nosuid dev nodev uid gid nr_blocks nr_inodes huge mpol'.split(' ');
 
 function checkTmpfsOption([name = '']: readonly string[]): void {

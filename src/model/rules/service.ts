@@ -42,7 +42,7 @@ import { containerRules, notNegative } from './container.ts';
 import { choice, float, integer, labels, list, object, option, string, type Type, unsigned } from './types.ts';
 
 const replicasMax = 100_000;
-/** The number of automatic ports. */
+/** The most published ports of a service, which is the number of ports in the automatic range. */
 const portsMax = 2_768;
 const cpuMin = 1_000_000;
 const memoryMin = 4 * 1024 * 1024;

@@ -45,7 +45,10 @@ export const base64: Type<string> = {
   },
 };
 
-/** A text that the control API checks. */
+/**
+ * The type of a text with fixed values. This type accepts any text, and the control API checks the
+ * value.
+ */
 export function literal<T extends string>(): Type<T> {
   return string as unknown as Type<T>;
 }
@@ -84,8 +87,8 @@ export function choice<const T extends string>(values: readonly T[], refuse: (va
 }
 
 /**
- * An option of Docker's that is not supported. Only an empty value is accepted. `thing` ends in its
- * verb: `image mounts are`.
+ * Makes the type of an option of Docker's that is not supported. Only an empty value is accepted.
+ * `thing` is the start of the error, and ends in its verb: `image mounts are`.
  */
 export function refused<T>(thing: string): Type<T> {
   const check = (value: unknown) => {
@@ -118,7 +121,7 @@ export const labels: Type<Readonly<Record<string, string>>> = {
   complete: (value) => value,
 };
 
-/** A key of `T` without a row does not compile. */
+/** One row for each key of `T`. A missing row does not compile. */
 type Rows<T> = { readonly [K in keyof T]-?: Type<Exclude<T[K], undefined>> };
 
 export interface ObjectOptions<T> {
@@ -167,8 +170,8 @@ function mismatch(path: string, wanted: string, value: unknown): ClusterError {
 }
 
 /**
- * Go's range. Beyond 2^53 (104 days in nanoseconds) the last digits are lost, but it is still
- * written as an integer.
+ * Whether the value is an integer in the range of Go's int64. Beyond 2^53 (104 days in nanoseconds)
+ * the last digits are lost, but the number is still written as an integer.
  */
 function isInt64(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && Math.abs(value) < 2 ** 63;

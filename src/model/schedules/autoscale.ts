@@ -13,17 +13,17 @@ export function autoscaleOf({ Labels, Mode }: ServiceSpec): ScaleRange | undefin
   return Mode.Replicated === undefined ? undefined : ownLabels.autoscale.read(Labels);
 }
 
-/** In cores. 0: it has none. */
+/** Returns the task's CPU limit in cores, or 0 if it has none. */
 export function cpuLimitOf({ Resources }: TaskSpec): number {
   return (Resources?.Limits?.NanoCPUs ?? 0) / 1e9;
 }
 
-/** The cores that count as 100%. */
+/** Returns the cores that count as 100%: the task's reservation, or else its limit. */
 export function cpuBaseOf(task: TaskSpec): number {
   return (task.Resources?.Reservations?.NanoCPUs ?? 0) / 1e9 || cpuLimitOf(task);
 }
 
-/** Errors: `invalid`. */
+/** Checks that a service with the autoscaling label can be autoscaled. Errors: `invalid`. */
 export function checkAutoscale({ Labels, Mode, TaskTemplate }: ServiceSpec): void {
   const range = ownLabels.autoscale.parse(Labels);
   if (range === undefined) return;
@@ -39,7 +39,10 @@ export function checkAutoscale({ Labels, Mode, TaskTemplate }: ServiceSpec): voi
     throw wrong(`would never add a replica, because the CPU limit stops a task first: use cpu=${highest} or less`);
 }
 
-/** An autoscaled spec takes the number of replicas from `present`, within its own range. */
+/**
+ * Returns an autoscaled spec with the number of replicas of `present`, limited to the spec's own
+ * range. Any other spec stays unchanged.
+ */
 export function keepingReplicas(spec: ServiceSpec, present: ServiceSpec = spec): ServiceSpec {
   const range = autoscaleOf(spec);
   if (range === undefined) return spec;
@@ -50,7 +53,10 @@ export function within({ min, max }: ScaleRange, replicas: number): number {
   return Math.max(min, Math.min(max, replicas));
 }
 
-/** For a user who asks for a number of replicas. Undefined: the user decides. */
+/**
+ * Explains to a user who asks for a number of replicas that autoscaling decides that number.
+ * Returns undefined if the service is not autoscaled.
+ */
 export function whatDecides(spec: ServiceSpec): string | undefined {
   const range = autoscaleOf(spec);
   if (range === undefined) return undefined;

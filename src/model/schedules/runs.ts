@@ -16,12 +16,15 @@ export interface RunEnd {
 }
 
 export interface Run {
-  /** The `jobIteration` of its tasks. */
+  /** The `jobIteration` of the run's tasks. */
   readonly iteration: number;
-  /** Absent: a user started it. */
+  /** Absent: a user started the run. */
   readonly dueAt?: number;
   readonly startedAt: number;
-  /** Restored or recovered state had it as going. It may be over, so it gets no new task. */
+  /**
+   * The run was still going in the state that was restored or recovered. It may be over by now, so
+   * it gets no new task.
+   */
   readonly isRestored?: true;
   readonly end?: RunEnd & { readonly at: number };
 }
@@ -29,24 +32,30 @@ export interface Run {
 /** Due times that got no run. */
 export interface Lapse {
   readonly outcome: 'skipped' | 'missed';
-  /** The last of them. */
+  /** The last of these due times. */
   readonly dueAt: number;
   readonly count: number;
   readonly reason: string;
 }
 
 export interface ScheduleStatus {
-  /** The next run is due after this time. It follows a clock that is set back. */
+  /** The next run is due after this time. If the clock is set back, this time follows it. */
   readonly after: number;
-  /** First and last of consecutive due times that ran or were skipped. No clock repeats these. */
+  /**
+   * Spans of consecutive due times that ran or were skipped, each with its first and last time.
+   * These due times never run again, whatever the clock does.
+   */
   readonly served: readonly (readonly [number, number])[];
   /** Oldest first. Only the last one can still be going. */
   readonly runs: readonly Run[];
-  /** The latest one. The next run clears it. */
+  /** The latest lapse. The next run clears it. */
   readonly lapse?: Lapse;
-  /** The job is stopped. Due times count again from its start. */
+  /** The job is stopped. Due times count again from when the job is started. */
   readonly suspended?: true;
-  /** The cluster's, once the due times before that restore or recovery are settled. */
+  /**
+   * The cluster's `recoveredAt`, copied here once the due times before that restore or recovery are
+   * settled.
+   */
   readonly recoveredAt?: number;
   readonly counts: Readonly<Partial<Record<RunOutcome, number>>>;
 }
@@ -64,7 +73,7 @@ export function withEnd(status: ScheduleStatus, end: RunEnd, now: number): Sched
   return { ...status, runs, counts: counted(status, end.outcome, 1) };
 }
 
-/** Replaces the run that is going, if there is one. */
+/** Adds a run. A run that is still going ends as `replaced`. */
 export function withRun(status: ScheduleStatus, run: Run): ScheduleStatus {
   const { lapse: _, runs, ...rest } = withEnd(status, { outcome: 'replaced' }, run.startedAt);
   return { ...rest, runs: [...runs, run].slice(-runsMax) };
@@ -87,7 +96,7 @@ export function lapseText({ outcome, dueAt, count, reason }: Lapse): string {
   return `${outcome} ${count === 1 ? 'the run' : `${count} runs, the last one`} due ${minuteText(dueAt)}: ${reason}`;
 }
 
-/** Why the job's last due time did not end in success. */
+/** Returns why the job's last due time did not end in success, if it did not. */
 export function runProblemOf(
   status: ScheduleStatus,
 ): { readonly Outcome: 'failed' | 'missed' | 'skipped'; readonly Message: string } | undefined {

@@ -10,7 +10,10 @@ import type { ServiceSpec } from '../spec.ts';
 import { type DueAfter, parseCron } from '../values/cron.ts';
 import type { ScheduleStatus } from './runs.ts';
 
-/** It is no row of the rule book, which most commands load. Errors: `invalid`. */
+/**
+ * Checks a service's schedule. The check is not in the rule book, because most commands load the
+ * rule book and must not load the cron parser. Errors: `invalid`.
+ */
 export function checkSchedule(spec: ServiceSpec): void {
   const text = ownLabels.schedule.read(spec.Labels);
   if (text === '') {
@@ -25,7 +28,10 @@ export function checkSchedule(spec: ServiceSpec): void {
     throw invalid(`schedule ${quote(text)} needs at least one replica: "service stop" suspends a job`);
 }
 
-/** A stored expression that this version cannot read is never due. */
+/**
+ * Returns the function that finds the job's due times. A stored expression that this version cannot
+ * read is never due.
+ */
 export function dueTimesOf({ Labels }: ServiceSpec): DueAfter {
   try {
     return parseCron(ownLabels.schedule.read(Labels), ownLabels.scheduleZone.read(Labels));
@@ -34,14 +40,16 @@ export function dueTimesOf({ Labels }: ServiceSpec): DueAfter {
   }
 }
 
-/** The first due time after `after` that was not served yet. */
+/** Returns the first due time after `after` that was not served yet. */
 export function nextDue(dueAfter: DueAfter, { after, served }: Pick<ScheduleStatus, 'after' | 'served'>): number {
   const due = dueAfter(after);
   const span = served.find(([first, last]) => first <= due && due <= last);
   return span === undefined ? due : nextDue(dueAfter, { after: span[1], served });
 }
 
-/** Undefined: it has no schedule, or is stopped. */
+/**
+ * Returns when the job's next run is due, or undefined if the job has no schedule or is stopped.
+ */
 export function nextRunOf(service: Service): number | undefined {
   const status = service.jobStatus?.schedule;
   if (status === undefined || isStopped(service)) return undefined;

@@ -7,7 +7,10 @@ export function isJobSpec({ Mode }: ServiceSpec): boolean {
   return Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined;
 }
 
-/** Which execution of a job this is. Without a schedule, every change of the spec starts one. */
+/**
+ * Returns a job's status after its spec is set. Without a schedule, every change of the spec starts
+ * a new execution.
+ */
 export function jobStatusAfter(
   service: Service | undefined,
   spec: ServiceSpec,
@@ -32,13 +35,15 @@ export function hasSchedule(labels: Labels | undefined): boolean {
   return ownLabels.schedule.read(labels) !== '';
 }
 
-/** The newest run is the job's execution. */
+/**
+ * Returns the job's status with this schedule. The newest run becomes the job's current execution.
+ */
 export function jobStatusWith(status: JobStatus, schedule: ScheduleStatus): JobStatus {
   const run = schedule.runs.at(-1);
   return { ...status, ...(run && { iteration: run.iteration, lastExecution: run.startedAt }), schedule };
 }
 
-/** A scheduled job that needs no task now. */
+/** Whether the service is a scheduled job with no run going, which therefore needs no task now. */
 export function isBetweenRuns({ jobStatus }: Service): boolean {
   return jobStatus?.schedule !== undefined && openRun(jobStatus.schedule) === undefined;
 }

@@ -19,14 +19,20 @@ export interface RegistryCredentials {
 /** Identity tokens of cloud registries have a few thousand characters. */
 const headerLengthMax = 12 * 1024;
 
-/** Undefined for `{}`, which clients send without credentials. Errors never quote the header. */
+/**
+ * Parses the header `X-Registry-Auth`. Returns undefined for `{}`, which clients send without
+ * credentials. Errors never quote the header.
+ */
 export function parseRegistryAuth(header: string): RegistryCredentials | undefined {
   if (header === '') return undefined;
   if (header.length > headerLengthMax) throw malformed('too long');
   return credentialsIn(readJson(header));
 }
 
-/** From the header's document, or from an entry of Docker's `config.json`, which has its form. */
+/**
+ * Reads credentials from the header's document, or from an entry of Docker's `config.json`, which
+ * has the same form.
+ */
 export function credentialsIn(given: object): RegistryCredentials | undefined {
   const text = (key: string): string => {
     const value = Object.entries(given).find(([name]) => name.toLowerCase() === key)?.[1];
@@ -70,8 +76,8 @@ function malformed(why: string): ClusterError {
 type WithAuth = Pick<Service, 'spec' | 'previousSpec' | 'registryAuth' | 'previousRegistryAuth'>;
 
 /**
- * The service's credentials for the registry of `image`. Credentials are valid for the registry of
- * the image that they came with, and are sent to no other registry.
+ * Returns the service's credentials for the registry of `image`. Credentials are valid for the
+ * registry of the image that they came with, and are sent to no other registry.
  */
 export function registryAuthFor(service: WithAuth, image: string): string | undefined {
   if (image === service.spec.TaskTemplate.ContainerSpec.Image) return service.registryAuth;
@@ -81,7 +87,7 @@ export function registryAuthFor(service: WithAuth, image: string): string | unde
   return previous !== undefined && registry === registryOf(previous) ? service.previousRegistryAuth : undefined;
 }
 
-/** Empty for text that is no image reference. */
+/** Returns the registry of an image, or '' for text that is no image reference. */
 export function registryOf(image: string): string {
   try {
     return parseImageReference(image).registry;

@@ -8,7 +8,9 @@ export function hasSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
   return repositoryOf(one) === repositoryOf(other) || (hasOwnImage(one) && hasOwnImage(other));
 }
 
-/** The volume that both write, with the same image repository and at the same target. */
+/**
+ * Finds the volume that both services write, with the same image repository and at the same target.
+ */
 export function twinVolume(one: ServiceSpec, other: ServiceSpec): string | undefined {
   if (!hasSameImage(one, other)) return undefined;
   const theirs = writtenBy(other);
@@ -28,7 +30,10 @@ function repositoryOf({ TaskTemplate }: ServiceSpec): string {
   return shownImageName(TaskTemplate.ContainerSpec.Image).repository;
 }
 
-/** A build names its image after the service, so a renamed one has another repository. */
+/**
+ * Whether a stack's service has an image that is named after the service, as a build names it. Such
+ * a service gets another repository when it is renamed.
+ */
 function hasOwnImage(spec: ServiceSpec): boolean {
   const letters = (name: string) => name.toLowerCase().replace(/[^a-z0-9]/g, '');
   return letters(repositoryOf(spec)) === letters(spec.Name) && spec.Labels[stackLabel] !== undefined;

@@ -8,7 +8,10 @@ export function isStopped(service: Pick<Service, 'stopped'>): boolean {
   return service.stopped === true;
 }
 
-/** An update ends here, because every task after the start has the service's spec. */
+/**
+ * Returns the service as stopped. Stopping ends any update, because every task after the next start
+ * has the service's current spec.
+ */
 export function stopped({
   meta: _,
   updateStatus: __,

@@ -7,7 +7,7 @@ import { quote } from '../../lib/text.ts';
 /** No field has a colon: croner would take the text for a single date. */
 const cronForm = /^(@(hourly|daily|midnight|weekly|monthly|yearly|annually)|[^\s:]{1,200}([ \t]+[^\s:]{1,200}){4})$/i;
 
-/** Errors: `invalid`. */
+/** Checks the form of a schedule, and returns its trimmed text. Errors: `invalid`. */
 export function cronText(text: string): string {
   if (cronForm.test(text.trim())) return text.trim();
   throw invalid(
@@ -15,7 +15,7 @@ export function cronText(text: string): string {
   );
 }
 
-/** A name of the IANA database. Errors: `invalid`. */
+/** Checks that the text names a time zone of the IANA database. Errors: `invalid`. */
 export function timeZone(text: string, labelName: string): string {
   try {
     clockOf(text);
@@ -31,7 +31,7 @@ export function offsetAt(time: number, zone: string): number {
   return (sign === '+' ? 1 : -1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
 }
 
-/** Making one is slow. */
+/** Caches the formatter of each zone, because making a formatter is slow. */
 const clocks = new BoundedCache<string, Intl.DateTimeFormat>(64);
 
 function clockOf(zone: string): Intl.DateTimeFormat {

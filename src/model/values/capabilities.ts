@@ -10,7 +10,10 @@ export const allCapabilities: readonly string[] =
     .split(/\s+/)
     .map((name) => `CAP_${name}`);
 
-/** `net_admin` → `CAP_NET_ADMIN`. `ALL` stands for all of them. Errors: `invalid`. */
+/**
+ * Returns a capability's full name, such as `CAP_NET_ADMIN` for `net_admin`. `ALL` stands for all
+ * capabilities. Errors: `invalid`.
+ */
 export function capability(name: string): string {
   const upper = name.trim().toUpperCase();
   const full = upper === 'ALL' || upper.startsWith('CAP_') ? upper : `CAP_${upper}`;

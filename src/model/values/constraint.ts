@@ -16,7 +16,7 @@ export interface Constraint {
   readonly value: string;
 }
 
-/** What constraints read of a node. A client knows that much, too. */
+/** The facts of a node that constraints read. A client knows these facts too. */
 export interface NodeFacts extends Pick<Node, 'id' | 'role' | 'spec'> {
   readonly status: { readonly addr: string };
   readonly description?: {
@@ -29,7 +29,7 @@ export interface NodeFacts extends Pick<Node, 'id' | 'role' | 'spec'> {
 const keyPattern = /^[a-zA-Z_][a-zA-Z0-9_.-]+$/;
 const valuePattern = /^[a-zA-Z0-9:_\s.*()?+[\]\\^$|/-]+$/;
 
-/** Throws `invalid` with Docker's message. */
+/** Parses one constraint. Throws `invalid` with Docker's message. */
 export function parseConstraint(expression: string): Constraint {
   const operator = (['==', '!='] as const).find((candidate) => expression.includes(candidate));
   const refused = (reason: string) => invalid(`${reason}: ${JSON.stringify(expression)}`);
@@ -80,7 +80,10 @@ export function listUnmetConstraints(placement: Placement | undefined, nodes: re
   return (placement?.Constraints ?? []).filter((expression) => !nodes.some(matcherOf([expression])));
 }
 
-/** Makes it one word for a shell. `parseConstraint` admits no quote. */
+/**
+ * Quotes a constraint as one word for a shell. Nothing needs escaping, because `parseConstraint`
+ * admits no quote.
+ */
 export function quoteConstraint(expression: string): string {
   return `'${expression}'`;
 }
@@ -133,7 +136,10 @@ export function nodeValue({ key }: Constraint, node: NodeFacts): string | undefi
 const nodeLabels = 'node.labels.';
 const engineLabels = 'engine.labels.';
 
-/** Undefined for an unknown key. `exact` keeps the case of a label's own name. */
+/**
+ * Returns the function that reads a key's value from a node, or undefined for an unknown key.
+ * `exact` is the key in its original case, which matters for a label's name.
+ */
 function attribute(key: string, exact: string): ((node: NodeFacts) => string) | undefined {
   switch (key) {
     case 'node.id':
@@ -168,8 +174,8 @@ function own(labels: Readonly<Record<string, string>> | undefined, name: string)
 }
 
 /**
- * The spread descriptors, outermost first. Like Swarm, ignores all but labels: tasks always spread
- * over nodes.
+ * Returns the spread descriptors, outermost first. Like Swarm, ignores all but labels, since tasks
+ * always spread over nodes.
  */
 export function spreadLevels(placement: Placement | undefined): readonly string[] {
   return (placement?.Preferences ?? [])
@@ -178,8 +184,8 @@ export function spreadLevels(placement: Placement | undefined): readonly string[
 }
 
 /**
- * The value a spread descriptor has on a node; a node without the label is in branch ''. Undefined:
- * not a label.
+ * Returns the value that a spread descriptor has on a node, or undefined if the descriptor names no
+ * label. A node without the label has the value ''.
  */
 export function spreadValue(descriptor: string, node: NodeFacts): string | undefined {
   return label(descriptor.toLowerCase(), descriptor)?.(node);

@@ -11,7 +11,9 @@ const dayMs = 24 * 3_600_000;
 /** No zone sets its clocks back by more. */
 const shiftMaxMs = 2 * 3_600_000;
 
-/** Errors: `invalid`, also for a date that never comes. */
+/**
+ * Parses a cron expression for a time zone. Errors: `invalid`, also for a date that never comes.
+ */
 export function parseCron(text: string, zone: string): DueAfter {
   const wrong = (why: string) => invalid(`invalid schedule ${quote(text)}: ${why}`);
   try {
@@ -26,8 +28,9 @@ export function parseCron(text: string, zone: string): DueAfter {
 }
 
 /**
- * croner's own zones lose `15,45 2 * * *` in the night that skips that hour, and run it twice
- * in the night that repeats it. So croner only finds what the clock shows, as if that were UTC.
+ * Converts due times from UTC to a time zone. croner's own zones lose `15,45 2 * * *` in the night
+ * that skips that hour, and run it twice in the night that repeats it. So croner only finds the
+ * time that the zone's clocks show, as if that were UTC.
  */
 function inZone(shownAfter: DueAfter, zone: string, isEveryHour: boolean): DueAfter {
   const timesOf = (shown: number): readonly number[] => {

@@ -22,7 +22,7 @@ function read(text: string): number | undefined {
   return Math.round(match[1] === '-' ? -nanos : nanos);
 }
 
-/** Returns nanoseconds. Errors: `invalid`, with Go's message. */
+/** Parses a duration into nanoseconds. Errors: `invalid`, with Go's message. */
 export function parseDuration(text: string): number {
   const nanos = read(text);
   if (nanos === undefined) throw invalid(`time: invalid duration "${text}"`);
@@ -42,7 +42,7 @@ export function durationMs(text: string): number | undefined {
   return nanos === undefined || nanos < 0 ? undefined : Math.round(nanos / 1e6);
 }
 
-/** As Go prints a duration. */
+/** Formats nanoseconds as Go prints a duration. */
 export function formatDuration(nanos: number): string {
   if (nanos === 0) return '0s';
   const sign = nanos < 0 ? '-' : '';

@@ -59,7 +59,10 @@ export function familiarRepository(reference: ImageReference): string {
   return official ? reference.repository.slice(officialPrefix.length) : reference.repository;
 }
 
-/** For lists. The name of an imported image need not be a reference: it is shown as it is. */
+/**
+ * Splits an image's name for display in lists. The name of an imported image need not be a valid
+ * reference, and is then shown as it is.
+ */
 export function shownImageName(name: string): Omit<ImageReference, 'registry'> {
   try {
     const reference = parseImageReference(name);

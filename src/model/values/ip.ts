@@ -12,7 +12,8 @@ export interface Block {
 }
 
 /**
- * `10.1.0.0/16`, `fd00::/64`. Undefined for anything else; host bits may be set and are cut off.
+ * Parses a block such as `10.1.0.0/16` or `fd00::/64`, or returns undefined. Host bits may be set,
+ * and are cut off.
  */
 export function parseBlock(text: string): Block | undefined {
   const [address = '', prefixText = ''] = text.split('/');
@@ -25,7 +26,10 @@ export function parseBlock(text: string): Block | undefined {
   return { family: parsed.family, base: parsed.value - (parsed.value % size), prefix, size };
 }
 
-/** Undefined unless it is one IPv4 address in four decimal parts or one IPv6 address. */
+/**
+ * Parses one IPv4 address in four decimal parts or one IPv6 address. Returns undefined for anything
+ * else.
+ */
 export function parseAddress(text: string): { readonly family: 4 | 6; readonly value: bigint } | undefined {
   const valid = ipaddr.IPv4.isValidFourPartDecimal(text) || (text.includes(':') && ipaddr.IPv6.isValid(text));
   if (!valid || text.includes('%')) return undefined;
@@ -34,12 +38,18 @@ export function parseAddress(text: string): { readonly family: 4 | 6; readonly v
   return { family: parsed.kind() === 'ipv4' ? 4 : 6, value };
 }
 
-/** `unicast`, `loopback`, `multicast` and so on. Empty for text that is no address. */
+/**
+ * Returns the range of an address: `unicast`, `loopback`, `multicast` and so on. Returns '' for
+ * text that is no address.
+ */
 export function rangeOf(text: string): string {
   return parseAddress(text) === undefined ? '' : ipaddr.parse(text).range();
 }
 
-/** Undefined for loopback and other special addresses, and for text that is no address. */
+/**
+ * Returns whether an address is public or private. Returns undefined for loopback and other special
+ * addresses, and for text that is no address.
+ */
 export function scopeOf(text: string): 'public' | 'private' | undefined {
   const range = rangeOf(text);
   if (range === 'unicast') return 'public';
@@ -49,8 +59,8 @@ export function scopeOf(text: string): 'public' | 'private' | undefined {
 const ipv4Text = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 
 /**
- * The address as the kernel writes it. Throws for any other text, because tools that run as root
- * get the result.
+ * Returns the address as the kernel writes it. Throws for text that is no address, because tools
+ * that run as root get the result.
  */
 export function canonicalAddress(text: string): string {
   if (ipv4Text.test(text)) return text;

@@ -5,19 +5,24 @@ import type { Labels } from '../spec.ts';
 import { durationMs } from './duration.ts';
 
 export interface LabelValue<T> {
-  /** How flags and stack files write it. In the label, commas separate the items of a list. */
+  /**
+   * How flags and stack files write the value. In the label, commas separate the items of a list.
+   */
   readonly form: 'duration' | 'switch' | 'list' | 'text' | 'routes';
-  /** `name` is the label's, for messages. Errors: `invalid`. */
+  /** Parses the label's text. `name` is the label's name, for messages. Errors: `invalid`. */
   parse(text: string, name: string): T;
-  /** What a stored text means that `parse` refuses. Undefined: the default. */
+  /** Returns the value of a stored text that `parse` refuses, or undefined for the default. */
   tolerate?(text: string): T | undefined;
 }
 
 export interface Label<T> {
   readonly name: string;
-  /** The default if the label is absent. Errors: `invalid`. */
+  /** Returns the label's value, or the default if the label is absent. Errors: `invalid`. */
   parse(labels: Labels | undefined): T;
-  /** Never fails: an earlier release may have stored any text. */
+  /**
+   * Returns the label's value like `parse`, but never fails, because an earlier release may have
+   * stored any text.
+   */
   read(labels: Labels | undefined): T;
 }
 
@@ -34,7 +39,7 @@ export function label<T>(name: string, value: LabelValue<T>, byDefault: T): Labe
   return { name, parse, read };
 }
 
-/** In ms. */
+/** Makes the type of a label whose value is a duration, which it reads in ms. */
 export function duration(max?: string): LabelValue<number> {
   const maxMs = durationMs(max ?? '') ?? Number.POSITIVE_INFINITY;
   const parse = (text: string, name: string) => {

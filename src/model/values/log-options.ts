@@ -13,8 +13,8 @@ export interface LogLimits {
 type LogDriver = TaskSpec['LogDriver'];
 
 /**
- * Both keep the output in files on the node. Their formats differ, but clients read logs through
- * the API only.
+ * The drivers that keep the output in files on the node. Their formats differ in Docker, but
+ * clients read logs through the API only.
  */
 const fileDrivers = ['', 'json-file', 'local'];
 const defaults = { fileBytesMax: 10 * 1000 * 1000, filesMax: 3 };
@@ -37,8 +37,9 @@ const ignoredOptions = new Set([
 ]);
 
 /**
- * `max-size` and `max-file`. Logs are always bounded. A log that goes to a server is kept in files,
- * too: `service logs` shows it, and the server may be unreachable. Errors: `invalid`.
+ * Reads the limits of a log from `max-size` and `max-file`. Logs are always bounded. A log that
+ * goes to a server is kept in files, too: `service logs` shows it, and the server may be
+ * unreachable. Errors: `invalid`.
  */
 export function logLimits(driver: LogDriver): LogLimits {
   const name = driver?.Name ?? '';
@@ -84,7 +85,7 @@ export function logWarnings({
   ];
 }
 
-/** Docker reads this size in powers of 1,000: `10m` is 10,000,000 bytes. */
+/** Parses a size as Docker does here, in powers of 1,000: `10m` is 10,000,000 bytes. */
 function sizeBytes(text: string): number {
   const match = /^(\d+(?:\.\d+)?) ?([kmgt]?)i?b?$/i.exec(text.trim());
   const power = ['', 'k', 'm', 'g', 't'].indexOf((match?.[2] ?? '').toLowerCase());

@@ -115,7 +115,8 @@ export const logDrivers = ['json-file', 'local', ...Object.keys(own)].sort();
 const unsupportedOptions = /^((labels|env)-regex|loki-(pipeline-stages|pipeline-stage-file|relabel-config|tls-.+))$/;
 
 /**
- * Undefined for a driver that sends nothing. Errors: `invalid`.
+ * Reads where a log driver sends its lines. Returns undefined for a driver that sends nothing.
+ * Errors: `invalid`.
  */
 export function logTarget(driver: TaskSpec['LogDriver']): LogTarget | undefined {
   const { Name: name = '', Options: options = {} } = driver ?? {};

@@ -15,8 +15,8 @@ export function chosenMtu(options: Labels): number | undefined {
 export const vxlanIdOption = 'com.docker.network.driver.overlay.vxlanid_list';
 export const vxlanIdMax = 2 ** 24 - 1;
 /**
- * `true`: its subnets may overlap those of other networks. Networks are isolated from each other,
- * so this works. A service cannot be on both.
+ * With the value `true`, the network's subnets may overlap those of other networks. That works
+ * because networks are isolated from each other. A service cannot be on two networks that overlap.
  */
 export const sharedSubnetOption = 'tscluster.shared-subnet';
 /** Encrypts the network's traffic between nodes. As in Docker, the option needs no value. */

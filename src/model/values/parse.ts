@@ -11,7 +11,10 @@ import { canonicalAddress, formatBlock, parseAddress, parseBlock } from './ip.ts
 export type Reader<T> = (value: unknown) => T;
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A field of `T` without a reader does not compile. */
+/**
+ * Makes the reader of a record from one reader for each field. A field of `T` without a reader does
+ * not compile.
+ */
 export function record<T extends object>(readers: { readonly [K in keyof T]-?: Reader<T[K]> }): Reader<T> {
   const fields = Object.entries(readers) as [string, Reader<unknown>][];
   return (value) => {
@@ -25,7 +28,7 @@ export function record<T extends object>(readers: { readonly [K in keyof T]-?: R
   };
 }
 
-/** `record` leaves absent fields out. */
+/** Makes a reader that also accepts an absent value. `record` leaves absent fields out. */
 export function optional<T>(read: Reader<T>): Reader<T> {
   return (value) => (value === undefined ? (undefined as T) : read(value));
 }
@@ -62,7 +65,10 @@ export function wholeNumber(min: number, max: number): Reader<number> {
   };
 }
 
-/** `what` names the values that pass: `a digest`. */
+/**
+ * Makes a reader of the values that pass a test. `what` names those values in errors, as in `a
+ * digest`.
+ */
 export function satisfying<T>(what: string, passes: (value: unknown) => boolean): Reader<T> {
   return (value) => {
     if (!passes(value)) throw not(what, value);
@@ -91,7 +97,7 @@ export const secretKey: Reader<string> = (value) => {
   return value;
 };
 
-/** Without prefix. */
+/** An IP address without a prefix length. */
 export const address: Reader<string> = (value) => {
   if (typeof value !== 'string' || parseAddress(value) === undefined) throw not('an IP address', value);
   return canonicalAddress(value);

@@ -8,7 +8,7 @@ export function canonicalArchitecture(name: string): string {
   return aliases[lower] ?? lower;
 }
 
-/** An absent part of `desired` matches anything. */
+/** Whether a platform is the desired one. An absent part of `desired` matches anything. */
 export function platformMatches(
   desired: Platform,
   actual: { readonly architecture: string; readonly os: string },

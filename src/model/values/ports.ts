@@ -15,7 +15,7 @@ export function publishMode({ PublishMode: mode }: PortConfig): PublishMode {
   return mode === 'host' ? 'host' : 'ingress';
 }
 
-/** `tcp/8080`. */
+/** Returns the key of a published port, such as `tcp/8080`. */
 export function portKey({ Protocol }: PortConfig, published: number): string {
   return `${Protocol || 'tcp'}/${published}`;
 }
@@ -52,7 +52,7 @@ export function findDuplicatePort(ports: readonly PortConfig[]): PortConfig | un
   return undefined;
 }
 
-/** Uses Docker's error message. */
+/** Returns Docker's error message for a port that another service has. */
 export function portInUse(
   published: number,
   { name, id, mode }: { readonly name: string; readonly id: string; readonly mode: PublishMode },
@@ -96,7 +96,7 @@ export function hostPortsOf(endpoint: ServiceSpec['EndpointSpec']): readonly Hos
     });
 }
 
-/** Ports with a fixed number. */
+/** Lists the host-mode ports that have a fixed number. */
 export function fixedHostPortsOf(endpoint: ServiceSpec['EndpointSpec']): readonly HostPort[] {
   return hostPortsOf(endpoint).filter(({ port }) => port > 0);
 }

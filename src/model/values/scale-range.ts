@@ -10,7 +10,7 @@ export interface ScaleRange {
 
 const numberMax = 10_000;
 
-/** `min=2,max=10,cpu=70`. Errors: `invalid`. */
+/** Parses a range such as `min=2,max=10,cpu=70`. Errors: `invalid`. */
 export function scaleRange(text: string, labelName: string): ScaleRange {
   const wrong = (why: string) => invalid(`label ${labelName}: invalid value ${quote(text)}: ${why}`);
   const given = new Map<string, number>();

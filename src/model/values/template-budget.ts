@@ -19,7 +19,7 @@ export class TemplateBudget {
   readonly #shared: TemplateBudget | undefined;
   #spent = 0;
 
-  /** What it spends also counts for `shared`. */
+  /** What this budget spends also counts against `shared`. */
   constructor(charsMax: number = templateCharsMax.spec, shared?: TemplateBudget) {
     this.#charsMax = charsMax;
     this.#shared = shared;
@@ -29,7 +29,10 @@ export class TemplateBudget {
     return this.#spent > this.#charsMax;
   }
 
-  /** Errors: `invalid`, beyond the bound. That uses up the shared budget, too. */
+  /**
+   * Counts characters against the budget. Errors: `invalid` beyond the bound, which also uses up
+   * the shared budget.
+   */
   spend(chars: number): void {
     this.#shared?.spend(chars);
     this.#spent += chars;

@@ -33,8 +33,8 @@ export interface TemplateContext {
 export type TemplateFunction = 'env' | 'secret' | 'config';
 
 /**
- * Expands `text`; `what` names the field in the error, Docker's `expanding env failed`. A caller
- * with many texts gives all the same budget.
+ * Expands `text`. `what` names the field in the error, as in Docker's `expanding env failed`. A
+ * caller with many texts passes the same budget for all.
  */
 export function expandTemplate(
   text: string,
@@ -87,7 +87,7 @@ export function checkTemplate(text: string, what: string, isContent = false): vo
 
 /**
  * Refuses specs and `contents` of secrets and configs whose templates exceed one budget together.
- * It comes before the checks of single texts, which find all other faults.
+ * This check comes before the checks of single texts, which find all other faults.
  */
 export function checkTemplateSizes(
   specs: readonly { readonly Name?: string; readonly Labels?: Labels; readonly TaskTemplate: TaskSpec }[],
@@ -116,7 +116,10 @@ function renderAll(nodes: readonly Node[], context: TemplateContext, budget: Tem
   return nodes.map((node) => render(node, context, budget)).join('');
 }
 
-/** A long error is cut at its end, where the reason is. */
+/**
+ * The most characters of a template that an error quotes. A long error is cut at its end, and would
+ * lose the reason.
+ */
 const shownCharsMax = 100;
 
 function render(node: Node, context: TemplateContext, budget: TemplateBudget): string {
@@ -135,7 +138,7 @@ function render(node: Node, context: TemplateContext, budget: TemplateBudget): s
   });
 }
 
-/** Evaluates an expression, and pays for its value. */
+/** Evaluates an expression, and counts the length of its value against the budget. */
 function read(expr: Expr, context: TemplateContext, budget: TemplateBudget): unknown {
   const value = evaluate(expr, context, budget);
   if (expr.kind !== 'literal') budget.spend(goText(value).length);
@@ -160,7 +163,10 @@ function evaluate(expr: Expr, context: TemplateContext, budget: TemplateBudget):
   }
 }
 
-/** A missing label expands to nothing; any other unknown field is an error. */
+/**
+ * Reads a field in a template. A missing label expands to nothing; any other unknown field is an
+ * error.
+ */
 function fieldOf(base: unknown, name: string, context: TemplateContext): unknown {
   if (typeof base === 'object' && base !== null && Object.hasOwn(base, name)) return base[name as keyof typeof base];
   if (isLabels(base, context)) return '';
@@ -180,14 +186,14 @@ const functions: typeof builtins = {
 /** A verb of `printf` without an argument prints `<no value>`. */
 const verbCharsMin = 10;
 
-/** `piped` comes last, as in Go. */
+/** Calls a function of a template. The `piped` arguments come last, as in Go. */
 function call(
   { name, args: own }: Extract<Expr, { kind: 'call' }>,
   piped: readonly Expr[],
   context: TemplateContext,
   budget: TemplateBudget,
 ): unknown {
-  // To look one label up is not to read them all.
+  // Looking up one label does not count all labels against the budget.
   const args = [...own, ...piped].map((arg, at) =>
     name === 'index' && at === 0 && arg.kind === 'field' ? evaluate(arg, context, budget) : read(arg, context, budget),
   );
@@ -200,7 +206,7 @@ function call(
   if (isOfContent && args.length === 1 && typeof first === 'string') return ofContent[name as TemplateFunction](first);
   const run = Object.hasOwn(library, name) ? library[name] : undefined;
   if (run === undefined) throw refused(`unsupported template function "${name}"`);
-  // These two multiply their input, so they pay before they allocate.
+  // `join` and `printf` multiply their input, so the budget is charged before they allocate.
   if (run === functions['join']) budget.spend(String(first).length * args.length);
   if (name === 'printf')
     for (const [, width] of goText(first).matchAll(/%-?(\d{0,3})/g))

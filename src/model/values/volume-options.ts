@@ -23,7 +23,8 @@ export interface VolumePlugin {
 }
 
 /**
- * Undefined for the driver `local`. Docker's `:latest` after the name of a driver means nothing.
+ * Returns the plugin that provides a volume, or undefined for the driver `local`. Docker's
+ * `:latest` after the name of a driver means nothing.
  */
 export function findVolumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | undefined {
   const { Name: name = '', Options: options = {} } = volume?.DriverConfig ?? {};
@@ -34,7 +35,7 @@ export function isVolumeName(name: string): boolean {
   return /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(name);
 }
 
-/** Uses Docker's rule and message. */
+/** Checks the name of a volume, with Docker's rule and message. */
 export function checkVolumeName(name: string): void {
   if (name.length === 1) {
     throw invalid('volume name is too short, names should be at least two alphanumeric characters');
@@ -66,7 +67,10 @@ export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFile
 const isNfs = (type: string) => /^nfs4?$/.test(type);
 const isSmb = (type: string) => /^(cifs|smb3)$/.test(type);
 
-/** Checked here because the kernel would only report "invalid argument". */
+/**
+ * Checks the server of an NFS or SMB volume, because the kernel would only report "invalid
+ * argument".
+ */
 function checkServer(fileSystem: VolumeFileSystem): void {
   const { type, device } = fileSystem;
   if (isSmb(type) && /^\/\/[^/]*:\d+(\/|$)/.test(device)) {

@@ -1,13 +1,22 @@
-/** The folders in which databases keep their files. Two servers on one of them destroy it. Pure. */
+/**
+ * The folders in which databases keep their files. Two servers on one such folder destroy its data.
+ * Pure.
+ */
 
 import type { EffectiveUpdateConfig } from '../defaults.ts';
 import { effectiveUpdateConfig } from '../defaults.ts';
 import type { TaskSpec, UpdateConfig } from '../spec.ts';
 
 interface Database {
-  /** The usual targets, with all below them. `/data` is too common to say anything. */
+  /**
+   * The usual mount targets, including all paths below them. `/data` is too common to indicate a
+   * database.
+   */
   readonly folders: readonly string[];
-  /** Its servers, by the last part of the image's name. Redis has none: it is mostly a cache. */
+  /**
+   * Matches the images of the database's servers, by the last part of the image's name. Redis has
+   * no pattern, because it is mostly a cache.
+   */
   readonly images?: RegExp;
   /** Where those images write. Absent: in the first of `folders`. */
   readonly imageFolder?: string;
@@ -44,7 +53,7 @@ export function findImageFolder(name: string): string | undefined {
   return database?.imageFolder ?? database?.folders[0];
 }
 
-/** The first mount that outlives the task, and in which a database writes. */
+/** Finds the first mount that outlives the task, and in which a database writes. */
 export function dataFolderOf({
   ContainerSpec,
 }: TaskSpec): { readonly target: string; readonly database: string } | undefined {
@@ -56,7 +65,7 @@ export function dataFolderOf({
   return undefined;
 }
 
-/** The database that usually writes at this path of a container. */
+/** Returns the database that usually writes at this path of a container. */
 export function databaseAt(target: string): string | undefined {
   const path = `${target}/`.replace(/\/(\.?\/)+/g, '/');
   return Object.entries(databases).find(([, { folders }]) =>
@@ -69,12 +78,17 @@ export function isSystemPath(path: string): boolean {
   return /^\/((var\/)?run|dev|proc|sys|tmp)(\/|$)|^\/etc\/(localtime|timezone)$|\.sock$/.test(path);
 }
 
-/** Whether images only read at this path of a container: their settings, or their first scripts. */
+/**
+ * Whether images only read at this path of a container, because it holds their settings or their
+ * init scripts.
+ */
 export function holdsSettings(target: string): boolean {
   return /^\/(etc(\/|$)|docker-entrypoint)/.test(target);
 }
 
-/** The settings by which tasks of this spec replace others: a database always stops first. */
+/**
+ * Returns the settings by which tasks of this spec replace others. A database always stops first.
+ */
 export function safeUpdateConfig(task: TaskSpec, config: UpdateConfig | undefined): EffectiveUpdateConfig {
   const effective = effectiveUpdateConfig(config);
   return dataFolderOf(task) === undefined ? effective : { ...effective, order: 'stop-first' };

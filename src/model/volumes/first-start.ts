@@ -5,13 +5,16 @@
 
 /** What a node reports of a task that has made such a start. */
 export interface FirstStart {
-  /** `over`: it has passed its health check. `cut`: it has ended before that, and left files. */
+  /**
+   * `over`: the task has passed its health check. `cut`: the task has ended before that, and left
+   * files.
+   */
   readonly state: 'open' | 'over' | 'cut';
   /** Where the container has the database's mount. */
   readonly target: string;
   /**
    * The local volume that is mounted there. Absent: removing a volume would not be the way to empty
-   * it.
+   * the folder.
    */
   readonly volume?: string;
   /** The mounts or the image have files in the folder for init scripts. */
@@ -34,8 +37,8 @@ export interface CutStartWords {
 }
 
 /**
- * Words what a cut first start has left, and how to begin anew. The commands name the node, because
- * another node may have the volume's earlier data.
+ * Describes what an interrupted first start has left, and how to begin anew. The commands name the
+ * node, because another node may have the volume's earlier data.
  */
 export function describeCutStart({ service, isInStack, node, firstStart }: CutStart): CutStartWords {
   const { volume, target, hasScripts } = firstStart;

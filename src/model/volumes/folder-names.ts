@@ -1,8 +1,8 @@
 /** The names of the volumes and uploads that a stack's relative mounts become. Pure. */
 
 /**
- * Returns what such a name keeps of a stack or a path. Data is found by that name, so the rule must
- * never change.
+ * Returns the part of such a name that stands for a stack or a path. Data is found by that name, so
+ * the rule must never change.
  */
 export function toFolderWords(text: string): string {
   return (

@@ -7,7 +7,10 @@ import { replicasOf } from '../defaults.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { dataFolderOf } from './data-folders.ts';
 
-/** Says what a new task would do to the data of this service. Undefined: nothing. */
+/**
+ * Says what a new task's hostname would do to the data of this service, or returns undefined if it
+ * does no harm.
+ */
 export function describeHostnameRisk(spec: ServiceSpec): string | undefined {
   const { ContainerSpec, Networks = [] } = spec.TaskTemplate;
   const { Hostname, Command = [], Args = [] } = ContainerSpec;

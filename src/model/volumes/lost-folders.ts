@@ -1,6 +1,7 @@
 /**
- * The folders whose files go with their task, and which somebody would miss. Deploys, drains,
- * backups and the list of problems all ask here, so they agree on the exceptions. Pure.
+ * Finds the folders whose files are lost with their task, and which somebody would miss. Deploys,
+ * drains, backups and the list of problems all use this file, so they agree on the exceptions.
+ * Pure.
  */
 
 import { listed } from '../../lib/listed.ts';
@@ -19,7 +20,10 @@ import { type AnonymousVolume, isNamedVolume } from './volume.ts';
 
 export interface LostFolder {
   readonly target: string;
-  /** `database`: a server has no named volume. Otherwise, who declares the anonymous volume. */
+  /**
+   * `database`: a database's server has no named volume. `spec` and `image` say who declares the
+   * anonymous volume.
+   */
   readonly kind: 'database' | 'spec' | 'image';
   /** The named volume of which the anonymous one hides a part. */
   readonly hides: string | undefined;
@@ -56,7 +60,8 @@ export function hidesDatabase({ target, hides }: LostFolder): boolean {
 }
 
 /**
- * Lists the spec's anonymous volumes. One inside a bound folder only uncovers the image's files.
+ * Lists the targets of the spec's anonymous volumes whose files would be missed. A volume inside a
+ * bound folder is left out, since it only uncovers the image's files.
  */
 function listLostMounts(container: ContainerLayout): readonly string[] {
   const { Mounts = [] } = container;

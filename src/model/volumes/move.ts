@@ -2,15 +2,15 @@
 import type { StoreObject } from '../store-object.ts';
 
 /**
- * `copying`: the tasks still run. `stopping`: they stop. `verifying`: the rest is sent, and both
- * copies are compared. `switched`: the target has the real copy, and has yet to learn it.
- * `undoing`: the source keeps the real copy, and has yet to learn it.
+ * `copying`: the tasks still run. `stopping`: they stop. `verifying`: the remaining files are sent,
+ * and both copies are compared. `switched`: the target has the current copy, and has yet to be told
+ * so. `undoing`: the source keeps the current copy, and has yet to be told so.
  */
 export type MovePhase = 'copying' | 'stopping' | 'verifying' | 'switched' | 'done' | 'undoing' | 'failed';
 
 /** What a move takes, from which node and to which. */
 export interface MoveSpec {
-  /** Several if a task has several. */
+  /** A move takes several volumes if a task has several. */
   readonly volumes: readonly string[];
   /** Ids of nodes. */
   readonly from: string;
@@ -21,18 +21,18 @@ export interface MoveSpec {
 
 export interface Move extends StoreObject, MoveSpec {
   readonly phase: MovePhase;
-  /** A drain or a constraint began it, so it ends when that reason does. */
+  /** A drain or a constraint began the move, so the move ends when that reason does. */
   readonly isAutomatic: boolean;
-  /** It began before a recovery, so the nodes may be further than its phase. */
+  /** The move began before a recovery, so the nodes may have got further than `phase` says. */
   readonly isRecovered?: true;
   readonly progress?: MoveProgress;
-  /** Why it is undone or has failed. */
+  /** Why the move is undone or has failed. */
   readonly error?: string;
 }
 
 export interface MoveProgress {
   readonly sentBytes: number;
-  /** Of the volumes that have begun. 0: unknown. */
+  /** The size of the volumes whose transfer has begun. 0: unknown. */
   readonly totalBytes: number;
 }
 
@@ -47,11 +47,14 @@ export interface MoveDocument {
   /** The slots that stop and start again, e.g. `db.1`. */
   readonly Tasks: readonly string[];
   readonly Phase: MovePhase | 'planned';
-  /** Its state in a sentence. */
+  /** The move's state in a sentence. */
   readonly Message: string;
   readonly SentBytes: number;
   readonly TotalBytes: number;
-  /** After the move: a task of `Tasks` that does not run yet. `Err` is empty while it may still. */
+  /**
+   * After the move: a task of `Tasks` that does not run yet. `Err` is empty while the task may
+   * still start.
+   */
   readonly Unstarted?: { readonly Task: string; readonly Err: string };
 }
 

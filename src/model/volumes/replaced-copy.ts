@@ -1,6 +1,6 @@
 /** The old copy in which a restore or import keeps the files that it has replaced. */
 
-/** How long a plain `volume prune` spares it. */
+/** How long a plain `volume prune` spares the old copy. */
 export const replacedKeepDays = 7;
 
 /**

@@ -1,10 +1,11 @@
 /** The record that a volume's files are being replaced. `design/volumes.md` has the reasons. */
 
 /**
- * Reserves a volume for a restore or an import. While it lasts, no task starts on the copies of the
- * nodes `to` and `from`, and no other command touches the volume. The cluster object has it. It is
- * no new kind, because a dead manager of an earlier release must not keep a restore from working:
- * such a leader ignores it, and the node's lock then guards the files.
+ * Reserves a volume for a restore or an import. While the hold lasts, no task starts on the copies
+ * of the nodes `to` and `from`, and no other command touches the volume. The cluster object stores
+ * the hold. Holds are not a kind (`kinds.ts`), because a dead manager of an earlier release must
+ * not keep a restore from working. A leader of such a release ignores the hold, and the node's lock
+ * then guards the files.
  */
 export interface VolumeHold {
   readonly id: string;
