@@ -9,7 +9,7 @@ export class AssignmentInbox {
   #version = 0;
   #parts: AssignmentSet[] = [];
 
-  /** A new session starts with a full set. */
+  /** Prepares for a new session, which starts with a full set. */
   reset(): void {
     this.#version = 0;
     this.#parts = [];
@@ -46,13 +46,13 @@ function merge(last: AssignmentSet, parts: readonly AssignmentSet[]): Assignment
 }
 
 /**
- * Secrets, configs and registry credentials of this node's tasks: in memory only, so after a
- * restart they come with the first session.
+ * The secrets, configs and registry credentials of this node's tasks. They are kept in memory only,
+ * so after a restart they come with the first session.
  */
 export class DependencyStore implements Dependencies {
   readonly #secrets = new Map<string, AssignedSecret>();
   readonly #configs = new Map<string, AssignedConfig>();
-  /** By task. */
+  /** The registry credentials, by task id. */
   readonly #credentials = new Map<string, string>();
   readonly #changed = new Signal();
   /** A full set has arrived, so missing dependencies will not come. */
@@ -94,7 +94,7 @@ export class DependencyStore implements Dependencies {
     this.#changed.notify();
   }
 
-  /** No task of this node needs them any more. */
+  /** Forgets all secrets, configs and credentials, once no task of this node needs them. */
   clear(): void {
     this.#secrets.clear();
     this.#configs.clear();

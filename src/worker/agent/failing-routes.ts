@@ -12,11 +12,19 @@ import { routeAddress } from '../../model/routes/route.ts';
 import type { ProblemSource } from '../executor/port.ts';
 
 const sampleMs = 10_000;
-/** Longer than a restart or a stop-first update takes. */
+/**
+ * How long a route must fail before it is reported. This is longer than a restart or a stop-first
+ * update takes.
+ */
 const lastingMs = 30_000;
-/** One visitor who knows a failing URL is not enough. */
+/**
+ * The fewest errors that are reported, so that one visitor who knows a failing URL is not enough.
+ */
 const errorsMin = 5;
-/** Without requests nothing shows that it works again. */
+/**
+ * A failing route is forgotten after this long without requests, since nothing else would show that
+ * it works again.
+ */
 const forgetMs = 15 * 60_000;
 
 /** The samples in a row in which most answers of a route were 5xx. Times are monotonic. */
@@ -55,7 +63,7 @@ export class FailingRoutes implements ProblemSource {
 
   start(): void {
     this.#cancel = this.#options.clock.timer(sampleMs, async () => {
-      // A proxy that does not answer has a report of its own.
+      // An error is ignored, because a proxy that does not answer has a report of its own.
       await this.#sample().catch(() => {});
       if (this.#cancel !== undefined) this.start();
     });
@@ -79,7 +87,8 @@ export class FailingRoutes implements ProblemSource {
     for (const route of routes) {
       const address = routeAddress(route);
       const [before, after] = [this.#counted[address], counted[address]];
-      // The proxy may be older than this daemon, and a new one counts from 0.
+      // The first sample only sets the base, because the proxy may be older than this daemon. A
+      // count can also fall, because a new proxy counts from 0.
       const sample = answerCounts((name) => (before && after ? Math.max(0, after[name] - before[name]) : 0));
       const streak = streakAfter(this.#streaks.get(address), sample, clock.monotonic());
       if (streak === undefined) continue;

@@ -22,12 +22,12 @@ const tickMs = 10_000;
  * Ticks count instead of time, so that a pause of the whole host counts once.
  */
 const missesMax = { runtime: 3, disk: 6 };
-/** Even a small image has hundreds of files. */
+/** The fewest free inodes that a disk needs. Even a small image has hundreds of files. */
 const neededInodes = 1000;
 
 export class Fitness implements ProblemSource {
   readonly #options: FitnessOptions;
-  /** One check at a time, since each call to a disk that hangs keeps a thread. */
+  /** Runs one check at a time, since each call to a disk that hangs keeps a thread. */
   readonly #loop: Loop;
   /** What the last check waits for, or has failed at. */
   #awaited: keyof typeof missesMax | undefined;
@@ -39,7 +39,7 @@ export class Fitness implements ProblemSource {
   #hasRefusedPull = false;
   #problem: NetworkProblem | undefined;
   #changed = () => {};
-  /** Undefined: stopped. */
+  /** Cancels the next tick. Undefined while the checks are stopped. */
   #cancel: Cancel | undefined;
 
   constructor(options: FitnessOptions) {
@@ -57,7 +57,7 @@ export class Fitness implements ProblemSource {
     this.#tick();
   }
 
-  /** Does not wait for a check, which may hang. */
+  /** Stops the checks. Does not wait for a check under way, which may hang. */
   stop(): void {
     this.#cancel?.();
     this.#cancel = undefined;
@@ -107,7 +107,10 @@ export class Fitness implements ProblemSource {
     this.#changed();
   }
 
-  /** The texts have no figure that changes, because each new text is a write to the store. */
+  /**
+   * Returns why this node cannot start tasks, if there is a reason. The texts have no figure that
+   * changes, because each new text is a write to the store.
+   */
   #judge(): NetworkProblem | undefined {
     if (this.#misses.runtime > missesMax.runtime)
       return unfit('runtime', 'containerd does not answer (see "journalctl -u containerd")');
@@ -122,7 +125,8 @@ function findShortage(disk: DiskStock, hasRefusedPull: boolean): string | undefi
   const { path, freeBytes, neededBytes, freeInodes } = disk;
   if (freeBytes < neededBytes) return `less than ${neededBytes / 1e6} MB are free on the disk of ${path}`;
   if (freeInodes < neededInodes) return `too many files are on the disk of ${path} (see "df -i")`;
-  // Pulls stop short of the reserve, so a disk that they fill never gets below it.
+  // A refused pull counts too: pulls stop short of the reserve, so a disk that they fill never gets
+  // below it.
   return hasRefusedPull && isFullImageDisk(disk) ? `the last pull found no room on the disk of ${path}` : undefined;
 }
 

@@ -25,7 +25,10 @@ export interface HaltOptions {
   readonly log: Log;
 }
 
-/** Beyond the drain delay. The leader waits up to ten seconds for other nodes. */
+/**
+ * How long the halt waits for the withdrawal of its tasks, beyond their drain delay. The leader
+ * waits up to ten seconds for other nodes.
+ */
 const withdrawalLimitMs = 12_000;
 const reportLimitMs = 3_000;
 
@@ -38,22 +41,30 @@ export class Halt {
     this.#options = options;
   }
 
-  /** Undefined until `run` is called. */
+  /** The promise of the halt. Undefined until `run` is called. */
   get done(): Promise<void> | undefined {
     return this.#done;
   }
 
-  /** The halt is part of the description, so that every later session begins with it too. */
+  /**
+   * Marks the node's description as halting once the halt has begun. The mark is part of the
+   * description so that every later session begins with it too.
+   */
   describe(host: NodeDescription): NodeDescription {
     return this.#done === undefined ? host : { ...host, halting: true };
   }
 
-  /** The leader has answered, or its session has ended and it never will. */
+  /**
+   * Ends the wait for the leader, because the leader has answered, or its session has ended and it
+   * never will.
+   */
   proceed(): void {
     this.#withdrawn.resolve();
   }
 
-  /** Errors: `deadline` when a container does not stop. */
+  /**
+   * Starts the halt, or joins the one under way. Errors: `deadline` when a container does not stop.
+   */
   run(): Promise<void> {
     this.#done ??= this.#run();
     return this.#done;

@@ -13,13 +13,16 @@ export interface ExaminerOptions extends ProbeOptions {
 }
 
 const syncsMax = 5;
-/** A disk that takes longer is slow enough to say so. */
+/**
+ * The longest that the syncs are timed. A disk that takes longer is reported with this time, which
+ * is slow enough.
+ */
 const syncLimitMs = 10_000;
-/** For the probe of an examination that has just ended to go away. */
+/** How long an examination waits for the probe of one that has just ended to go away. */
 const turnLimitMs = 5_000;
 
 export function createExaminer(options: ExaminerOptions): Examiner {
-  /** A node has addresses for one probe only. */
+  /** Resolves when the current probe is closed. A node has addresses for one probe only. */
   let busy: Promise<void> | undefined;
   const taken = () =>
     new ClusterError('conflict', 'another "tscluster doctor" is running: try again when it has ended');
@@ -49,7 +52,10 @@ async function diskFacts(options: ExaminerOptions): Promise<NodeFacts> {
   }
 }
 
-/** The fastest one counts, because a busy moment is not a slow disk. */
+/**
+ * Times several syncs, and returns the fastest in milliseconds, because a busy moment is not a slow
+ * disk.
+ */
 async function fastestSync({ dataDir, clock }: ExaminerOptions): Promise<number> {
   const path = join(dataDir, 'doctor');
   const file = await open(path, 'a', 0o600);

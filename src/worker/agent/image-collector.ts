@@ -17,14 +17,14 @@ import type { DiskSpace, NodeImages, ProblemSource } from '../executor/port.ts';
 
 export interface ImageCollectorOptions {
   readonly images: NodeImages;
-  /** Ended tasks count too: their containers keep the layers. */
+  /** The tasks of this node. Ended tasks count too, because their containers keep the layers. */
   readonly tasks: { list(): readonly { readonly task: Pick<AssignedTask, 'spec'> }[] };
   readonly clock: Clock;
   readonly log: Log;
   readonly send: (message: AgentMessage) => boolean;
 }
 
-/** The kernel has no event for a disk that fills. */
+/** The time between checks of the disks. The kernel has no event for a disk that fills. */
 const diskCheckMs = 60_000;
 const ageCheckMs = 3600_000;
 const unusedMsMax = 7 * 24 * 3600_000;
@@ -36,7 +36,7 @@ export class ImageCollector implements ProblemSource {
   #disks: readonly DiskSpace[] = [];
   #warnings: readonly string[] = [];
   #changed = () => {};
-  /** Undefined: stopped. */
+  /** Cancels the next check. Undefined while the collector is stopped. */
   #cancel: Cancel | undefined;
 
   constructor(options: ImageCollectorOptions) {
@@ -59,7 +59,7 @@ export class ImageCollector implements ProblemSource {
     return this.#warnings.map((message) => ({ kind: 'disk', message }));
   }
 
-  /** As of the last check. */
+  /** Returns the room on the fullest disk, as of the last check. */
   fullestDisk(): DiskRoom | undefined {
     const [disk] = this.#disks.toSorted((a, b) => freePercent(a) - freePercent(b));
     return disk && { freeBytes: disk.freeBytes, totalBytes: disk.totalBytes };
@@ -69,7 +69,10 @@ export class ImageCollector implements ProblemSource {
     this.#changed = handle;
   }
 
-  /** The leader's answer: removes the old ones of these images, and more while space is short. */
+  /**
+   * Removes images that the leader has confirmed as unneeded: the old ones, and more while space is
+   * short.
+   */
   collect(unneeded: readonly string[]): void {
     this.#inBackground(async () => {
       const stored = new Map((await this.#options.images.list()).map(({ name, usedAt }) => [name, usedAt]));
@@ -82,7 +85,10 @@ export class ImageCollector implements ProblemSource {
     });
   }
 
-  /** The images of this node, or those that it has removed with the bytes that this freed. */
+  /**
+   * Answers a manager's question: lists the images of this node, or removes some and returns those
+   * with the bytes that this freed.
+   */
   async answer(question: ImageQuestion): Promise<ImageInventory> {
     const { images } = this.#options;
     if (question.kind === 'listImages') return images.measure();
@@ -128,7 +134,10 @@ export class ImageCollector implements ProblemSource {
     return this.#options.clock.now() - usedAt >= unusedMsMax;
   }
 
-  /** False: a task has it. No `await` may come between the check and the removal. */
+  /**
+   * Removes an image, unless a task has it. Returns whether it did. No `await` may come between the
+   * check and the removal.
+   */
   async #remove(name: string): Promise<boolean> {
     if (this.#used().has(name)) return false;
     await this.#options.images.remove(name);
@@ -150,7 +159,10 @@ export class ImageCollector implements ProblemSource {
   }
 }
 
-/** In whole percent, because each new text is a write to the store. */
+/**
+ * Words the warning of a full disk. It uses whole percent, because each new text is a write to the
+ * store.
+ */
 function lowDiskWarning({ path, freeBytes, totalBytes }: DiskSpace): string {
   const percent = Math.floor((100 * (totalBytes - freeBytes)) / totalBytes);
   return `the disk of ${path} is ${percent}% full, and tasks fail when it is full: free some space (see "tscluster volume ls", "tscluster image ls", and for files inside containers "A disk is full" in the runbook)`;

@@ -25,13 +25,16 @@ export class NetworkInbox {
   #trust: TrustRecord | undefined;
   #trustProblem: readonly string[] = [];
 
-  /** A new session starts with a full set. Existing records stay until it arrives. */
+  /**
+   * Prepares for a new session, which starts with a full set. Existing records stay until that set
+   * arrives.
+   */
   reset(): void {
     this.#version = 0;
     this.#parts = [];
   }
 
-  /** `applied`: there is a new state. */
+  /** Adds one part of a set. Returns `applied` if the part completes a new state. */
   add(part: NetworkSet): 'applied' | 'incomplete' | 'gap' {
     const [first] = this.#parts;
     if (first !== undefined && (first.kind !== part.kind || first.resultsIn !== part.resultsIn)) return 'gap';
@@ -45,7 +48,10 @@ export class NetworkInbox {
     return 'applied';
   }
 
-  /** An immutable snapshot. Undefined before the first full set of a session. */
+  /**
+   * Returns an immutable snapshot of the state, or undefined before the first full set of a
+   * session.
+   */
   state(): NetworkState | undefined {
     const self = this.#self;
     if (this.#version === 0) return undefined;
@@ -78,8 +84,8 @@ export class NetworkInbox {
   }
 
   /**
-   * Nodes with an address of the other family. VXLAN uses one family, and the kernel refuses an
-   * address of the other one.
+   * Lists the nodes with an address of the other family. VXLAN uses one family, and the kernel
+   * refuses an address of the other one.
    */
   #unreachable(): readonly PeerRecord[] {
     const self = this.#self;
@@ -198,7 +204,10 @@ function leftOut(what: string, error: unknown): string {
   return `the managers' record of ${what} is left out: ${messageOf(error)}`;
 }
 
-/** The same reader built both, so key order matches. A mismatch only causes a redundant update. */
+/**
+ * Whether two records are equal. The same reader built both, so their key order matches. A mismatch
+ * only causes a redundant update.
+ */
 function same(a: unknown, b: unknown): boolean {
   return a === b || JSON.stringify(a) === JSON.stringify(b);
 }

@@ -35,7 +35,10 @@ export interface AppliedNetworks {
 
 /** A state whose `apply` threw is tried again after this. */
 const retryMs = 1_000;
-/** Reports problems and acknowledges nothing. Every release ignores this version, but refuses 0. */
+/**
+ * The version in a `networkAck` that only reports problems, and acknowledges nothing. Every release
+ * ignores this version, but refuses 0.
+ */
 export const noVersion = Number.MAX_SAFE_INTEGER;
 
 export class NodeNetworks {
@@ -44,7 +47,10 @@ export class NodeNetworks {
   readonly #options: NodeNetworksOptions;
   readonly #inbox = new NetworkInbox();
   readonly #loop: Loop;
-  /** Versions are per session, so those of an earlier session must not be acknowledged. */
+  /**
+   * Counts the sessions. Versions are per session, so those of an earlier session must not be
+   * acknowledged.
+   */
   #session = 0;
   #waiting = false;
   /** The last state passed to the driver in this session, applied or not. */
@@ -67,23 +73,27 @@ export class NodeNetworks {
     for (const other of options.others ?? []) other.onProblems(() => this.#acknowledge(this.#problems));
   }
 
-  /** Undefined until the driver has had a state. It outlasts the session. */
+  /**
+   * The networks as last applied, even in an earlier session. Undefined until the driver has had a
+   * state.
+   */
   get latest(): AppliedNetworks | undefined {
     return this.#latest;
   }
 
-  /** A new session begins, with a full set. */
+  /** Prepares for a new session, which begins with a full set. */
   reset(): void {
     this.#session += 1;
     this.#handedOver = undefined;
     this.#applied = noVersion;
     this.#inbox.reset();
     this.#waiting = false;
-    // A disk that hangs can hold up the driver, so its report must not wait for that.
+    // A disk that hangs can hold up the driver, so the report of that disk must not wait for the
+    // driver.
     if (this.#options.others?.some((other) => other.problems().length > 0)) this.#acknowledge(this.#problems);
   }
 
-  /** Returns false on a gap. */
+  /** Adds one part of a network set. Returns false on a gap. */
   add(part: NetworkSet): boolean {
     const outcome = this.#inbox.add(part);
     if (outcome === 'applied') this.#take();
@@ -133,7 +143,8 @@ export class NodeNetworks {
     if (state?.services !== before) this.changed.notify();
     const busyTasks = this.#options.driver?.routeProxy?.busyTasks().slice(0, busyTasksMax) ?? [];
     const busy = busyTasks.length === 0 ? {} : { busyTasks };
-    // What the driver has from its disk or an earlier leader answers no order of this one.
+    // The tunnel is reported only once the driver has a state of this session. A state from its
+    // disk or from an earlier leader answers no order of this leader.
     const tunnel = defined({ tunnel: this.#handedOver && this.#options.driver?.tunnel?.report() });
     if (!this.#stopped)
       this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all, ...busy, ...tunnel });

@@ -11,12 +11,15 @@ interface PastReportsOptions {
 }
 
 const reportEveryMs = 60_000;
-/** A dropped task may be that of a removed service. Many are dropped together. */
+/**
+ * The delay of the report after a task was dropped, which may be that of a removed service. The
+ * delay lets the many tasks that are dropped together share one report.
+ */
 const afterDropMs = 1_000;
 
 export class PastReports {
   readonly #options: PastReportsOptions;
-  /** Undefined: stopped. */
+  /** The timer of the next report. Undefined while the reports are stopped. */
   #next: { readonly delayMs: number; readonly cancel: Cancel } | undefined;
 
   constructor(options: PastReportsOptions) {

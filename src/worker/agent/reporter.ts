@@ -8,17 +8,18 @@ import { TaskState } from '../../model/task-state.ts';
 interface Entry {
   readonly status: TaskStatus;
   sent: boolean;
-  /** Newer than what was sent. */
+  /** Whether `status` is newer than the one that was sent. */
   changed: boolean;
-  /** The timer that releases it. */
+  /** The timer for which the report waits. Undefined: it does not wait. */
   delay: Delay | undefined;
   /** The tasks that began to start with this one, and are still starting. */
   readonly cohort: Set<string>;
 }
 
 /**
- * How long a report may wait, since each one is an entry of the log. A transient state is usually
- * superseded by then. A running task waits only for others of its cohort, and gets no traffic yet.
+ * How long a report may wait, since each one is an entry of the Raft log. A transient state is
+ * usually superseded by then. A running task waits only for others of its cohort, and gets no
+ * traffic yet.
  */
 const delaysMs = { transient: 2_000, running: 500 } as const;
 type Delay = keyof typeof delaysMs;
@@ -110,7 +111,7 @@ export class Reporter {
     return this.#loop.stop();
   }
 
-  /** The tasks that have begun in the last half second. */
+  /** Returns the cohort of the tasks that have begun in the last half second. */
   #openCohort(): Set<string> {
     const nowMs = this.#clock.monotonic();
     if (nowMs >= this.#newest.untilMs) this.#newest = { cohort: new Set(), untilMs: nowMs + delaysMs.running };
@@ -122,7 +123,10 @@ export class Reporter {
     this.#cohorts.delete(taskId);
   }
 
-  /** All tasks share these timers, so later ones wait less. */
+  /**
+   * Starts the timer of a delay, unless it runs. All tasks share these timers, so later tasks wait
+   * less.
+   */
   #releaseLater(delay: Delay): void {
     if (this.#releases.has(delay)) return;
     const release = () => {
@@ -141,7 +145,8 @@ export class Reporter {
       if (entry.sent || (entry.delay !== undefined && entry.cohort.size > 0)) continue;
       entry.sent = true;
       const report = { taskId, status: entry.status };
-      // Many outputs together would exceed the size limit of a message.
+      // A report with an output is sent alone, because many outputs together would exceed the size
+      // limit of a message.
       if (entry.status.output === undefined) reports.push(report);
       else send([report]);
     }
@@ -150,7 +155,10 @@ export class Reporter {
   }
 }
 
-/** The task soon leaves the state by itself. In `ready` it waits for its predecessor to end. */
+/**
+ * Whether the task soon leaves its state by itself. In `ready` it does not, because it waits for
+ * its predecessor to end.
+ */
 function isTransient({ state, err }: TaskStatus): boolean {
   return !err && state < TaskState.running && state !== TaskState.ready;
 }

@@ -22,7 +22,7 @@ export interface SessionOptions {
   /** The address at which others reach this node. */
   readonly addr: string;
   readonly describe: () => Promise<NodeDescription>;
-  /** The certificate that a new session would present. */
+  /** Returns the certificate that a new session would present. */
   readonly certificate: () => NodeCertificate | undefined;
   readonly tunnel?: () => TunnelReport | undefined;
   readonly managers: readonly ManagerPeer[];
@@ -34,13 +34,13 @@ export interface SessionOptions {
    * refuses sessions with managers that are unaware of it.
    */
   readonly recoveredAt: number;
-  /** The managers know of a later recovery. */
+  /** Called when the managers know of a later recovery. */
   readonly recovered: (recoveredAt: number) => void;
-  /** The managers have accepted the session. */
+  /** Called when the managers have accepted the session. */
   readonly opened: () => void;
   readonly closed: () => void;
   readonly received: (message: ManagerMessage) => void;
-  /** A manager reports that this node was removed: no session follows. */
+  /** Called when a manager reports that this node was removed. No session follows. */
   readonly removed: () => void;
 }
 
@@ -100,7 +100,10 @@ export class ManagerSession {
       if (!this.#managers.some((peer) => peer.addr === addr)) this.#failures.delete(addr);
   }
 
-  /** The managers' addresses, for work that any can do: followers at random, then the leader. */
+  /**
+   * Lists the managers' addresses for work that any of them can do: the followers in random order,
+   * then the leader.
+   */
   spread(): readonly string[] {
     const rank = (addr: string) => (addr === this.#dialled ? 1 : fraction(this.#options.random));
     const ranked = this.#managers.map(({ addr }) => ({ addr, rank: rank(addr) }));

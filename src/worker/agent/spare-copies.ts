@@ -1,4 +1,7 @@
-/** A former manager releases its copies of images, each once the leader says that it is spare. */
+/**
+ * Releases the images that a former manager still stores, each once the leader calls that copy
+ * spare.
+ */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
@@ -17,14 +20,17 @@ const askMs = 10_000;
 
 export class SpareCopies {
   readonly #options: SpareCopiesOptions;
-  /** Undefined: stopped. */
+  /** Cancels the next question. Undefined while no questions are asked. */
   #cancel: Cancel | undefined;
 
   constructor(options: SpareCopiesOptions) {
     this.#options = options;
   }
 
-  /** Asks until no copy is left. The first delay lets a demoted manager end. */
+  /**
+   * Asks the leader regularly which copies are spare, until no copy is left. The first delay lets a
+   * demoted manager end.
+   */
   start(): void {
     const { blobs, clock, send } = this.#options;
     this.stop();
@@ -46,7 +52,7 @@ export class SpareCopies {
   async release(owners: readonly string[]): Promise<void> {
     for (const owner of owners)
       if (this.#cancel !== undefined) await this.#options.blobs.release(owner).catch((error) => this.#failed(error));
-    // After slow collections, containerd puts the next one off for minutes.
+    // A collection is requested, because after slow ones containerd puts the next off for minutes.
     if (owners.length > 0) await this.#options.blobs.sweep().catch((error) => this.#failed(error));
   }
 

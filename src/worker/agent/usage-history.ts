@@ -41,7 +41,7 @@ export class UsageHistory {
   readonly #host = new Series();
   /** By task, the least recently read first. */
   readonly #tasks = new Map<string, { readonly serviceId: string; readonly series: Series }>();
-  /** No client sees a step with half of its tasks. */
+  /** Serialises samples and queries, so that no client sees a step with half of its tasks. */
   readonly #queue = new SerialQueue();
   #step = 0;
   #cancel: Cancel = () => {};
@@ -115,7 +115,10 @@ export class UsageHistory {
     return { ...now, history: addHistories(selected.map(([, { series }]) => steps.map((step) => series.at(step)))) };
   }
 
-  /** The host's own interfaces would count a packet once for each bridge and tunnel on its way. */
+  /**
+   * Returns the host's usage at a step. Its traffic is the sum of the tasks', because the host's
+   * own interfaces would count a packet once for each bridge and tunnel on its way.
+   */
   #hostAt(step: number): UsageRates | null {
     const host = this.#host.at(step);
     if (host === null) return null;
@@ -125,12 +128,12 @@ export class UsageHistory {
   }
 }
 
-/** The step, and the five rates. */
+/** The cells of one sample: the step, and the five rates. */
 const rowLength = 6;
 
 /** A ring of samples in 4.3 kB, which the garbage collector does not walk. */
 class Series {
-  /** Of the last reading. */
+  /** The step of the last reading. */
   step = 0;
   readonly #rows = new Float64Array(usageStepsMax * rowLength);
   #last: { readonly timeMs: number; readonly counters: Counters } | undefined;
@@ -151,7 +154,7 @@ class Series {
     this.#rows.set(row, (step % usageStepsMax) * rowLength);
   }
 
-  /** Steps count from 1. Null: there is no sample of it. */
+  /** Returns the sample of a step, or null if there is none. Steps count from 1. */
   at(step: number): UsageRates | null {
     const cell = (column: number) => this.#rows[(step % usageStepsMax) * rowLength + column] ?? 0;
     if (step < 1 || cell(0) !== step) return null;

@@ -39,9 +39,12 @@ export class ApiRelay {
     });
   }
 
-  /** What a task mounts instead of `source`. Undefined: that is not the API socket. */
+  /**
+   * Returns the relay's socket, which a task mounts instead of `source`, and starts the relay if
+   * needed. Returns undefined if `source` is not the API socket.
+   */
   async standIn(taskId: string, source: string): Promise<string | undefined> {
-    // Other paths are left alone: a file server that does not answer would block the look.
+    // Other paths are not resolved, because a file server that does not answer would block that.
     if (!source.endsWith('.sock') && basename(source) !== basename(this.#apiSocket)) return undefined;
     const [wanted, api] = await Promise.all([destination(source), destination(this.#apiSocket)]);
     if (wanted !== api) return undefined;
@@ -55,7 +58,7 @@ export class ApiRelay {
     return socket;
   }
 
-  /** The relay ends with its last task. */
+  /** Notes that a task no longer mounts the socket. The relay ends with its last task. */
   release(taskId: string): Promise<void> {
     return this.#queue.run(async () => {
       const tasks = await namesIn(join(this.#folder, 'tasks'));
@@ -64,7 +67,10 @@ export class ApiRelay {
     });
   }
 
-  /** Writes only for a new path, so that a daemon starts on a full disk. */
+  /**
+   * Points the relay's link to this daemon's socket. Writes only if the path is new, so that a
+   * daemon can start on a full disk.
+   */
   async #link(): Promise<void> {
     if ((await readlink(join(this.#folder, 'daemon')).catch(() => '')) === this.#apiSocket) return;
     const draft = join(this.#folder, 'daemon.new');
@@ -83,7 +89,10 @@ export class ApiRelay {
   }
 }
 
-/** Like `realpath`, but the file may be missing: after a boot, tasks start before the API does. */
+/**
+ * Resolves links like `realpath`, but the file may be missing: after a boot, tasks start before the
+ * API does.
+ */
 async function destination(path: string): Promise<string> {
   let current = path;
   for (let links = 0; links < linksMax; links++) {

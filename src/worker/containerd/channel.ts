@@ -17,7 +17,7 @@ export interface CallHandlers {
 
 export interface Call {
   send(message: Buffer): void;
-  /** Says that no more messages follow, after `last`. */
+  /** Sends `last`, if given, and says that no more messages follow. */
   end(last?: Buffer): void;
   /** Ends the call with this error, unless it has ended. */
   cancel(error: ClusterError): void;
@@ -25,7 +25,7 @@ export interface Call {
 
 /** containerd's own limit. */
 const messageBytesMax = 16 * 1024 * 1024;
-/** A flag for compression, then the length. */
+/** The size of a message's prefix: a flag for compression, then the length. */
 const prefixBytes = 5;
 
 const kinds: Partial<Record<number, ErrorKind>> = {
@@ -41,7 +41,10 @@ const kinds: Partial<Record<number, ErrorKind>> = {
   [status.RESOURCE_EXHAUSTED]: 'exhausted',
 };
 
-/** The first call connects, and so does the first one after the connection was lost. */
+/**
+ * One connection to containerd. The first call connects, and so does the first call after the
+ * connection was lost.
+ */
 export class Channel {
   readonly #socket: string;
   #session: ClientHttp2Session | undefined;
@@ -52,7 +55,10 @@ export class Channel {
     this.#socket = socket;
   }
 
-  /** Errors: `cancelled` after `close`. A lost connection ends its calls with `unavailable`. */
+  /**
+   * Starts a call.
+   * Errors: `cancelled` after `close`. A lost connection ends its calls with `unavailable`.
+   */
   open(path: string, metadata: Readonly<Record<string, string>>, { onMessage, onEnd }: CallHandlers): Call {
     const session = this.#connected();
     const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' };
@@ -72,7 +78,7 @@ export class Channel {
         onMessage(message);
       if (messages.isTooLarge) finish(new ClusterError('exhausted', `${path}: the answer is too large`));
     });
-    // An error may come without trailers, in the only headers.
+    // The status is in the last block of headers, because an error may come without trailers.
     let last: IncomingHttpHeaders = {};
     const keep = (received: IncomingHttpHeaders) => {
       last = received;
@@ -82,7 +88,7 @@ export class Channel {
       if (last['grpc-status'] !== undefined) finish(errorOf(last));
     });
     stream.on('error', (cause: NodeJS.ErrnoException) => {
-      // After 2^30 calls.
+      // A connection runs out of stream ids after 2^30 calls.
       if (cause.code === 'ERR_HTTP2_OUT_OF_STREAMS') session.close();
       finish(last['grpc-status'] === undefined ? lost(cause) : errorOf(last));
     });
@@ -94,7 +100,7 @@ export class Channel {
     };
   }
 
-  /** Calls in progress go on. */
+  /** Closes the connection once the calls in progress have ended. */
   close(): void {
     this.#isClosed = true;
     this.#session?.close();
@@ -128,7 +134,8 @@ class Messages {
     const end = prefixBytes + all.readUInt32BE(1);
     const isWhole = all.length >= end;
     this.isTooLarge = end > prefixBytes + messageBytesMax;
-    // An empty rest would keep the whole buffer until a major collection frees the stream.
+    // An empty rest is dropped, because it would keep the whole buffer until a major collection
+    // frees the stream.
     this.#chunks = all.length === end ? [] : [isWhole ? all.subarray(end) : all];
     this.#bytes -= isWhole ? end : 0;
     this.#neededBytes = isWhole ? prefixBytes : end;

@@ -28,7 +28,7 @@ export interface Exchange<Request, Response> {
   send(request: Request): void;
   /** Says that no more requests follow. */
   end(): void;
-  /** The next response. Undefined: containerd has ended the call without an error. */
+  /** Returns the next response, or undefined if containerd has ended the call without an error. */
   next(): Promise<Response | undefined>;
   cancel(): void;
 }
@@ -70,7 +70,7 @@ export class Containerd {
     return method.responseDeserialize(answer);
   }
 
-  /** The messages of a server stream, in order. */
+  /** Yields the messages of a server stream, in order. */
   async *stream<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -86,7 +86,9 @@ export class Containerd {
     }
   }
 
-  /** A stream in both directions. Responses wait in memory, so the caller must keep reading. */
+  /**
+   * Opens a stream in both directions. Responses wait in memory, so the caller must keep reading.
+   */
   exchange<Request, Response>(method: Method<Request, Response>, options: CallOptions): Exchange<Request, Response> {
     const messages: Buffer[] = [];
     const changed = new Signal();

@@ -26,7 +26,7 @@ export class ContainerStop {
     this.#task = task;
   }
 
-  /** Set if its health check is the reason for the stop. */
+  /** Set if the container's health check is the reason for the stop. */
   get verdict(): Verdict | undefined {
     return this.#verdict;
   }
@@ -35,14 +35,17 @@ export class ContainerStop {
     return (this.#verdict ?? this.#running ?? this.#signalledAtUptimeMs) !== undefined;
   }
 
-  /** Reads how far an earlier agent has come. */
+  /** Reads how far an earlier agent has come with the stop. */
   async load(): Promise<void> {
     const record = await this.#context.states.stop(this.#task.id);
     this.#verdict ??= record?.verdict;
     this.#signalledAtUptimeMs ??= record?.signalledAtUptimeMs;
   }
 
-  /** Returns false during a stop: a program may well fail its check while it finishes its work. */
+  /**
+   * Records that the container is unhealthy. Returns false instead during a stop, because a program
+   * may well fail its check while it finishes its work.
+   */
   acceptVerdict(verdict: Verdict): boolean {
     if (this.hasBegun) return false;
     this.#verdict = verdict;
@@ -72,7 +75,8 @@ export class ContainerStop {
     if (this.#signalledAtUptimeMs === undefined) {
       await runtime.kill(id, signal, false);
       this.#signalledAtUptimeMs = readUptimeMs();
-      // After the signal, so that a crash repeats it and never skips it. No disk delays the kill.
+      // The record is saved after the signal, so that a crash repeats the signal and never skips
+      // it. It is not awaited, so that no disk delays the kill.
       this.#saved = this.#save(this.#signalledAtUptimeMs);
     }
     const over = new AbortController();

@@ -40,7 +40,10 @@ export interface ExecutorContext {
   readonly ociRuntimes: OciRuntimes;
   readonly images: ImageStore;
   readonly network: NetworkDriver;
-  /** By task. Each container's health check keeps its entry up to date. */
+  /**
+   * The results of health checks, by task id. Each container's health check keeps its entry up to
+   * date.
+   */
   readonly healthLogs: Map<string, HealthLog>;
   readonly states: TaskStates;
   readonly volumes: Volumes;
@@ -53,7 +56,7 @@ export interface ExecutorContext {
   readonly cgroupParent: string;
   readonly devices: DeviceOptions;
   readonly scratchDirectory: string;
-  /** The init binary for `--init`. Undefined: this host has none. */
+  /** Returns the path of the init binary for `--init`, or undefined if this host has none. */
   initProgram(): string | undefined;
   /** Whether the kernel and the runtime know recursively read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;

@@ -5,12 +5,15 @@ import { UnknownUserError } from './spec/user.ts';
 
 /** The programs of a container's image. */
 export interface ImagePrograms {
-  /** The one that the container starts, behind the init program if there is one. */
+  /** The program that the container starts, behind the init program if there is one. */
   readonly main: string;
   lacks(program: string): Promise<boolean>;
 }
 
-/** It looks only after a failure, so a start that succeeds costs nothing. */
+/**
+ * Finds what a failed task lacks. It looks only after a failure, so a start that succeeds costs
+ * nothing.
+ */
 export class LackFinder {
   /** Undefined: the container is not prepared, or an earlier agent has prepared it. */
   programs: ImagePrograms | undefined;

@@ -11,14 +11,18 @@ import { processesIn } from './host/cgroups.ts';
 
 type Context = Pick<ExecutorContext, 'runtime' | 'cgroupParent'>;
 
-/** Gives the pid that containerd has named to this daemon, unless that process has ended. */
+/** Returns the pid that containerd has named to this daemon, unless that process has ended. */
 export function recallMainProcess({ runtime, cgroupParent }: Context, taskId: string): number | undefined {
   const pid = runtime.recallPid(taskId);
   // A process elsewhere may have got the number since.
   return pid !== undefined && processesIn(`${cgroupParent}/${taskId}`).includes(pid) ? pid : undefined;
 }
 
-/** The same, but also finds that of an earlier daemon's container. Errors: those of containerd. */
+/**
+ * Finds the main process as `recallMainProcess` does, but also for a container of an earlier
+ * daemon.
+ * Errors: those of containerd.
+ */
 export async function findMainProcess(context: Context, taskId: string): Promise<number | undefined> {
   const { runtime, cgroupParent } = context;
   if (runtime.recallPid(taskId) === undefined && processesIn(`${cgroupParent}/${taskId}`).length > 0)

@@ -1,4 +1,7 @@
-/** The running containers that an earlier daemon has started under crun as this one would not. */
+/**
+ * The running containers that need a restart, because an earlier daemon has started them under crun
+ * in a way that this daemon would not.
+ */
 import { messageOf } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { hostAccess } from '../../model/rules/host.ts';
@@ -9,14 +12,20 @@ import { readRuntimeName } from './host/runtimes.ts';
 import { findMainProcess } from './main-process.ts';
 import { hasInheritedScore } from './oom-score.ts';
 
-/** A node's description has room for these. */
+/** The most tasks for which a node's description has room. */
 const reportedMax = 500;
 
 export class OutdatedContainers {
-  /** By task. `choice`: its only fault is that crun would not be the default for it. */
+  /**
+   * Why each task is outdated. `score`: it has its shim's OOM score. `choice`: its only fault is
+   * that crun would not be the default for it.
+   */
   readonly #found = new Map<string, 'score' | 'choice'>();
 
-  /** Call it once, after the default runtime is chosen and before a task is resumed. */
+  /**
+   * Looks for outdated containers. Call it once, after the default runtime is chosen and before a
+   * task is resumed.
+   */
   async find(context: ExecutorContext): Promise<void> {
     try {
       if ((await context.states.list()).length === 0) return;
@@ -27,12 +36,15 @@ export class OutdatedContainers {
     }
   }
 
-  /** Spares a task that names its runtime, which a restart would not change. */
+  /**
+   * Takes a task off the list if it names its runtime, because a restart would not change that
+   * choice.
+   */
   note({ id, serviceLabels }: AssignedTask): void {
     if (this.#found.get(id) === 'choice' && hostAccess(serviceLabels).runtime !== '') this.#found.delete(id);
   }
 
-  /** Their tasks' ids. Some may have ended since, which the managers know. */
+  /** Lists the ids of the outdated tasks. Some may have ended since, which the managers know. */
   list(): readonly string[] {
     return [...this.#found.keys()].slice(0, reportedMax);
   }

@@ -25,10 +25,10 @@ const freezing = { tries: 600, everyMs: 50, triesPerThaw: 20 };
 
 export class Pauses {
   readonly #context: Context;
-  /** The tasks of each export, by what makes that export fail. */
+  /** The tasks of each export, keyed by the controller that makes the export fail. */
   readonly #requests = new Map<AbortController, readonly string[]>();
   readonly #released = new Signal();
-  /** Those that may be paused. */
+  /** The ids of the tasks that may be paused now. */
   readonly #paused = new Set<string>();
   readonly #stopping = new Set<string>();
   readonly #counts = new Map<string, number>();
@@ -42,7 +42,7 @@ export class Pauses {
     );
   }
 
-  /** None of the tasks runs during `work`. If one has to, `failure` aborts first. */
+  /** Keeps the tasks paused during `work`. If one of them has to run, `failure` aborts first. */
   async during(taskIds: readonly string[], failure: AbortController, work: () => Promise<void>): Promise<void> {
     this.#requests.set(failure, taskIds);
     try {
@@ -62,7 +62,10 @@ export class Pauses {
     await this.#queues.run(id, start);
   }
 
-  /** A paused process takes no signal. A stop may be urgent, so the export gives way. */
+  /**
+   * Resumes a task that is about to stop, because a paused process takes no signal. A stop may be
+   * urgent, so the export fails instead of delaying it.
+   */
   async beforeStop(id: string): Promise<void> {
     await this.#recovered;
     this.#stopping.add(id);
@@ -71,7 +74,11 @@ export class Pauses {
     this.#resume(id);
   }
 
-  /** Errors: `unavailable` if a pause met the probe, which then says nothing about health. */
+  /**
+   * Runs a health probe.
+   * Errors: `unavailable` if the task was paused during the probe, which then says nothing about
+   * health.
+   */
   async probe<T>(id: string, probe: () => Promise<T>): Promise<T> {
     const count = this.#counts.get(id);
     const check = () => {
@@ -81,7 +88,7 @@ export class Pauses {
     return probe().finally(check);
   }
 
-  /** Its container is gone. */
+  /** Forgets a task whose container is gone. */
   forget(id: string): void {
     this.#stopping.delete(id);
     this.#counts.delete(id);
@@ -91,7 +98,10 @@ export class Pauses {
     await Promise.allSettled([...this.#paused].map((id) => this.beforeStop(id)));
   }
 
-  /** An earlier daemon may have died during an export. */
+  /**
+   * Resumes all containers that no export needs paused, because an earlier daemon may have died
+   * during an export.
+   */
   async #recover(): Promise<void> {
     for (const id of await this.#context.states.list()) if (!this.#mustStayPaused(id)) this.#resume(id);
   }
@@ -108,7 +118,7 @@ export class Pauses {
     this.#paused.add(id);
     this.#counts.set(id, (this.#counts.get(id) ?? 0) + 1);
     for (let tries = 1; tries <= freezing.tries; tries++) {
-      // A pause would use up its grace period.
+      // A task that is stopping is not paused, because the pause would use up its grace period.
       if (this.#stopping.has(id)) throw stops(id);
       failed.throwIfAborted();
       if (freeze(id, true)) return;

@@ -21,11 +21,11 @@ export interface NewContainer {
   readonly spec: unknown;
   readonly runtime: OciRuntime;
   readonly snapshotter: string;
-  /** Empty for an image without layers. */
+  /** The snapshot on which the container's own is based. Empty for an image without layers. */
   readonly parent: string;
   /** Writes into the new snapshot, before anything mounts it. */
   addFiles(mounts: readonly Mount[]): Promise<void>;
-  /** A pipe; empty for no input. */
+  /** The path of a pipe. Empty: the container has no input. */
   readonly stdin: string;
   readonly stdout: string;
   readonly stderr: string;
@@ -40,7 +40,10 @@ const shimEndDelaysMs = [10, 30, 100, 300, 1_000, 2_000] as const;
 export class Runtime {
   readonly #containerd: Containerd;
   readonly #clock: Clock;
-  /** More shims and runtimes at a time would be no faster, and would starve the daemon. */
+  /**
+   * Limits concurrent creations. More shims and runtimes at a time would be no faster, and would
+   * starve the daemon.
+   */
   readonly #creating = new Semaphore(Math.max(4, 2 * availableParallelism()));
   /** The main processes that containerd has named, until their tasks are deleted. */
   readonly #pids = new Map<string, number>();
@@ -51,9 +54,9 @@ export class Runtime {
   }
 
   /**
-   * Record, file system, process, in this order: the record protects the snapshot from garbage
-   * collection even before it exists. Leftovers of an attempt that did not get to the process are
-   * replaced.
+   * Creates a container, and returns its pid. It makes the record, the file system and the process,
+   * in this order: the record protects the snapshot from garbage collection even before the
+   * snapshot exists. Leftovers of an attempt that did not get to the process are replaced.
    */
   async create(wanted: NewContainer): Promise<number> {
     await this.#createRecord(wanted).catch(async (error: unknown) => {
@@ -86,12 +89,12 @@ export class Runtime {
     }
   }
 
-  /** The process as containerd knows it; undefined = there is none. */
+  /** Returns the process as containerd knows it, or undefined if there is none. */
   async process(id: string): Promise<Process | undefined> {
     try {
       const get = () => this.#containerd.call(TasksService.get, { containerId: id, execId: '' });
       const { process } = await this.#retryOnShimExit(get);
-      // It is 0 while the shim does not answer.
+      // containerd gives the pid 0 while the shim does not answer.
       if (process !== undefined && process.pid !== 0) this.#pids.set(id, process.pid);
       return process;
     } catch (error) {
@@ -101,8 +104,8 @@ export class Runtime {
   }
 
   /**
-   * The pid that {@link create} or {@link process} gave last, or 0 during the creation. That
-   * process may have ended.
+   * Returns the pid that {@link create} or {@link process} gave last, or 0 during the creation.
+   * That process may have ended.
    */
   recallPid(id: string): number | undefined {
     return this.#pids.get(id);
@@ -134,8 +137,8 @@ export class Runtime {
   }
 
   /**
-   * Kills the process, and frees the shim. One that never started is killed too: it holds the pipes
-   * of the output, and the shim would wait twelve seconds for their reader to end.
+   * Kills the process, and frees the shim. A process that never started is killed too: it holds the
+   * pipes of the output, and the shim would wait twelve seconds for their reader to end.
    */
   async discardTask(id: string): Promise<void> {
     const process = await this.process(id);
@@ -143,11 +146,15 @@ export class Runtime {
       await this.kill(id, sigkill, true);
       await this.#ended(id);
     }
-    // Also without a process: if containerd died while it created one, the shim is still there.
+    // This is needed even without a process: if containerd died while it created one, the shim is
+    // still there.
     await this.deleteTask(id);
   }
 
-  /** The task first: without its record a running one could not be reached any more. */
+  /**
+   * Removes a container with its snapshot. containerd's task goes first, because without the record
+   * a running task could not be reached any more.
+   */
   async removeRecord(id: string, snapshotter: string): Promise<void> {
     await this.discardTask(id);
     await tolerate(this.#containerd.call(ContainersService.delete, { id }));
@@ -164,7 +171,7 @@ export class Runtime {
     }
   }
 
-  /** Ids of the containers that carry `label`. */
+  /** Lists the ids of the containers that carry `label`. */
   async list(label: string): Promise<readonly string[]> {
     const ids: string[] = [];
     const filters = [`labels."${label}"`];
@@ -180,8 +187,8 @@ export class Runtime {
   }
 
   /**
-   * Deleting a task stops its shim. A concurrent call first fails because the connection is closed,
-   * then with `not_found`.
+   * Repeats a call that meets the end of a shim. Deleting a task stops its shim, and a concurrent
+   * call then fails first because the connection is closed, and later with `not_found`.
    */
   async #retryOnShimExit<T>(call: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
@@ -229,7 +236,10 @@ async function tolerate(work: Promise<unknown>): Promise<void> {
   }
 }
 
-/** Runtime errors are not retryable: the same container would fail again. */
+/**
+ * Turns an error of the runtime into one that is not retried, because the same container would fail
+ * again.
+ */
 function startError(error: unknown): unknown {
   if (!(error instanceof ClusterError) || error.kind !== 'internal') return error;
   const text = `starting container failed: ${messageOf(error)}`;

@@ -18,18 +18,26 @@ export interface ContainerRecord {
   readonly snapshotter: string;
   readonly cgroupsPath: string;
   readonly stopSignal: number;
-  /** Of its image, whose tag may move on. Absent: an older agent has prepared it. */
+  /**
+   * The digest of the container's image, whose tag may move on. Absent: an older agent has prepared
+   * the container.
+   */
   readonly imageDigest?: string;
   readonly ports: readonly PortConfig[];
-  /** Its address on the node's gateway subnet. */
+  /** The container's address on the node's gateway subnet. */
   readonly gateway?: string;
   readonly health?: HealthPlan;
-  /** Names of its volumes. */
+  /** The names of the container's volumes. */
   readonly volumes?: readonly string[];
   readonly anonymousVolumes?: readonly AnonymousVolume[];
-  /** It is a database, and nothing had been written to its volume when it was prepared. */
+  /**
+   * Set if the container is a database, and nothing had been written to its volume when it was
+   * prepared.
+   */
   readonly firstStart?: FirstStartPlan;
-  /** It was told to stop because the host shuts down, so its exit does not end the task. */
+  /**
+   * The container was told to stop because the host shuts down, so its exit does not end the task.
+   */
   readonly halted?: true;
 }
 
@@ -49,13 +57,16 @@ export interface FirstStartPlan extends Omit<FirstStart, 'state'> {
 export interface FirstStartRecord {
   /** `forestalled`: another task wrote to the volume before this one started. */
   readonly state: FirstStart['state'] | 'forestalled';
-  /** Since when it has this state, in ms since the epoch. */
+  /** When the first start reached this state, in ms since the epoch. */
   readonly at: number;
 }
 
 /** The container has got its stop signal. */
 interface StopRecord {
-  /** The host's uptime outlasts the daemon, and nobody can set it. No container outlasts a boot. */
+  /**
+   * The host's uptime when the signal was sent. The uptime outlasts the daemon, and nobody can set
+   * it. It begins anew with a boot, which no container outlasts.
+   */
   readonly signalledAtUptimeMs: number;
   readonly verdict?: Verdict;
 }
@@ -73,14 +84,17 @@ export class TaskStates {
     return join(this.#directory, taskId);
   }
 
-  /** Logs share the task's directory, which saves a directory per container. */
+  /**
+   * Returns the directory of a task's logs. It is the task's own, which saves a directory per
+   * container.
+   */
   logDirectory(taskId: string): string {
     return this.home(taskId);
   }
 
   /**
-   * A pipe without data keeps alive a program that exits at the end of its input. The runtime
-   * blocks until it can open the pipe.
+   * Creates the pipe for a container's input, and returns its path. A pipe without data keeps alive
+   * a program that exits at the end of its input. The runtime blocks until it can open the pipe.
    */
   async openInput(taskId: string): Promise<string> {
     const path = join(this.home(taskId), 'stdin');
@@ -89,7 +103,7 @@ export class TaskStates {
     return path;
   }
 
-  /** Not atomic: a torn record is treated as missing. */
+  /** Saves a container's record. The write is not atomic: a torn record is treated as missing. */
   async saveContainer(taskId: string, record: ContainerRecord): Promise<void> {
     (await this.#knownTasks()).add(taskId);
     await makeFolder(this.home(taskId), 0o700);
@@ -109,7 +123,10 @@ export class TaskStates {
     return this.#read<ExitRecord>(taskId, 'exit.json');
   }
 
-  /** It has its own file, so that a torn write costs only a second signal. */
+  /**
+   * Saves the record of a stop. The record has its own file, so that a torn write costs only a
+   * second signal.
+   */
   saveStop(taskId: string, record: StopRecord): Promise<void> {
     return writeSmallFile(join(this.home(taskId), 'stop.json'), JSON.stringify(record), { mode: 0o600 });
   }
@@ -130,7 +147,7 @@ export class TaskStates {
     return this.#read<FirstStartRecord>(taskId, 'first-start.json');
   }
 
-  /** Tasks with this volume that have not ended. */
+  /** Lists the tasks that mount this volume and have not ended. */
   async usersOf(volume: string): Promise<readonly string[]> {
     const users: string[] = [];
     for (const taskId of await this.list()) {
@@ -172,7 +189,7 @@ export class TaskStates {
     try {
       return JSON.parse(text) as T;
     } catch {
-      // Torn by a power cut, after which the container is gone too.
+      // The record was torn by a power cut, after which the container is gone too.
       return undefined;
     }
   }

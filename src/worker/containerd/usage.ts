@@ -47,7 +47,7 @@ function processInfo(pid: number, bootedAt: number): ProcessInfo {
   };
 }
 
-/** `pid`: the container's main process. */
+/** Reads a container's usage. `pid` is its main process. */
 export function usageOf(cgroupsPath: string, pid: number, at: number): Usage {
   const counters = countersOf(cgroupsPath, pid);
   const file = (controller: string, one: string, two: string) => readCgroup(cgroupsPath, controller, one, two);
@@ -65,7 +65,10 @@ export function usageOf(cgroupsPath: string, pid: number, at: number): Usage {
   };
 }
 
-/** `pathOf`: the cgroup of a task. `pidOf`: its main process, while it runs. */
+/**
+ * Creates the meter of the host and its tasks. `pathOf` returns the cgroup of a task, and `pidOf`
+ * its main process while that runs.
+ */
 export function cgroupMeter(pathOf: (taskId: string) => string, pidOf: (taskId: string) => number | undefined): Meter {
   return {
     host() {
@@ -99,7 +102,10 @@ function countersOf(cgroupsPath: string, pid: number) {
   };
 }
 
-/** Version 2 has all figures in `usage`. Version 1 has throttling in another file. */
+/**
+ * Reads the CPU time and the throttling. cgroup v2 has all figures in `usage`, and v1 has the
+ * throttling in another file.
+ */
 export function cpuOf(usage: string, readStat: () => string): Pick<Usage, 'cpuNs' | 'throttling'> {
   const cpuUs = last(usage, /^usage_usec (\d+)$/gm);
   const throttling = throttlingOf(cpuUs > 0 ? usage : readStat());
@@ -114,7 +120,10 @@ function throttlingOf(stat: string): Throttling {
   };
 }
 
-/** Sums over all processors: user, nice, system, idle, iowait, irq, softirq, steal. */
+/**
+ * Reads the host's ticks, summed over all processors: user, nice, system, idle, iowait, irq,
+ * softirq, steal.
+ */
 function hostTicks(): readonly string[] {
   return (/^cpu +(.*)$/m.exec(read('/proc/stat'))?.[1] ?? '').split(' ').slice(0, 8);
 }
@@ -129,7 +138,10 @@ function networkBytes(text: string): Pick<Usage, 'receivedBytes' | 'sentBytes'> 
   return { receivedBytes: sum(others.map((line) => line[1])), sentBytes: sum(others.map((line) => line[9])) };
 }
 
-/** The last match: cgroup v1 lists hierarchical sums (`total_`) after the group's own values. */
+/**
+ * Returns the last match as a number, because cgroup v1 lists hierarchical sums (`total_`) after
+ * the group's own values.
+ */
 function last(text: string, pattern: RegExp): number {
   return Number(matches(text, pattern).at(-1) ?? 0);
 }

@@ -21,7 +21,10 @@ import { run } from '../system/run.ts';
 import { cgroupFolder } from './host/cgroups.ts';
 
 const watch = embed('src/worker/containerd/embedded/watchdog.sh');
-/** The lock ends this shell if that of an earlier daemon still runs. */
+/**
+ * Starts the watching shell in its own session. The lock ends that shell at once if the shell of an
+ * earlier daemon still runs.
+ */
 const detach =
   'command -v flock >/dev/null && setsid -f flock -n "$3" sh -c "$1" watchdog "$2" "$3" </dev/null >/dev/null 2>&1';
 
@@ -41,11 +44,15 @@ export class ShellWatchdog implements Watchdog {
     this.#directory = `/run/${memoryFolderName(join(options.stateDir, 'leases'))}`;
   }
 
-  /** Writes synchronously, because a dead file server can occupy all threads. */
+  /**
+   * Sets the time at which the container is killed. Writes synchronously, because a dead file
+   * server can occupy all threads.
+   */
   async set(taskId: string, killAt: number): Promise<void> {
     const { clock, cgroupOf } = this.#options;
     const path = join(this.#directory, taskId);
-    // In this order, a pause between the two clocks makes the deadline earlier.
+    // The uptime is read first, so that a pause between reading the two clocks makes the deadline
+    // earlier.
     const due = Math.floor((uptimeMs() + killAt - clock.monotonic()) / 1000);
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     writeFileSync(`${path}.new`, `${due}\n`);

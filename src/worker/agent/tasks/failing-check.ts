@@ -7,8 +7,9 @@ import type { ProbeListener } from '../../executor/port.ts';
 import type { ObservedStatus } from './observed-status.ts';
 
 /**
- * Makes the listener for one task's probes. It keeps the output that it noted first, because each
- * new status is a write of Raft. What an earlier agent has noted holds until a probe passes.
+ * Makes the listener for one task's probes. The listener keeps the output that it noted first,
+ * because each new status is a write of Raft. What an earlier agent has noted holds until a probe
+ * passes.
  */
 export function trackFailingCheck(clock: Clock, status: ObservedStatus): ProbeListener {
   let failingSince: number | undefined;

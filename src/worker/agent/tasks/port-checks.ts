@@ -19,14 +19,20 @@ export interface PortChecksOptions {
 
 /** While a port is closed, the pause doubles from `first` to `closed`. */
 const pauseMs = { first: 100, closed: 1_000, settled: 5_000 };
-/** Other results than `open` count after this many in a row, so a busy moment changes nothing. */
+/**
+ * A result other than `open` counts only after this many in a row, so that a busy moment changes
+ * nothing.
+ */
 const repeatsMin = 3;
-/** Each change is a write of Raft, and a program may open new ports all the time. */
+/**
+ * The most changes of listeners that are reported while a port is closed. Each change is a write of
+ * Raft, and a program may open new ports all the time.
+ */
 const listenerChangesMax = 10;
 
 interface Finding {
   readonly state: PortState;
-  /** How many checks in a row have said otherwise. */
+  /** How many checks in a row have contradicted `state`. */
   readonly doubts: number;
 }
 
@@ -37,7 +43,10 @@ export class PortChecks {
     this.#options = options;
   }
 
-  /** What holds before the first check. It also tells the leader that checks will follow. */
+  /**
+   * Returns what is assumed before the first check: that all routed ports are closed. This also
+   * tells the leader that checks will follow.
+   */
   assume({ serviceLabels }: AssignedTask): RoutedPorts | undefined {
     const closed = listRoutedPorts({ Labels: serviceLabels });
     return closed.length === 0 ? undefined : { open: [], closed };
@@ -58,7 +67,8 @@ export class PortChecks {
         await changed.next(signal);
         continue;
       }
-      // Before the check, so that a port which has just opened is not named as the wrong one.
+      // The listeners are read before the check, so that a port which has just opened is not named
+      // as the wrong one.
       const known = status.current.listeners ?? [];
       const isDue = closedMs === pauseMs.closed && listenerChanges < listenerChangesMax;
       const listeners = isDue ? await this.#findListeners(status, listPorts(findings, 'closed')) : known;

@@ -12,8 +12,8 @@ const anyAddress = ['0.0.0.0', '::'];
  * Finds out whether a task refuses all its published ports, while it listens somewhere else.
  * Returns undefined if the node cannot tell, or if the program does not listen at all.
  *
- * A program that listens where it should gets no connection, because some count one without a
- * request as an error, and others serve only one.
+ * A program that listens where it should gets no test connection, because some programs count a
+ * connection without a request as an error, and others serve only one connection.
  */
 export async function examinePublishedPorts(
   { checkPort, readListeners }: Network,

@@ -28,7 +28,7 @@ interface Waiting {
 }
 
 const defaultCompactBytes = 1024 * 1024;
-/** Batches that wait for the disk. */
+/** The most batches that may wait for the disk. */
 const waitingMax = 10_000;
 const checksumLength = 16;
 const appendDurably = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND | constants.O_DSYNC;

@@ -9,7 +9,7 @@ export interface StoredTask {
   readonly task: AssignedTask;
   /** As observed here; may be ahead of `task.status`. */
   readonly status: TaskStatus;
-  /** The boot in which the status was observed; empty = not known. */
+  /** The boot in which the status was observed. Empty: the boot is not known. */
   readonly bootId: string;
 }
 
@@ -19,11 +19,15 @@ export type TaskDbChange =
   | { readonly kind: 'remove'; readonly taskId: string };
 
 export interface TaskDb {
-  /** Everything, in the order it was first put. Called once, before anything is written. */
+  /**
+   * Reads all tasks, in the order in which they were first put. Called once, before anything is
+   * written.
+   */
   load(): Promise<readonly StoredTask[]>;
   /**
-   * All or nothing; resolves when it would survive a power cut. Changes are applied in the order of
-   * the calls; many calls may be under way. A status of an unknown task is ignored.
+   * Writes all of the changes or none, and resolves when they would survive a power cut. Changes
+   * are applied in the order of the calls; many calls may be under way. A status of an unknown task
+   * is ignored.
    */
   write(changes: readonly TaskDbChange[]): Promise<void>;
   /** Waits for pending writes. Idempotent. */

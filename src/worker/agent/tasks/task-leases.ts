@@ -24,7 +24,7 @@ const waiting = 'waiting for its lease: another task of its slot may still run, 
 
 export class TaskLeases {
   readonly #options: TaskLeasesOptions;
-  /** Those that are held or wanted, by task. */
+  /** The leases that are held or wanted, by task id. */
   readonly #leases = new Map<string, Lease>();
   #cancelAsk: Cancel = () => {};
   #isStopped = false;
@@ -34,8 +34,8 @@ export class TaskLeases {
   }
 
   /**
-   * For an exclusive task, a controller whose `start` waits for the lease, and whose `start` and
-   * `wait` fail when it expires. `mayRun`: an earlier agent may have started the container.
+   * Wraps the controller of an exclusive task, so that `start` waits for the lease, and `start` and
+   * `wait` fail when the lease expires. `mayRun`: an earlier agent may have started the container.
    */
   guard(task: AssignedTask, controller: Controller, mayRun: boolean): Controller {
     if (!isExclusive(task.serviceLabels)) return controller;
@@ -45,7 +45,8 @@ export class TaskLeases {
     if (killAt !== undefined) {
       lease.extend(killAt - stopGraceMs(task.spec));
       this.#leases.set(task.id, lease);
-      // An agent that has lost its tasks hears of this one after its session has opened.
+      // Ask now, because an agent that has lost its tasks hears of this one only after its session
+      // has opened.
       this.ask();
     }
     const release = () => {
@@ -83,13 +84,16 @@ export class TaskLeases {
     if (isExplained) explain?.('');
   }
 
-  /** Asks now, and from then on regularly. Call it when a session opens. */
+  /**
+   * Asks the leader for the leases now, and from then on regularly. Call it when a session opens.
+   */
   ask(delayMs = 0): void {
     this.#cancelAsk();
     if (this.#isStopped || this.#leases.size === 0) return;
     const { clock, session } = this.#options;
     this.#cancelAsk = clock.timer(delayMs, () => {
-      // The leader relies on a request being younger than its term.
+      // Only an open session asks, because the leader relies on a request being younger than its
+      // term.
       if (!session().open) return;
       const askedAt = clock.monotonic();
       const ids = (is: (lease: Lease) => boolean) => [...this.#leases.values()].filter(is).map(({ task }) => task.id);
@@ -117,7 +121,10 @@ export class TaskLeases {
     if (isOfUse(lease)) lease.extend(until);
   }
 
-  /** The containers stay with the watchdog, where the next agent finds their leases. */
+  /**
+   * Stops asking for leases. The containers stay with the watchdog, where the next agent finds
+   * their leases.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#cancelAsk();
@@ -143,7 +150,10 @@ class Lease {
     return this.#until !== undefined;
   }
 
-  /** Reads the clock, because after a pause of this process other events may precede the timer. */
+  /**
+   * Whether the lease holds now. It reads the clock, because after a pause of this process other
+   * events may precede the timer of the expiry.
+   */
   get isValid(): boolean {
     return this.#until !== undefined && this.#clock.monotonic() < this.#until && !this.#expired.signal.aborted;
   }
@@ -159,7 +169,10 @@ class Lease {
     this.#cancelExpiry();
   }
 
-  /** Errors: `failed_precondition` unless the lease is valid before and after `work`. */
+  /**
+   * Runs `work`, and aborts it when the lease expires.
+   * Errors: `failed_precondition` unless the lease is valid before and after `work`.
+   */
   async during<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const check = () => {
       if (!this.isValid) throw expired();

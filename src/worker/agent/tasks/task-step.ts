@@ -9,9 +9,9 @@ export type Step = 'accept' | 'prepare' | 'start' | 'wait' | 'shutdown' | 'halt'
 export interface Situation {
   readonly state: TaskState;
   readonly desired: DesiredState;
-  /** No longer assigned to this node: stop it and free everything. */
+  /** The task is no longer assigned to this node, so it has to stop and free everything. */
   readonly unassigned: boolean;
-  /** It was running, but the host restarted since. */
+  /** The task was running, but the host has restarted since. */
   readonly lost: boolean;
   /** The host shuts down. `done`: the container has stopped for that. */
   readonly halt?: 'due' | 'done' | undefined;

@@ -19,7 +19,7 @@ export interface TaskWriterOptions {
 export class TaskWriter {
   readonly #options: TaskWriterOptions;
   readonly #writes = new Set<Promise<void>>();
-  /** They go to the disk with the next write. */
+  /** The changes that go to the disk with the next write. */
   readonly #waiting: TaskDbChange[] = [];
   #cancelDelay: Cancel | undefined;
   #isClosed = false;

@@ -17,14 +17,15 @@ export interface ClaimGateOptions {
   readonly volumes: Pick<NodeVolumes, 'has'> | undefined;
   readonly reports: Pick<VolumeReports, 'stamp' | 'again'> | undefined;
   /**
-   * The tasks that have to stop and may still run, also those that restored managers do not know.
+   * Lists the tasks that have to stop and may still run, including those that restored managers do
+   * not know.
    */
   readonly departing: () => readonly AssignedTask[];
 }
 
 export class ClaimGate {
   readonly #options: ClaimGateOptions;
-  /** By task: what the managers said last. */
+  /** The claims of each task, as the managers sent them last. */
   readonly #claims = new Map<string, readonly TaskClaim[]>();
   readonly #changed = new Signal();
   #isClosed = false;

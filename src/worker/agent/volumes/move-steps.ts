@@ -12,13 +12,16 @@ export class MoveSteps {
   /** The newest stream for each volume. */
   readonly #claims = new Map<string, { readonly stream: ManagerStream; readonly moveId: string }>();
   /**
-   * By volume. Only in memory, because a power cut may keep a write and lose its ctime: after a
-   * restart all files are compared.
+   * The last pass of each volume's move. They are kept only in memory, because a power cut may keep
+   * a write and lose its ctime. So after a restart all files are compared.
    */
   readonly #lastPasses = new Map<string, { readonly id: string; readonly moveId: string }>();
   readonly #queues = new SerialQueues<string>();
 
-  /** Ends the earlier step for this volume first, which may be that of a deposed leader. */
+  /**
+   * Carries out one step of a move. Ends the earlier step for this volume first, which may be that
+   * of a deposed leader.
+   */
   async serve(volumes: NodeVolumes | undefined, stream: ManagerStream, step: MoveStep): Promise<void> {
     const { name, action, isFinal } = step;
     const moves = volumes?.moves;
@@ -48,7 +51,10 @@ export class MoveSteps {
     }
   }
 
-  /** Call before a move's copy is removed, or its last files would arrive without their mark. */
+  /**
+   * Ends the step under way of a move. Call it before the move's copy is removed, or the last files
+   * would arrive without their mark.
+   */
   async end(name: string, moveId: string | undefined): Promise<void> {
     this.#lastPasses.delete(name);
     const claim = this.#claims.get(name);
@@ -96,7 +102,8 @@ async function makeRoom(
 ): Promise<void> {
   if (own?.mark?.moveId === moveId) return;
   if (own !== undefined) {
-    // The old copy of an earlier volume of this name may be all that is left of it.
+    // The old copy of an earlier volume of this name is not overwritten, because it may be all that
+    // is left of that volume.
     if (own.mark === undefined || own.createdAt !== original.createdAt)
       throw refused(`it has other files in a volume "${name}": see "tscluster volume ls"`);
     if (own.mark.state === 'partial') await volumes.remove(name, own.mark.moveId, true);
