@@ -14,8 +14,8 @@ import { knownObstacles, refusalText, reportedObstacles, silences } from './obst
 
 /**
  * Decides the next step of turning the tunnel on or off. Undefined: nothing changes now. Only a
- * trial is ever taken back. After it, traffic has begun to move, and the change waits for every
- * node: one that is behind would be cut off by the next step.
+ * trial is ever taken back. After the trial, traffic has begun to move, and each step waits for
+ * every node: a node that is behind would be cut off by the next step.
  */
 export function decideDataPath(view: ClusterView, isOverdue: boolean): DataPath | undefined {
   const order = dataPathOf(view.cluster());

@@ -1,6 +1,7 @@
 /**
- * Takes the cluster through the steps of a change of its data path. Orders and the nodes' reports
- * are in the store, so a new leader goes on where the last one was. Only its patience begins anew.
+ * Takes the cluster through the steps of a change of its data path. The orders and the nodes'
+ * reports are in the store, so a new leader goes on where the last one stopped. Only the time
+ * limits of a trial begin anew.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
@@ -29,7 +30,7 @@ interface Wait {
   isOver: boolean;
 }
 
-/** Leader only. */
+/** The leader's loop that stores the next step of a change of the data path. */
 export class DataPathLoop extends CommitLoop {
   readonly #options: DataPathLoopOptions;
   #wait: Wait | undefined;

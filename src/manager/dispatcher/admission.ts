@@ -23,17 +23,20 @@ export class Admission {
   readonly #options: AdmissionOptions;
   /** Streams that have not sent their hello yet. */
   readonly #waiting = new Set<Session>();
-  /** How many of them each node has. */
+  /** By node: how many of its streams have not sent their hello yet. */
   readonly #waitingOf = new Map<string, number>();
   readonly #credits = new Map<string, Bucket>();
-  /** Apart, since a report follows each hello, which may have taken the last token. */
+  /**
+   * Reports have buckets of their own, because a report follows each hello, and the hello may have
+   * taken the last token.
+   */
   readonly #reportCredits = new Map<string, Bucket>();
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
   }
 
-  /** Why the node cannot have a session now. */
+  /** Returns the reason why the node cannot have a session now, if there is one. */
   refusal(nodeId: string): ClusterError | undefined {
     const { view, limits } = this.#options;
     if (view.get('node', nodeId) === undefined) return new ClusterError('not_found', `node ${nodeId} not found`);
@@ -44,7 +47,7 @@ export class Admission {
     return undefined;
   }
 
-  /** Streams that have not sent their hello yet. */
+  /** Lists the streams that have not sent their hello yet. */
   waiting(): Iterable<Session> {
     return this.#waiting;
   }
@@ -55,7 +58,7 @@ export class Admission {
     this.#waitingOf.set(session.nodeId, (this.#waitingOf.get(session.nodeId) ?? 0) + 1);
   }
 
-  /** The session has sent its hello, or is closed. */
+  /** Stops counting a session as waiting, because it has sent its hello or is closed. */
   settled(session: Session): void {
     if (!this.#waiting.delete(session)) return;
     const { nodeId } = session;

@@ -24,14 +24,18 @@ export class Certificates {
     this.#options = options;
   }
 
-  /** `shown`: the certificate of the node; undefined: its version does not report it. */
+  /**
+   * Asks a node that has registered to renew its certificate, if the issuer or the trusted roots
+   * are outdated. `shown` is the node's certificate, or undefined if the node's version does not
+   * report it.
+   */
   registered(nodeId: string, shown: NodeCertificate | undefined): void {
     const desired = shown && this.#options.desired();
     if (desired === undefined) return;
     if (shown?.issuerKey !== desired.issuerKey || shown.trustRoot !== desired.trustRoot) this.changed([nodeId]);
   }
 
-  /** These nodes may need another certificate. */
+  /** Queues nodes that may need another certificate. */
   changed(nodeIds: Iterable<string>): void {
     for (const nodeId of nodeIds) this.#waiting.add(nodeId);
     this.#cancel ??= this.#options.clock.timer(0, () => this.#sendSome());

@@ -1,22 +1,28 @@
 /**
  * Notices live hosts that share a node's identity, as after the boot of a disk's snapshot. Each
- * takes the session from the other, so their daemons register in turns. Addresses prove nothing:
- * one host may have several, and several hosts one.
+ * host takes the session from the other, so their daemons register in turns. Addresses prove
+ * nothing: one host may have several addresses, and several hosts may share one.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node } from '../../model/objects.ts';
 
-/** One or two may be late messages of a daemon that has ended. */
+/**
+ * How many turns two daemons must each take to count as clones. One or two turns may be late
+ * messages of a daemon that has ended.
+ */
 const turnsMin = 4;
-/** A daemon that has lost its session asks again within a few seconds. */
+/**
+ * How long a daemon, and a finding of clones, are remembered. A daemon that has lost its session
+ * asks again within a few seconds.
+ */
 const rememberedMs = 15_000;
 const daemonsMax = 8;
 
 interface Daemon {
   readonly firstSession: string;
   readonly addr: string;
-  /** How often it has registered after another one. */
+  /** How often this daemon has registered after another daemon. */
   readonly turns: number;
   readonly seenAt: number;
 }
@@ -26,13 +32,15 @@ interface Alarm {
   readonly cancel: Cancel;
 }
 
-/** No addresses: the node has one host again. */
+/**
+ * Reports the addresses of a node's clones. An empty list says that the node has one host again.
+ */
 type Report = (nodeId: string, addrs: readonly string[]) => void;
 
 export class Clones {
   readonly #clock: Clock;
   readonly #report: Report;
-  /** By node. The latest comes last. */
+  /** The daemons that have recently registered, by node. The latest comes last. */
   readonly #daemons = new Map<string, readonly Daemon[]>();
   readonly #alarms = new Map<string, Alarm>();
 
@@ -41,7 +49,10 @@ export class Clones {
     this.#report = report;
   }
 
-  /** What an earlier leader has found ends, unless this one finds it too. */
+  /**
+   * Takes over the clones that an earlier leader has found. Each finding expires unless this leader
+   * makes it too.
+   */
   start(nodes: Iterable<Node>): void {
     for (const { id, status } of nodes) if (status.cloneAddrs !== undefined) this.#raise(id, status.cloneAddrs);
   }

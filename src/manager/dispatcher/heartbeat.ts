@@ -9,12 +9,16 @@ const periodMaxMs = 60_000;
 const periodDefaultNanos = 1e9;
 
 /**
- * For the leader's own agent. Both run in one process, so its heartbeats detect only a broken
- * connection, and the leader pays for both of their ends.
+ * The shortest heartbeat period of the leader's own agent. Leader and agent run in one process, so
+ * these heartbeats detect only a broken connection, and the leader pays both for sending and for
+ * receiving them.
  */
 const ownPeriodMinMs = 5_000;
 
-/** How often an agent sends a heartbeat: the cluster's setting, longer in a large cluster. */
+/**
+ * Returns how often an agent sends a heartbeat: the cluster's setting, stretched in a large
+ * cluster.
+ */
 function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMax }: DispatcherLimits): number {
   const set = view.cluster()?.spec.Dispatcher.HeartbeatPeriod ?? 0;
   const periodMs = nanosToMs(set > 0 ? set : periodDefaultNanos);
@@ -23,7 +27,7 @@ function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMax }: Di
 }
 
 /**
- * The silence after which a node is down: the cluster's setting, but never less than two
+ * Returns the silence after which a node is down: the cluster's setting, but never less than two
  * heartbeats.
  */
 function heartbeatGraceMs(view: ClusterView, heartbeatMs: number, { missedHeartbeats }: DispatcherLimits): number {
@@ -31,7 +35,7 @@ function heartbeatGraceMs(view: ClusterView, heartbeatMs: number, { missedHeartb
   return set === undefined ? heartbeatMs * missedHeartbeats : Math.max(set, 2 * heartbeatMs);
 }
 
-/** The times of nodes that have a session with this leader. */
+/** Computes the heartbeat period and the grace of nodes that have a session with this leader. */
 export class Heartbeats {
   readonly #view: ClusterView;
   readonly #leaderId: string;
@@ -48,7 +52,10 @@ export class Heartbeats {
     return nodeId === this.#leaderId ? Math.max(periodMs, ownPeriodMinMs) : periodMs;
   }
 
-  /** A host that shuts down has the time of a stopped daemon, also if it cannot say `leaving`. */
+  /**
+   * Returns the silence after which the node is down. A host that shuts down gets the grace of a
+   * stopped daemon, even if it cannot send `leaving`.
+   */
   graceMs({ heartbeatMs, halt }: RegisteredNode): number {
     const graceMs = heartbeatGraceMs(this.#view, heartbeatMs, this.#limits);
     return halt === undefined ? graceMs : Math.max(graceMs, this.#limits.leaveGraceMs);
@@ -60,7 +67,8 @@ const recoveryWindowPerNodeMs = 200;
 
 /**
  * Returns how much longer workers have to register after a recovery or restore; 0 once that time is
- * over. They may not know the leader's address until it calls them, and it calls ten per second.
+ * over. Workers may not know the leader's address until the leader calls them, and it calls ten per
+ * second.
  */
 export function recoveryWindowMs(view: ClusterView, now: number): number {
   const recoveredAt = view.cluster()?.recoveredAt;
@@ -70,7 +78,8 @@ export function recoveryWindowMs(view: ClusterView, now: number): number {
 }
 
 /**
- * Yields how long each node has to register with a new leader, since sessions end with the old one.
+ * Yields how long each node has to register with a new leader, since sessions end with the old
+ * leader.
  */
 export function* registrationWindows(
   view: ClusterView,

@@ -20,9 +20,12 @@ export interface LeasesOptions {
 }
 
 interface Holder {
-  /** When its container is certain to be gone. */
+  /** When the task's container is certain to be gone, by the monotonic clock. */
   readonly until: number;
-  /** An earlier leader may have granted it a lease, and this one has not. */
+  /**
+   * Whether the lease is only assumed: an earlier leader may have granted it, and this leader has
+   * not.
+   */
   readonly isAssumed: boolean;
 }
 
@@ -31,9 +34,12 @@ type Asker = Pick<Session, 'nodeId' | 'send'>;
 export class Leases implements LeaderLoop {
   readonly name = 'leases';
   readonly #options: LeasesOptions;
-  /** By slot, then by task. */
+  /** The holders of leases, by slot and then by task. */
   readonly #holders = new Map<string, Map<string, Holder>>();
-  /** Each has one request under way. Its agent repeats others. */
+  /**
+   * The sessions that have a request under way. Their further requests are dropped, and the agent
+   * repeats them.
+   */
   readonly #asking = new Set<Asker>();
   #unsubscribe: (() => void) | undefined;
 
@@ -58,7 +64,10 @@ export class Leases implements LeaderLoop {
     this.#unsubscribe = undefined;
   }
 
-  /** A leader that was deposed, and does not know it yet, gives no answer. */
+  /**
+   * Grants the leases that may be granted, and answers the agent. A leader that was deposed, and
+   * does not know it yet, gives no answer.
+   */
   async answer(session: Asker, { askedAt, held, wanted }: LeaseRequest): Promise<void> {
     if (this.#asking.has(session)) return;
     this.#asking.add(session);
@@ -79,10 +88,11 @@ export class Leases implements LeaderLoop {
     const { store, clock } = this.#options;
     const task = store.view.get('task', taskId);
     if (task?.nodeId !== nodeId || !isExclusive(task.serviceLabels)) return false;
-    // A task that has to stop keeps its lease until it has.
+    // A task that has to stop can renew its lease until it has stopped, but gets no new lease.
     if (!isOnNode(task) || !(isHeld || isWanted(task))) return false;
     for (const [id, { until, isAssumed }] of this.#holders.get(keyOf(task)) ?? []) {
-      // A lease that is still valid proves that no earlier leader granted another.
+      // An assumed holder does not block a renewal: the asker's lease is still valid, which proves
+      // that no earlier leader has granted another.
       if (id !== taskId && until > clock.monotonic() && !(isAssumed && isHeld)) return false;
     }
     this.#holders.delete(keyOf(task));
@@ -96,7 +106,10 @@ export class Leases implements LeaderLoop {
     this.#holders.set(keyOf(task), holders.set(task.id, { until, isAssumed }));
   }
 
-  /** A lease ends early when the agent reports the end of the task. No agent reports `orphaned`. */
+  /**
+   * Ends a lease early when the agent has reported the end of the task. `orphaned` does not count,
+   * because no agent reports that state.
+   */
   #changed(task: Task, after: Task | undefined): void {
     const holders = this.#holders.get(keyOf(task));
     const holder = holders?.get(task.id);
@@ -108,7 +121,10 @@ export class Leases implements LeaderLoop {
   }
 }
 
-/** By name, because a service that is removed and created again has the same storage. */
+/**
+ * Returns the key of the task's slot. The key has the service's name and not its id, because a
+ * service that is removed and created again has the same storage.
+ */
 function keyOf(task: Task): string {
   const { serviceName, slot } = standsFor(task);
   return slotKey(serviceName, slot);

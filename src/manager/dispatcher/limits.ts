@@ -10,8 +10,9 @@ export interface DispatcherLimits {
   /** …up to this many times. */
   readonly stretchMax: number;
   /**
-   * Registrations and new descriptions of one node: this many at once, then one per
-   * `registrationMs`. The same holds, apart, for its reports of volumes and images.
+   * The rate limit for one node's registrations and new descriptions: this many at once, then one
+   * per `registrationMs`. The node's reports of volumes and images have the same limit, and are
+   * counted separately.
    */
   readonly registrationBurst: number;
   readonly registrationMs: number;
@@ -20,7 +21,9 @@ export interface DispatcherLimits {
   readonly waitingStatusesMax: number;
   /** Streams that have not sent their hello yet, over all nodes. */
   readonly unregisteredMax: number;
-  /** The same for one node: an agent opens one stream at a time. */
+  /**
+   * Streams of one node that have not sent their hello yet. An agent opens one stream at a time.
+   */
   readonly unregisteredPerNodeMax: number;
 }
 

@@ -5,13 +5,15 @@ const windowMs = 200;
 /** A process that is idle for this share of its time has read all that arrived. */
 const idleShare = 1 / 10;
 /**
- * At least this share of the time counts, so that a leader that never rests still finds dead nodes.
+ * At least this share of the time counts as listening, so that a leader that never rests still
+ * finds dead nodes.
  */
 const countedShareMin = 1 / 10;
 
 /**
- * The time in which this process would have heard a node. A process that is never idle may be
- * seconds behind with its messages, although it works in short turns and its timers are punctual.
+ * A clock that counts only the time in which this process would have heard a node. A process that
+ * is never idle may be seconds behind with its messages, although it works in short turns and its
+ * timers are punctual.
  */
 export class ListeningTime {
   readonly #clock: Clock;
@@ -23,7 +25,7 @@ export class ListeningTime {
     this.#window = { at: clock.monotonic(), idleMs: clock.idleMs?.() ?? 0 };
   }
 
-  /** In ms; only differences mean something. */
+  /** Returns the listening time in ms. Only differences between two results have a meaning. */
   now(): number {
     const at = this.#clock.monotonic();
     const passedMs = at - this.#window.at;

@@ -45,7 +45,9 @@ export class Liveness {
     return this.#watches.has(nodeId);
   }
 
-  /** Undefined: the node is not watched. */
+  /**
+   * Returns how long the node has been silent, and its grace. Undefined: the node is not watched.
+   */
   silenceOf(nodeId: string): Silence | undefined {
     const watch = this.#watches.get(nodeId);
     return watch && this.#silence(watch);
@@ -64,7 +66,10 @@ export class Liveness {
     this.#arm(nodeId, watch);
   }
 
-  /** The node is alive. Does nothing for a node that is not watched. */
+  /**
+   * Moves the deadline of a node that has shown itself alive. Does nothing for a node that is not
+   * watched.
+   */
   touch(nodeId: string, graceMs: number): void {
     const watch = this.#watches.get(nodeId);
     if (watch === undefined) return;

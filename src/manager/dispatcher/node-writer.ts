@@ -20,7 +20,7 @@ export interface NodeUpdate {
   readonly description?: NodeDescription;
   readonly networkProblems?: readonly NetworkProblem[];
   readonly tunnel?: TunnelReport;
-  /** What it had reached before a recovery. */
+  /** The step of the data path that the node had reached before a recovery. */
   readonly earlierStep?: Pick<TunnelReport, 'step' | 'turn'>;
   readonly volumes?: readonly ReportedVolume[];
 }
@@ -38,8 +38,8 @@ export class NodeWriter {
   readonly #loop: Loop;
   readonly #updates = new Map<string, NodeUpdate>();
   /**
-   * A write has failed, but its entry may still be committed. Then the store's view proves nothing,
-   * and only an entry behind that one settles a node's status.
+   * Whether a write has failed whose entry may still be committed. The store's view then proves
+   * nothing, so even an unchanged status is written: only a later entry settles a node's status.
    */
   #isUnsure = false;
 
@@ -60,7 +60,7 @@ export class NodeWriter {
     this.#loop.trigger();
   }
 
-  /** What the store may not show yet. */
+  /** Returns the node's update that the store may not show yet. */
   pending(nodeId: string): NodeUpdate | undefined {
     return this.#updates.get(nodeId);
   }
@@ -130,7 +130,8 @@ function keepEncryption(tx: Transaction, nodeId: string, reached: Pick<TunnelRep
 }
 
 /**
- * Peers tell nodes apart by their keys, so a node that named the key of another could cut it off.
+ * Returns the report, or an obstacle in its place if it names another node's tunnel key. Peers tell
+ * nodes apart by their keys, so a node that named the key of another could cut that node off.
  */
 function withOwnKey(tx: Transaction, node: Node, report: TunnelReport | undefined): TunnelReport | undefined {
   if (report?.key === undefined || report.key === node.tunnel?.key) return report;

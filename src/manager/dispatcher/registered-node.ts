@@ -13,9 +13,12 @@ export class RegisteredNode {
   #role: Node['role'];
   /** The period that the node was sent last. */
   heartbeatMs: number;
-  /** `announced`: its host shuts down. `answered`: it was told that no node routes to its tasks. */
+  /**
+   * `announced`: the node's host shuts down. `answered`: the node was told that no node routes to
+   * its tasks any more.
+   */
   halt: 'announced' | 'answered' | undefined;
-  /** Its latest report, while that waits for its turn. */
+  /** The node's latest report of volumes, while the report waits for its turn to be stored. */
   unwrittenVolumes: readonly ReportedVolume[] | undefined;
 
   constructor(

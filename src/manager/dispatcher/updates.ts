@@ -29,8 +29,8 @@ const stepsPerNode = 5;
 const retryMs = 1_000;
 
 /**
- * Sends store changes to agents: tasks, roles, networks and managers. A commit only marks; a loop
- * sends.
+ * Sends store changes to agents: tasks, roles, networks and managers. A commit only marks what has
+ * changed, and a loop sends it.
  */
 export class Updates {
   readonly #options: UpdatesOptions;
@@ -103,8 +103,8 @@ export class Updates {
   }
 
   /**
-   * Networks before tasks: a task whose routes are still to be withdrawn stops later. A mark stays
-   * until its change is sent.
+   * Sends the marked changes. Networks go before tasks, because the stop of a task is delayed while
+   * routes to it are still to be withdrawn. A mark stays until its change is sent.
    */
   async #send(): Promise<void> {
     if (this.#managersChanged) this.#sendManagers();
@@ -125,7 +125,10 @@ export class Updates {
     this.#networksChanged = false;
   }
 
-  /** A node that misses a change starts a new session, and gets everything. */
+  /**
+   * Sends the node its changes. A failure closes the session, so that the node starts a new one and
+   * gets everything.
+   */
   #sendTo(nodeId: string): void {
     const { store, log, nodes } = this.#options;
     this.#changedNodes.delete(nodeId);
@@ -139,7 +142,10 @@ export class Updates {
     }
   }
 
-  /** The end of each delayed stop marks the node again. */
+  /**
+   * Tells a node whose host shuts down that no node routes to its tasks any more, unless a stop is
+   * still delayed. The end of each delayed stop marks the node again, which repeats this check.
+   */
   #answerHalt(node: RegisteredNode): void {
     const { store, networks } = this.#options;
     const { nodeId } = node.session;

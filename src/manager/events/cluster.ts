@@ -1,4 +1,7 @@
-/** Says what a write of the cluster object means. It names settings, but no values. Pure. */
+/**
+ * Describes a write of the cluster object for its event. The description names settings, but no
+ * values. Pure.
+ */
 
 import { defined } from '../../lib/defined.ts';
 import { listed } from '../../lib/listed.ts';

@@ -1,7 +1,7 @@
 /**
  * The event log of one manager. Every manager derives the same events from the entries that it
- * applies. A commit only joins a list: events are made and written later, many at a time. A failing
- * disk loses events, which a `gap` event reports, and never stops the manager.
+ * applies. A commit is only queued: its events are made and written later, many at a time. A
+ * failing disk loses events, which a `gap` event reports, and never stops the manager.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
@@ -22,7 +22,7 @@ export interface EventLogOptions {
 /** A batch is written after this time, or with this many changes. */
 const batchMs = 1_000;
 const batchChangesMax = 500;
-/** Batches that wait for the disk. */
+/** The most batches that wait for the disk. */
 const waitingMax = 200;
 const gapReasons = {
   snapshot: 'this manager caught up from a snapshot; another manager may have them',
@@ -36,7 +36,10 @@ export class EventLog implements EventSource {
   readonly #writes = new SerialQueue();
   readonly #listeners = new Set<(event: ClusterEvent) => void>();
   readonly #unsubscribe: () => void;
-  /** The last entry seen. A restart applies earlier ones again. */
+  /**
+   * The index of the last Raft entry seen. A restart applies earlier entries again, and those are
+   * skipped.
+   */
   #index = 0;
   /** Commits that have not become events yet. */
   #commits: CommitEvent[] = [];
@@ -108,8 +111,8 @@ export class EventLog implements EventSource {
       const events = at === undefined ? [this.#gap(gapReasons.snapshot)] : eventsOf(commit, store.view, at);
       for (const event of events) this.#batch.push(event);
       if (this.#listeners.size === 0) continue;
-      // Listeners follow the state, so they need what a snapshot changed. It is no history: the
-      // times and actors are unknown.
+      // Listeners follow the state, so they need events for what a snapshot has changed. Those
+      // events are not stored, because their times and authors are unknown.
       const live = at === undefined ? events.concat(eventsOf(commit, store.view, clock.now())) : events;
       for (const event of live) for (const handle of this.#listeners) handle(event);
     }

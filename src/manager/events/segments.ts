@@ -5,10 +5,10 @@
 import type { Clock } from '../../lib/clock.ts';
 import type { ClusterEvent, EventQuery } from '../../model/messages/event.ts';
 
-/** A folder of files. The name of each is the time of its first write, ms since the epoch. */
+/** A folder of files. Each file's name is the time of its first write, in ms since the epoch. */
 export interface SegmentFiles {
   list(): Promise<readonly Segment[]>;
-  /** Empty when the file is gone. */
+  /** Returns the file's text, or '' when the file is gone. */
   read(name: number): Promise<string>;
   append(name: number, bytes: Uint8Array): Promise<void>;
   remove(name: number): Promise<void>;
@@ -25,7 +25,10 @@ export interface EventBatch {
   readonly events: readonly ClusterEvent[];
 }
 
-/** Each line repeats what the size limit has dropped, so that the last one tells a restart. */
+/**
+ * A batch as it is stored. Each line repeats up to when the size limit has dropped events, so that
+ * a restart learns this from the last line.
+ */
 interface StoredBatch extends EventBatch {
   readonly droppedUntil?: number;
 }
@@ -33,9 +36,15 @@ interface StoredBatch extends EventBatch {
 const dayMs = 24 * 3_600_000;
 export const keptMs = 30 * dayMs;
 export const keptBytesMax = 64 * 1024 * 1024;
-/** A reader parses one segment in a turn. A segment also ends after a day. */
+/**
+ * The size at which a segment ends, because a reader parses a whole segment in one turn of the
+ * event loop. A segment also ends after a day.
+ */
 const segmentBytesMax = 512 * 1024;
-/** Events have the leader's time, and segments this manager's. */
+/**
+ * The margin for choosing segments by time. Events have the leader's time, and segments have this
+ * manager's time.
+ */
 const clockSkewMs = 3_600_000;
 
 export class Segments {
@@ -51,7 +60,7 @@ export class Segments {
     this.#clock = clock;
   }
 
-  /** Returns the index of the last whole batch, or 0. */
+  /** Finds the existing segments, and returns the index of the last whole batch, or 0. */
   async open(): Promise<number> {
     this.#segments = (await this.#files.list()).toSorted((a, b) => a.name - b.name);
     for (const { name } of this.#segments.toReversed()) {
@@ -62,7 +71,7 @@ export class Segments {
     return 0;
   }
 
-  /** One call at a time. */
+  /** Appends a batch, and drops old segments. Calls must not overlap. */
   async append(batch: EventBatch): Promise<void> {
     const droppedUntil = this.#droppedUntil;
     // The newline comes first, so that it also ends a torn line.
@@ -80,7 +89,7 @@ export class Segments {
     return this.#droppedUntil !== undefined && since < this.#droppedUntil ? since : undefined;
   }
 
-  /** The events of the batches up to `index`, a segment at a time. */
+  /** Yields the events of the batches up to `index`, a segment at a time. */
   async *read(query: EventQuery, index: number): AsyncGenerator<readonly ClusterEvent[]> {
     const since = this.#findStart(query);
     const segments = this.#segments.filter((_, at, all) => (all[at + 1]?.name ?? since) + clockSkewMs >= since);

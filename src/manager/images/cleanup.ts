@@ -5,7 +5,9 @@ import type { ClusterView } from '../../model/view.ts';
 import { expiredImages, isOnAll } from '../../tasks/images/cluster-images.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 
-/** The change wakes the caller again for the rest. */
+/**
+ * The most changes of each kind in one transaction. The commit wakes the caller again for the rest.
+ */
 const changesMax = 50;
 
 export async function cleanUp(options: ImagesOptions): Promise<void> {

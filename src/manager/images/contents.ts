@@ -9,9 +9,9 @@ import { joined } from '../../rpc/blobs.ts';
 
 export interface Contents {
   readonly summary: ImageSummary;
-  /** Sizes by digest. */
+  /** The sizes of the image's blobs, by digest. */
   readonly parts: ReadonlyMap<string, number>;
-  /** It describes a build, and belongs into an index. */
+  /** Whether the manifest is an attestation, which describes a build and belongs in an index. */
   readonly isAttestation: boolean;
 }
 

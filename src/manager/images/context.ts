@@ -14,7 +14,7 @@ export interface ImagesOptions {
   readonly store: Store;
   readonly consensus: Pick<Consensus, 'members' | 'isLeader' | 'readBarrier'>;
   readonly blobs: BlobStore;
-  /** Reaches the leader. */
+  /** Calls the leader's control API. */
   readonly call: Control['call'];
   /** Throws `unavailable` without a leader. */
   readonly assertFresh: () => void;

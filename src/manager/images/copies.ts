@@ -1,6 +1,7 @@
 /**
- * Makes this manager's copies match the store, and reports which pushed images it has. A copy's
- * owner in the blob store is the image's digest. After a start it checks every copy again.
+ * Makes this manager's copies of images match the store, and reports which pushed images the
+ * manager has. A copy's owner in the blob store is the image's digest. After a start, every copy is
+ * checked again.
  */
 
 import { Backoff } from '../../lib/backoff.ts';
@@ -19,21 +20,26 @@ import type { ImagesOptions } from './context.ts';
 import { architecturesOf, ImageCopying } from './copy.ts';
 
 interface Copy {
-  /** What it should have: a change makes it due again. */
+  /**
+   * The platforms or architectures that the copy should have. A change makes the copy due again.
+   */
   readonly goal: string;
   readonly backoff: Backoff;
   readonly cancel: AbortController;
   state: 'waiting' | 'copying' | 'whole';
-  /** A blob may have gone since the last try began. */
+  /** Whether a blob may have gone since the last try began. */
   isDoubted?: boolean;
-  /** Monotonic. */
+  /** When the next try is due, by the monotonic clock. */
   dueAt: number;
-  /** The last failure: the log has each reason once. */
+  /** The reason of the last failure, so that the log warns of each reason once. */
   warned?: string;
 }
 
 const checkMs = 60_000;
-/** A pulled image waits so long, so that its copy does not slow the start of its tasks. */
+/**
+ * How long the copying of a pulled image waits, so that it does not slow the start of the image's
+ * tasks.
+ */
 const settleMs = 3_000;
 const retryMs = { firstMs: 1_000, maxMs: 600_000 };
 
@@ -41,15 +47,20 @@ export class Copies {
   readonly #options: ImagesOptions;
   readonly #loop: Loop;
   readonly #copies = new Map<string, Copy>();
-  /** What the disk had at the last look. Undefined: no whole platform. */
+  /** What the disk had of each image at the last look. Undefined: no platform was whole. */
   readonly #found = new Map<string, ImageSummary | undefined>();
-  /** Apart, so that a push never waits for a pulled image. */
+  /**
+   * Pushed and pulled images have separate limits, so that a push never waits for a pulled image.
+   */
   readonly #turns = { pushed: new Semaphore(4), pulled: new Semaphore(1) };
   readonly #copying = new SerialQueues<string>();
-  /** Keeps a release from coming between the pins of a push and its record. */
+  /**
+   * Serializes the work on each image's pins, so that they are not released between the pinning of
+   * a push and its record in the store.
+   */
   readonly #owning = new SerialQueues<string>();
   #alarm: { readonly at: number; readonly cancel: () => void } | undefined;
-  /** Undefined: stopped. */
+  /** Undefined while the copying is stopped. */
   #unsubscribe: (() => void) | undefined;
 
   /** `expire` runs at least once a minute, with the owners that are on the disk. */
@@ -73,7 +84,10 @@ export class Copies {
     this.#loop.trigger();
   }
 
-  /** Does not wait: a disk or a leader that hangs must not delay the manager's end. */
+  /**
+   * Stops the copying without waiting for it: a disk or a leader that hangs must not delay the
+   * manager's end.
+   */
   stop(): void {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
@@ -99,7 +113,10 @@ export class Copies {
     this.#loop.trigger();
   }
 
-  /** Looks at all copies again soon, or at one that counts as whole, and fetches what they lack. */
+  /**
+   * Checks copies again soon, and fetches what they lack: all copies, or just the copy `only` if it
+   * counts as whole.
+   */
   doubt(only?: string): void {
     for (const [id, copy] of this.#copies) {
       if (only !== undefined && (id !== only || copy.state !== 'whole')) continue;
@@ -127,7 +144,7 @@ export class Copies {
     }
   }
 
-  /** There may be a new source. */
+  /** Brings the next try of an incomplete copy forward, because there may be a new source. */
   #retryIn(id: string | undefined, delayMs: number): void {
     const copy = this.#copies.get(id ?? '');
     if (copy === undefined || copy.state === 'whole') return;
@@ -222,7 +239,10 @@ export class Copies {
     if (copies.length > 0) await call('image.report', { nodeId, copies });
   }
 
-  /** Frees those that are not needed. A store that lags, or is empty, does not know which. */
+  /**
+   * Frees those of the copies that are not needed. The store first catches up, because a store that
+   * lags, or is empty, cannot tell which copies are needed.
+   */
   async release(ids: readonly string[]): Promise<void> {
     const { consensus, store, blobs } = this.#options;
     if (ids.length === 0) return;

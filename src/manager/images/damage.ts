@@ -10,14 +10,14 @@ import type { ImagesOptions } from './context.ts';
 const scrubMs = 24 * 3600_000;
 
 export class DamageWatch {
-  /** The store, which now checks each blob that is read from its start to its end. */
+  /** The blob store, wrapped so that it checks each blob that is read from its start to its end. */
   readonly blobs: BlobStore;
   readonly #options: ImagesOptions;
   readonly #onLoss: () => void;
   readonly #checking = new Set<string>();
   #scrubAt: number;
 
-  /** `onLoss`: some copies may not be whole any more. */
+  /** `onLoss` is called when some copies may not be whole any more. */
   constructor(options: ImagesOptions, onLoss: () => void) {
     const { blobs, clock } = options;
     this.#options = options;
@@ -36,7 +36,10 @@ export class DamageWatch {
     };
   }
 
-  /** Reads the pushed images once a day: nobody may ask for a copy until it is the last one. */
+  /**
+   * Reads and checks the pushed images once a day. Otherwise a damaged copy might go unnoticed
+   * until it is the last one.
+   */
   async scrubIfDue(signal: AbortSignal): Promise<void> {
     const { store, clock } = this.#options;
     if (clock.now() < this.#scrubAt || store.view.count('image') === 0) return;

@@ -1,4 +1,7 @@
-/** The one way of bytes onto a manager's disk: it verifies them, and leaves room for Raft's log. */
+/**
+ * The only way by which the bytes of images reach a manager's disk. It verifies the bytes, and
+ * leaves room for Raft's log.
+ */
 
 import { createHash } from 'node:crypto';
 import { type BlobWriter, freePercent } from '../../model/images/blob-store.ts';
@@ -46,7 +49,10 @@ export class Intake {
     this.size += bytes.length;
   }
 
-  /** `pin` runs once the digest is known to be right. */
+  /**
+   * Verifies the bytes against the digest, and stores the blob. `pin` runs once the digest is known
+   * to be right.
+   */
   async commit(digest: string, pin?: () => Promise<void>): Promise<void> {
     const found = `sha256:${this.#hash.digest('hex')}`;
     if (found !== digest) throw new PushError('DIGEST_INVALID', `the bytes have the digest ${found}, not ${digest}`);

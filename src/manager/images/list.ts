@@ -1,4 +1,7 @@
-/** The rows of `image ls`. The store does not have pulled images, so each manager is asked. */
+/**
+ * Builds the rows of `image ls`. The store does not record pulled images, so each manager is asked
+ * for its copies.
+ */
 
 import { ByteStream } from '../../lib/byte-stream.ts';
 import { deadline } from '../../lib/clock.ts';
@@ -56,7 +59,10 @@ export async function listImages(
   return rows;
 }
 
-/** None if that manager does not answer: no node could get them either. */
+/**
+ * Asks a manager for its copies. A manager that does not answer counts as having none, because no
+ * node could get them either.
+ */
 async function copiesAt({ dialer, clock }: ImagesOptions, addr: string): Promise<readonly ImageSummary[]> {
   const peer = dialer.dial(addr);
   const stream = new ByteStream(peer.openStream());

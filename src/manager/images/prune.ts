@@ -1,4 +1,7 @@
-/** Removes dangling builds early. Any manager may, since each has its own disk. */
+/**
+ * Removes dangling builds early when the disk is short of room. Any manager may do so, since each
+ * has its own disk.
+ */
 import { isKind } from '../../lib/errors.ts';
 import { freePercent, shortBelowPercent } from '../../model/images/blob-store.ts';
 import type { PrunedBuilds, PruneFilter } from '../../model/messages/cluster-images.ts';
@@ -16,8 +19,8 @@ export async function pruneIfShort(options: ImagesOptions): Promise<void> {
 
 /**
  * Removes the pushed images that the filter selects, and returns their names and the freed bytes.
- * It counts the blobs that have left this manager's disk, once for each holder. The store cannot
- * tell which those are, because a node's own images may share them.
+ * The bytes are those of the blobs that have left this manager's disk, counted once for each
+ * holder. The store cannot tell which blobs leave, because a node's own images may share them.
  */
 export async function pruneBuilds(
   options: ImagesOptions,
@@ -35,7 +38,7 @@ export async function pruneBuilds(
     for (const [digest, size] of contents?.parts ?? []) sizes.set(digest, size * image.holders.length);
   }
   if (removed.length === 0) return { names: [], freedBytes: 0 };
-  // The platforms of an index may be images of their own, which went with it.
+  // The platforms of an index may be images of their own, which were removed with the index.
   await copies.release([
     ...new Set(removed.flatMap(({ id, platforms }) => [id, ...platforms.map(({ digest }) => digest)])),
   ]);
@@ -54,7 +57,10 @@ function selected(
   );
 }
 
-/** False: the leader knows of a user or a later push, or has removed it already. */
+/**
+ * Has the leader remove the image. Returns false if the leader knows of a service that uses it or
+ * of a later push, or has removed it already.
+ */
 async function remove({ call }: ImagesOptions, image: Image, by: string): Promise<boolean> {
   try {
     await call('image.remove', { name: nameOf(image), pushedAt: image.pushedAt, by });

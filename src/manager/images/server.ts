@@ -15,7 +15,7 @@ const cachedMax = 64;
 
 export class BlobServer {
   readonly #options: ImagesOptions;
-  /** Apart, so that a push never waits for a rollout. */
+  /** Managers and workers have separate limits, so that a push never waits for a rollout. */
   readonly #turns = { manager: new Semaphore(transfersMax), worker: new Semaphore(transfersMax) };
   readonly #contents = new BoundedCache<string, Contents>(cachedMax);
 

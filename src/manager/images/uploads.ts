@@ -1,4 +1,4 @@
-/** The blobs of pushes that no manifest lists yet. Each goes after an idle hour. */
+/** The blobs of pushes that no manifest lists yet. Such a blob is released after an idle hour. */
 
 import { abortable } from '../../lib/abortable.ts';
 import { newId } from '../../lib/ids.ts';
@@ -11,13 +11,16 @@ import { assertRoom, Intake } from './intake.ts';
 interface Upload {
   readonly intake: Intake;
   readonly ended: AbortController;
-  /** The request that writes to it. */
+  /** The request that is writing to the upload. */
   request?: Promise<unknown> | undefined;
 }
 
 const uploadsMax = 16;
 const idleMs = 3600_000;
-/** An upload that is idle so long gives way: interrupted pushes must not block for an hour. */
+/**
+ * An upload that is idle for this long makes room for a new one, so that interrupted pushes do not
+ * block others for an hour.
+ */
 const giveWayMs = 60_000;
 
 const getPinOwner = (digest: string) => `push-${digest.slice('sha256:'.length)}`;
@@ -25,9 +28,9 @@ const unknown = () => new PushError('BLOB_UPLOAD_UNKNOWN', 'this manager has no 
 
 export class Uploads {
   readonly #options: ImagesOptions;
-  /** By id, which is also its owner. */
+  /** The open uploads by id. The id is also the upload's owner in the blob store. */
   readonly #open = new Map<string, Upload>();
-  /** By owner, monotonic. */
+  /** When each owner in the blob store was last used, by the monotonic clock. */
   readonly #usedAt = new Map<string, number>();
   readonly #perOwner = new SerialQueues<string>();
 
@@ -76,7 +79,7 @@ export class Uploads {
     } finally {
       upload.request = undefined;
       parts.return?.().catch(() => {});
-      // A client can resume after its own failure, but not after one of the disk.
+      // A client can resume after its own failure, but not after a failure of the disk.
       if (isStoring) await this.end(id);
     }
   }
@@ -97,7 +100,10 @@ export class Uploads {
     void this.#release(id);
   }
 
-  /** Stores a manifest. It needs no upload, so a push that has come so far is not refused. */
+  /**
+   * Stores a manifest. This takes none of the limited uploads, so a push that has come so far is
+   * not refused.
+   */
   async put(digest: string, body: Uint8Array): Promise<void> {
     const { blobs } = this.#options;
     await this.pin(digest);
@@ -119,12 +125,18 @@ export class Uploads {
     return this.#perOwner.run(owner, () => this.#options.blobs.pin(owner, [digest]));
   }
 
-  /** An image keeps these blobs now, so that its removal frees them at once. */
+  /**
+   * Releases the push's pins on blobs that an image keeps now, so that the image's removal frees
+   * them at once.
+   */
   handOver(digests: Iterable<string>): void {
     for (const owner of [...digests].map(getPinOwner)) if (this.#usedAt.has(owner)) void this.#release(owner);
   }
 
-  /** `owners`: all that are on the disk. The hour of an earlier daemon's owners begins now. */
+  /**
+   * Releases what has been idle for an hour. `owners` are all owners on the disk. For the owners
+   * that an earlier daemon has left, the hour begins now.
+   */
   async expire(owners: readonly string[]): Promise<void> {
     for (const owner of owners) if (!isDigest(owner) && !this.#usedAt.has(owner)) this.#touch(owner);
     for (const owner of [...this.#usedAt.keys()])
@@ -135,7 +147,9 @@ export class Uploads {
     for (const id of [...this.#open.keys()]) void this.end(id);
   }
 
-  /** After a failure `expire` finds the owner again. */
+  /**
+   * Releases an owner's blobs. A failure is ignored, because `expire` then finds the owner again.
+   */
   #release(owner: string): Promise<void> {
     this.#usedAt.delete(owner);
     return this.#perOwner.run(owner, () => this.#options.blobs.release(owner)).catch(() => {});

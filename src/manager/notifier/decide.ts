@@ -1,6 +1,6 @@
 /**
  * Decides what to notify of now. Bad news never waits long, so that silence means that nothing has
- * got worse. Only good news waits for a flapping problem to calm down, and that bounds the
+ * got worse. Only good news waits for a flapping problem to calm down, which bounds the number of
  * messages. Pure.
  */
 
@@ -9,18 +9,27 @@ import type { Missed, Notice, Notices } from '../../model/cluster/cluster.ts';
 import type { Problem } from '../../model/problem.ts';
 import { isFault, mergeByCause, partsMax, worstFirst } from '../../model/problem.ts';
 
-/** A change is told once it has lasted this long. Restarts are shorter. */
+/** A change gets a message once it has lasted this long. Restarts are shorter. */
 const lastingMs = 60_000;
-/** What has lasted this long goes into the same message: the effects of a dead host follow it. */
+/**
+ * A change that has lasted this long joins a message that is due anyway, because the effects of a
+ * dead host appear shortly after its death.
+ */
 const joiningMs = 10_000;
-/** The least time between two messages about a problem that only reaches further parts. */
+/** The least time between two messages about a problem that only spreads to further parts. */
 const spreadingGapMs = 5 * 60_000;
-/** A problem that has come back is over, or better, once it has stayed so for this long. */
+/**
+ * A problem that has come back counts as over, or as better, only once it has stayed so for this
+ * long.
+ */
 const calmMs = 30 * 60_000;
 const reminderMs = 24 * 3600_000;
-/** A problem that returns later than this is a new one. */
+/** A problem that returns later than this after its end counts as a new problem. */
 const rememberedMs = 3600_000;
-/** They are stored in the cluster's object. The worst problems get them first. */
+/**
+ * The most notices, which are stored in the cluster's object. The worst problems get a notice
+ * first.
+ */
 const noticesMax = 2_000;
 
 /** The changes that no message has had yet, each with its time by the monotonic clock. */
@@ -31,7 +40,10 @@ export interface Observation {
   readonly problems: readonly Problem[];
   readonly notices: Notices;
   readonly missed: Missed;
-  /** Those of the last decision. A new leader has none, and so waits before it says anything. */
+  /**
+   * The pending changes of the last decision. A new leader has none, and so waits before it sends
+   * anything.
+   */
   readonly pending: PendingChanges;
   readonly now: number;
   readonly monotonic: number;
@@ -40,28 +52,31 @@ export interface Observation {
 export interface Message {
   readonly begun: readonly Problem[];
   readonly worse: readonly Problem[];
-  /** Critical, and told before. */
+  /** The critical problems that an earlier message has named already. */
   readonly lasting: readonly Problem[];
-  /** Their titles. */
+  /** The titles of the problems that have ended. */
   readonly ended: readonly string[];
-  /** The titles of what has come and gone while no message arrived. */
+  /** The titles of the problems that have come and gone while no message could be delivered. */
   readonly missed: readonly string[];
 }
 
 /** A message, and what to record once it is sent. */
 export interface Notification extends Message {
-  /** To record once the message is delivered, or at once if it is empty. */
+  /** What to record once the message is delivered, or at once if the message is empty. */
   readonly delivered: { readonly notices: Notices; readonly missed: Missed };
-  /** To record if it is not delivered. */
+  /** What to record if the message is not delivered. */
   readonly undelivered: Missed;
-  /** A problem has got better. That is no message, but its next turn for the worse is one. */
+  /**
+   * Whether a problem has got better. That causes no message, but the problem's next turn for the
+   * worse does.
+   */
   readonly hasEased: boolean;
   readonly pending: PendingChanges;
 }
 
 type Change = 'begun' | 'worse' | 'spread' | 'eased' | 'ended';
 
-/** One kind of problem of one subject, with what was last sent of it. */
+/** The problems of one code and one subject, with what was last sent about them. */
 interface Alert {
   readonly key: string;
   readonly problems: readonly Problem[];
@@ -75,13 +90,14 @@ export function decideNotification(observation: Observation): Notification {
   const { now } = observation;
   const kept = Object.entries(observation.notices).filter(([, { isOver, at }]) => !isOver || now - at < rememberedMs);
   const notices = new Map(kept);
-  // Texts change with their figures, so they do not tell problems apart.
+  // Problems are told apart by code and subject, because their texts change with their figures.
   const present = groupBy(observation.problems.filter(isFault), ({ code, subject }) => `${code} ${subject.id}`);
   const keys = [...new Set([...notices.keys(), ...present.keys()])].slice(0, noticesMax);
   const alerts = keys.map((key) => buildAlert(key, present.get(key) ?? [], notices.get(key)));
   const { due, pending } = selectDueChanges(alerts, observation);
   const having = (...changes: readonly Change[]) => [...due].flatMap(([one, is]) => (changes.includes(is) ? one : []));
-  // One reminder has all that is critical. The clock of an earlier leader may have been ahead.
+  // One reminder names all critical problems. The time difference is absolute, because the clock of
+  // an earlier leader may have been ahead.
   const standing = alerts.filter((one) => one.isCritical && one.last?.isOver === false && !due.has(one));
   const reminded = standing.some(({ last }) => Math.abs(now - (last?.at ?? now)) >= reminderMs) ? standing : [];
   for (const [alert, change] of due) notices.set(alert.key, updateNotice(alert, change, now));
@@ -90,7 +106,7 @@ export function decideNotification(observation: Observation): Notification {
   const told = having('begun', 'worse', 'spread').map((one) => [one.key, formatTitle(one)] as const);
   const toldKeys = new Set(told.map(([key]) => key));
   const missed = Object.entries(observation.missed).filter(([key]) => !toldKeys.has(key));
-  // What is still there will get a message of its own.
+  // A missed problem that is still present will get a message of its own.
   const isAwaited = ([key]: readonly [string, string]) => present.has(key) && notices.get(key)?.isOver !== false;
   const problemsIn = (some: readonly Alert[]) => mergeByCause(worstFirst(some.flatMap(({ problems }) => problems)));
   return {
@@ -113,25 +129,28 @@ export function isEmpty({ begun, worse, lasting, ended, missed }: Message): bool
 }
 
 function buildAlert(key: string, problems: readonly Problem[], last: Notice | undefined): Alert {
-  // A second problem of the kind is a further part, too.
+  // A second problem with the same code and subject counts as a further part.
   const parts = problems.flatMap((one, at) => one.parts ?? (at === 0 ? [] : `#${at + 1}`)).slice(0, partsMax);
   return { key, problems, last, parts, isCritical: problems.some(({ level }) => level === 'critical') };
 }
 
-/** Returns how the alert differs from what was last sent of it. */
+/** Returns how the alert differs from what was last sent about it. */
 function findChange({ problems, last, isCritical, parts }: Alert): Change | undefined {
   // The receiver knows of no such problem.
   if (last === undefined || last.isOver) return problems.length > 0 ? 'begun' : undefined;
   if (problems.length === 0) return 'ended';
   const { isCritical: wasCritical = false, parts: known = [] } = last;
   if (isCritical && !wasCritical) return 'worse';
-  // It has reached a further part. A full list cannot tell.
+  // The problem has spread if it has a new part. With a full list of known parts, that cannot be
+  // told.
   if (known.length < partsMax && parts.some((part) => !known.includes(part))) return 'spread';
-  // It is no longer critical, or has fewer parts.
+  // The problem has eased if it is no longer critical, or has fewer parts.
   return isCritical !== wasCritical || parts.length < known.length ? 'eased' : undefined;
 }
 
-/** Chooses the changes that have lasted long enough, and returns the times of all. */
+/**
+ * Chooses the changes that have lasted long enough, and returns since when each change is pending.
+ */
 function selectDueChanges(
   alerts: readonly Alert[],
   observation: Observation,
@@ -145,13 +164,14 @@ function selectDueChanges(
     pending.set(`${alert.key} ${change}`, since);
     const { isFlapping = false, at = now } = alert.last ?? {};
     const ageMs = monotonic - since;
-    // The last message about it is too recent.
+    // The last message about the problem is too recent.
     if (change === 'spread' && Math.abs(now - at) < spreadingGapMs) return [];
-    // It has come back before, and may again.
+    // The problem has come back before, and may come back again.
     if ((change === 'ended' || change === 'eased') && isFlapping && ageMs < calmMs) return [];
     return ageMs < (change === 'eased' ? lastingMs : joiningMs) ? [] : { alert, change, ageMs };
   });
-  // One change that has lasted takes the younger ones along. Easing is recorded without a message.
+  // One change that has lasted long enough takes the younger changes into its message. Easing is
+  // recorded without a message.
   const hasMessage = ready.some(({ change, ageMs }) => change !== 'eased' && ageMs >= lastingMs);
   const due = ready.filter(({ change }) => hasMessage || change === 'eased');
   return { due: new Map(due.map(({ alert, change }) => [alert, change])), pending };
@@ -164,7 +184,8 @@ function updateNotice(alert: Alert, change: Change, now: number): Notice {
   const title = formatTitle(alert);
   if (change === 'ended') return { title, at: now, isOver: true, isFlapping };
   if (change === 'eased') return { title, at, isOver: false, isFlapping, isCritical, parts, hasEased: true };
-  // Only easing forgets what was told, so that parts which fail in turn are told once each.
+  // Only easing forgets the parts that were sent, so that parts which fail in turn get one message
+  // each.
   return {
     title,
     at: now,

@@ -31,11 +31,17 @@ import { Groups, Tracked } from './tracked.ts';
 
 export interface TrackedTask {
   readonly record: TaskRecord;
-  /** Every node needs it: it is a backend of a published port or a route. */
+  /**
+   * Whether every node needs the record, because the task is a backend of a published port or a
+   * route.
+   */
   readonly everywhere: boolean;
 }
 
-/** A node or a service also looks at its tasks. */
+/**
+ * The cost of reading one record, in steps of a loop. Reading a node or a service also looks at its
+ * tasks.
+ */
 const stepsPerRecord = 5;
 
 export class Catalogue {
@@ -46,10 +52,10 @@ export class Catalogue {
   /** Ids of the records that every node needs. */
   readonly tasksEverywhere = new Set<string>();
   readonly servicesEverywhere = new Set<string>();
-  /** By network. */
+  /** The ids of the tasks and of the services, by network. */
   readonly tasksOn = new Groups();
   readonly servicesOn = new Groups();
-  /** By node and network: how many tasks of the node are on it. */
+  /** By node and network: how many of the node's tasks are on the network. */
   readonly #taskCounts = new Map<string, Map<string, number>>();
   /** Nodes that joined or left a network. */
   readonly #moved = new Set<string>();
@@ -104,12 +110,12 @@ export class Catalogue {
     for (const [ids, set] of this.#marks()) await pace.each(drain(ids), set, stepsPerRecord);
   }
 
-  /** Ids of the networks that the node's tasks are on. */
+  /** Returns the ids of the networks that the node's tasks are on. */
   networksOf(nodeId: string): ReadonlySet<string> {
     return new Set(this.#taskCounts.get(nodeId)?.keys());
   }
 
-  /** Nodes whose set of networks may have changed since the last call. */
+  /** Returns the nodes whose set of networks may have changed since the last call. */
   takeMoved(): readonly string[] {
     return drain(this.#moved);
   }
@@ -123,7 +129,10 @@ export class Catalogue {
     for (const tracked of [this.peers, this.networks, this.tasks, this.services]) tracked.settle();
   }
 
-  /** The marked ids, and what reads each. Earlier ones mark later ones. */
+  /**
+   * Lists each set of marked ids with the function that reads such an id. The order matters,
+   * because reading an earlier set marks ids in later ones.
+   */
   #marks(): readonly (readonly [Set<string>, (id: string) => void])[] {
     return [
       [this.#networks, (id) => this.#setNetwork(id)],
@@ -242,7 +251,7 @@ function hasAttachments(task: Task): boolean {
   return (task.attachments?.length ?? 0) > 0;
 }
 
-/** The node fields on which peer and task records depend. */
+/** Returns the node's fields on which peer and task records depend. */
 function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
   const { network, status, description, manager, tunnel } = node;

@@ -25,7 +25,7 @@ export interface Push {
   readonly activated: readonly string[];
 }
 
-/** This version removes the routes of a node to these tasks. */
+/** A version of a node's records that removes the node's routes to these tasks. */
 export interface Withdrawal {
   readonly nodeId: string;
   readonly version: number;
@@ -41,9 +41,9 @@ interface Recipient {
 }
 
 interface ChangedRecords {
-  /** Ids of those that every node needs. */
+  /** The ids of the changed records that every node needs. */
   readonly everywhere: string[];
-  /** By network. */
+  /** The ids of the changed records, by network. */
   readonly on: Groups;
 }
 
@@ -59,7 +59,7 @@ interface Change {
 interface PeerChange {
   readonly ids: ReadonlySet<string>;
   readonly contents: Contents;
-  /** For a node that is not among the changed ones. */
+  /** The parts to send to a node that is not among the changed nodes. */
   readonly parts: readonly Part[];
   /** The cluster's network settings changed, which affects every node's `self` record. */
   readonly everySelf: boolean;
@@ -78,12 +78,15 @@ export class NetworkFeed {
     this.#sites = new SiteFeed(view);
   }
 
-  /** Does most of the work of the first `push`. No change may be missed from here on. */
+  /**
+   * Reads the store over several turns, which is most of the work of the first `push`. From this
+   * call on, every change has to reach `mark`.
+   */
   load(pace: Pace): Promise<void> {
     return this.#catalogue.load(pace);
   }
 
-  /** True when there may be something to push. */
+  /** Notes a change of the store. Returns true when there may be something to push. */
   mark(event: ChangeEvent): boolean {
     if (event.table === 'cluster' && settingsOf(event.before) !== settingsOf(event.after)) this.#clusterChanged = true;
     this.#catalogue.mark(event);
@@ -91,7 +94,7 @@ export class NetworkFeed {
     return this.#clusterChanged || this.#catalogue.stale || this.#sites.stale;
   }
 
-  /** The version sent last; 0: the node is not connected. */
+  /** Returns the version that the node was sent last, or 0 if the node is not connected. */
   versionOf(nodeId: string): number {
     return this.#recipients.get(nodeId)?.version ?? 0;
   }
@@ -133,7 +136,7 @@ export class NetworkFeed {
     this.#sites.unregister(nodeId);
   }
 
-  /** What has changed since the last time, for every node. */
+  /** Returns the messages for every node with what has changed since the last call. */
   push(): Push {
     const catalogue = this.#catalogue;
     if (!catalogue.stale && !this.#clusterChanged && !this.#sites.stale) return nothing;
@@ -178,11 +181,14 @@ export class NetworkFeed {
     };
   }
 
-  /** For a node that has the records of `before` and needs those of `after`. */
+  /**
+   * Computes the change for a node that has the records of the networks `before`, and needs those
+   * of the networks `after`.
+   */
   #change(before: ReadonlySet<string>, after: ReadonlySet<string>, changed: Changed): Change {
     const { networks, tasks, services, tasksOn, servicesOn } = this.#catalogue;
     const all = [...new Set([...before, ...after])];
-    // On a network that the node came to or left, every record may be new or gone.
+    // On a network that the node has joined or left, every record may be new or gone.
     const moved = all.filter((id) => before.has(id) !== after.has(id));
     const affected = ({ everywhere, on }: ChangedRecords, index: Groups) =>
       new Set([...everywhere, ...all.flatMap((id) => [...on.of(id)]), ...moved.flatMap((id) => [...index.of(id)])]);
@@ -210,7 +216,7 @@ export class NetworkFeed {
     return { contents, parts: partsOf(contents), withdrawn };
   }
 
-  /** Which records have changed, by the networks whose nodes need them. */
+  /** Groups the changed records by the networks whose nodes need them. */
   #changed(): Changed {
     const { tasks, services } = this.#catalogue;
     const changed: Changed = {
@@ -231,7 +237,7 @@ export class NetworkFeed {
     return changed;
   }
 
-  /** Undefined: no node has changed. */
+  /** Collects the changed records of nodes. Undefined: no node has changed. */
   #peerChange(): PeerChange | undefined {
     const { peers } = this.#catalogue;
     const ids = new Set(peers.changed());
@@ -266,7 +272,7 @@ export class NetworkFeed {
   }
 }
 
-/** The cluster's fields on which every node's own record depends. */
+/** Encodes the cluster's fields on which every node's own record depends. */
 function settingsOf(cluster: Cluster | undefined): string {
   return JSON.stringify([cluster?.network, cluster?.dataPath]);
 }

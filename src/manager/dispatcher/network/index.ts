@@ -33,14 +33,18 @@ export interface NetworksOptions {
 }
 
 /**
- * What a node says of its network. The two are written together, because a trial is judged by both.
+ * What a node reports of its network. Both fields are written together, because a trial of the data
+ * path is judged by both.
  */
 interface Report {
   readonly networkProblems: readonly NetworkProblem[];
   readonly tunnel?: TunnelReport;
 }
 
-/** The shortest time between two writes of one node's problems: each is an entry of the log. */
+/**
+ * The shortest time between two writes of one node's problems, because each write is an entry of
+ * the Raft log.
+ */
 const problemsEveryMs = 1_000;
 
 interface Problems {
@@ -100,10 +104,10 @@ export class Networks {
     this.#problems.clear();
   }
 
-  /** Called with every commit's events. True: `push` has something to do. */
+  /** Notes one event of a commit. Returns true if `push` has something to do. */
   record(event: ChangeEvent): boolean {
     if (event.table === 'node' && event.before !== undefined && isAway(event.after)) {
-      // It may have registered again before its `down` was committed.
+      // The node may have registered again before its `down` was committed.
       if (this.#feed.versionOf(event.before.id) === 0) this.#lost(event.before.id);
       if (event.after === undefined) this.#forgetProblems(event.before.id);
     } else if (event.table === 'node' && event.before !== undefined && isAway(event.before)) {
@@ -136,8 +140,9 @@ export class Networks {
   }
 
   /**
-   * Tasks on a down node are inactive here, but nodes that got their routes from an earlier leader
-   * may still route to them.
+   * Delays the stop of tasks whose node is, or has just been, away. Such tasks are inactive in this
+   * leader's records, but nodes that got their routes from an earlier leader may still route to
+   * them.
    */
   #delayOnLostNodes(): void {
     for (const taskId of this.#stopping) {
@@ -151,7 +156,7 @@ export class Networks {
     this.#returned.clear();
   }
 
-  /** A node has registered: returns everything that it needs. */
+  /** Registers a node, and returns all the network records that it needs. */
   register(nodeId: string): readonly NetworkSet[] {
     this.push();
     this.outbox.forget(nodeId);
@@ -162,8 +167,9 @@ export class Networks {
   }
 
   /**
-   * Lets a returning node stop its tasks on given-up files, if the other nodes have had their time.
-   * A request that still reaches such a task had better fail than write to those files.
+   * Lets a returning node stop its tasks that use a replaced copy of a volume, once the other nodes
+   * have had their time to withdraw the routes. A request that still reaches such a task had better
+   * fail than write to those files.
    */
   #releaseOnReplacedCopies(nodeId: string): void {
     const { view, clock } = this.#options;
@@ -173,7 +179,7 @@ export class Networks {
     }
   }
 
-  /** The session of the node has ended. */
+  /** Notes that the node's session has ended. */
   left(nodeId: string): void {
     this.#feed.unregister(nodeId);
     this.outbox.forget(nodeId);
@@ -190,7 +196,7 @@ export class Networks {
     this.#note(nodeId, { networkProblems: boundedProblems(problems), ...defined({ tunnel }) });
   }
 
-  /** The task keeps running for now, whatever its desired state. */
+  /** Whether the task has to keep running for now, whatever its desired state. */
   delaysStop(taskId: string): boolean {
     return this.#gate.delays(taskId);
   }
@@ -203,7 +209,10 @@ export class Networks {
     this.#gate.delay({ taskId, nodeId, drainMs, requestsMs }, { connected, wasActive });
   }
 
-  /** The store no longer says whether a removed service had published ports. */
+  /**
+   * Whether nodes may have routes to the task. The task of a removed service counts, because the
+   * store no longer says whether that service had published ports.
+   */
   #mayBeRouted({ status, attachments = [], serviceId }: Task): boolean {
     if (status.state !== TaskState.running || status.halted === true) return false;
     const isRemoved = this.#options.view.get('service', serviceId) === undefined;

@@ -1,6 +1,6 @@
 /**
- * Which stopping tasks still have requests from the proxies, and whether those are worth a wait.
- * Pure.
+ * Tracks which stopping tasks still have open requests from the proxies, and decides whether a stop
+ * waits for those requests. Pure.
  */
 import type { Task } from '../../../model/objects.ts';
 import { isProxyNode } from '../../../model/routes/routing.ts';
@@ -10,7 +10,10 @@ import { isServingOn } from '../../../tasks/serving.ts';
 
 export class OpenRequests {
   readonly #view: ClusterView;
-  /** By node. A report outlasts its session, as the proxy outlasts its daemon. */
+  /**
+   * The tasks with open requests, by the node that has reported them. A report outlasts its
+   * session, because the proxy outlasts its daemon.
+   */
   readonly #busyTasks = new Map<string, ReadonlySet<string>>();
 
   constructor(view: ClusterView) {
@@ -30,10 +33,14 @@ export class OpenRequests {
   }
 }
 
-/** No other task serves meanwhile, so a wait would lengthen an outage. */
+/**
+ * Whether the task must stop without waiting for its open requests. That is so if no other task of
+ * the service serves, because the wait would lengthen an outage.
+ */
 function isInTheWay(view: ClusterView, { serviceId, spec }: Task): boolean {
   const service = view.get('service', serviceId);
-  // A service that is created again would not wait for this task before it uses the same files.
+  // A removed service that is created again would not wait for this task before it uses the same
+  // files.
   if (service === undefined) return (spec.ContainerSpec.Mounts ?? []).length > 0;
   const serves = (other: Task) => isServingOn(other, view.get('node', other.nodeId));
   return ![...view.tasksOfService(serviceId)].some(serves) && countTasks(view, service).desired > 0;

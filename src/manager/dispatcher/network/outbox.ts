@@ -2,14 +2,18 @@ import { type Pace, stepsPerTurn } from '../../../lib/pace.ts';
 import type { NetworkSet } from '../../../model/networks/network.ts';
 import type { Push } from './feed.ts';
 
-/** A node with more waiting messages gets them at once, however long that turn becomes. */
+/**
+ * The most messages that wait for one node. A node with more gets them at once, however long that
+ * turn of the event loop becomes.
+ */
 export const waitingSetsMax = 64;
 /** Encoding this many records costs about one step of a loop. */
 const recordsPerStep = 10;
 
 /**
- * Spreads the messages of a push over turns of the event loop, and keeps each node's in order. The
- * tasks of a published service concern every node, and encoding them for thousands takes a second.
+ * Spreads the messages of a push over turns of the event loop, and keeps each node's messages in
+ * order. The tasks of a published service concern every node, and encoding them for thousands of
+ * nodes takes a second.
  */
 export class Outbox {
   readonly #send: (nodeId: string, set: NetworkSet) => void;
@@ -47,7 +51,10 @@ export class Outbox {
     return this.#waiting.size === 0;
   }
 
-  /** Drops what waits for a session that has ended. The next one begins with a full set. */
+  /**
+   * Drops the messages that wait for a session that has ended. The node's next session begins with
+   * a full set.
+   */
   forget(nodeId: string): void {
     this.#waiting.delete(nodeId);
   }

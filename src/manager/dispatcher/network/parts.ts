@@ -98,7 +98,7 @@ export function siteParts(
   return parts;
 }
 
-/** Makes one set of two. */
+/** Joins the parts of two sets into one set. */
 export function joined(first: readonly Part[], second: readonly Part[] = []): readonly Part[] {
   if (second.length === 0) return first;
   return [...first, ...second].map((part, at, all) => (at < all.length - 1 ? { ...part, more: true } : part));

@@ -1,22 +1,23 @@
 /**
  * Delays the stop of a task until no node routes to it: every connected node that had a route has
- * acknowledged a version without it, or ten seconds have passed. Then requests under way get the
- * drain time, and those that a proxy reports get more.
- * Only the order of events is kept here, in memory. A new leader knows of no
- * acknowledgement, and delays each stopping task once more.
+ * acknowledged a version without the route, or ten seconds have passed. Then the requests under way
+ * get the drain time, and requests that a proxy reports as open get more time. Only the order of
+ * events is kept here, in memory. A new leader knows of no acknowledgement, and delays each
+ * stopping task once more.
  */
 import { assert } from '../../../lib/assert.ts';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import type { Withdrawal } from './feed.ts';
 
 /**
- * How long a task waits for nodes: one that cannot change its routes must not delay the others. A
- * hung node loses its session sooner. A busy one may take seconds, and routes to the task until
- * then.
+ * The longest time for which a stop waits for nodes to withdraw their routes: a node that cannot
+ * change its routes must not delay the others. A hung node loses its session sooner. A busy node
+ * may take seconds, and routes to the task until then.
  */
 export const withdrawalLimitMs = 10_000;
 /**
- * Withdrawals of one node without an acknowledgement. Beyond it, the oldest count as acknowledged.
+ * The most withdrawals that one node may leave unacknowledged. Beyond this number, the oldest count
+ * as acknowledged.
  */
 const withdrawalsMax = 1_000;
 
@@ -30,7 +31,7 @@ interface Delay extends StoppingTask {
    * `away`: the task's own node is not connected, and would not get the new desired state anyway.
    */
   state: 'away' | 'waiting' | 'draining';
-  /** The end of the wait for nodes; 0: it has not begun. */
+  /** The end of the wait for nodes, or 0 if that wait has not begun. */
   deadline: number;
   /** The end of the wait for open requests. */
   readonly requestsDeadline: number;
@@ -58,8 +59,9 @@ export interface DelayStart {
   /** The task's node has a session. */
   readonly connected: boolean;
   /**
-   * The connected nodes were told that the task is a backend, and so got a withdrawal. Otherwise
-   * each that has yet to acknowledge its first records may have a route from an earlier session.
+   * Whether the connected nodes had been told that the task is a backend, and so got a withdrawal.
+   * If not, each node that has yet to acknowledge its first records may have a route from an
+   * earlier session.
    */
   readonly wasActive: boolean;
 }
@@ -69,13 +71,13 @@ export class StopGate {
   readonly #delays = new Map<string, Delay>();
   /** The tasks that wait for nothing but their open requests. */
   readonly #busy = new Set<string>();
-  /** By node, oldest first: withdrawals that it has not acknowledged. */
+  /** The withdrawals that each node has not acknowledged, oldest first. */
   readonly #withdrawals = new Map<string, Withdrawal[]>();
   /** The number of unacknowledged withdrawals, by task. */
   readonly #counts = new Map<string, number>();
   /**
-   * Nodes that may still have the routes of an earlier session, and when they registered; oldest
-   * first.
+   * The nodes that may still have the routes of an earlier session, each with the number of its
+   * registration; oldest first.
    */
   readonly #fresh = new Map<string, number>();
   #newestFresh = 0;
@@ -95,7 +97,7 @@ export class StopGate {
     this.#newestFresh = nodeIds.length > 0 ? Number.POSITIVE_INFINITY : 0;
   }
 
-  /** The node has been sent the full records. */
+  /** Notes that the node has been sent the full records, and resumes the delays of its tasks. */
   registered(nodeId: string): void {
     this.#registrations += 1;
     this.#fresh.set(nodeId, this.#registrations);
@@ -144,7 +146,7 @@ export class StopGate {
     if (connected) this.#wait(delay);
   }
 
-  /** The task may stop, is a backend again, or has ended. */
+  /** Ends the task's delay, because the task may stop, is a backend again, or has ended. */
   release(taskId: string): void {
     const delay = this.#delays.get(taskId);
     if (delay === undefined) return;
@@ -201,7 +203,10 @@ export class StopGate {
     }
   }
 
-  /** The node has the routes of this session, or is gone. */
+  /**
+   * Notes that the node has no routes of an earlier session any more: it has the routes of this
+   * session, or is gone.
+   */
   #settled(nodeId: string): void {
     const at = this.#fresh.get(nodeId);
     this.#fresh.delete(nodeId);
@@ -215,7 +220,7 @@ export class StopGate {
     if (delay.state === 'waiting' && !this.#isRouted(delay)) this.#drain(delay);
   }
 
-  /** Some node may still have a route to the task. */
+  /** Whether some node may still have a route to the task. */
   #isRouted({ taskId, after }: Delay): boolean {
     return this.#counts.has(taskId) || this.#newestFresh > after;
   }

@@ -8,7 +8,7 @@ export class Tracked<V> {
     return this.#current.get(id);
   }
 
-  /** The value that nodes were sent last. */
+  /** Returns the value that nodes were sent last. */
   before(id: string): V | undefined {
     return this.#before.has(id) ? this.#before.get(id) : this.#current.get(id);
   }
@@ -17,7 +17,7 @@ export class Tracked<V> {
     return this.#current.values();
   }
 
-  /** False when nothing changed. */
+  /** Sets the value, or deletes it for undefined. Returns false when nothing changed. */
   set(id: string, value: V | undefined): boolean {
     const old = this.#current.get(id);
     if (old === value || JSON.stringify(old) === JSON.stringify(value)) return false;
@@ -27,18 +27,18 @@ export class Tracked<V> {
     return true;
   }
 
-  /** Ids whose value may differ from what nodes were sent. */
+  /** Lists the ids whose value may differ from what nodes were sent. */
   changed(): readonly string[] {
     return [...this.#before.keys()];
   }
 
-  /** Nodes have been sent all changes. */
+  /** Notes that nodes have been sent all changes. */
   settle(): void {
     this.#before.clear();
   }
 }
 
-/** Sets by key, without empty ones. */
+/** Sets of strings by key. An empty set is deleted. */
 export class Groups {
   readonly #groups = new Map<string, Set<string>>();
 
