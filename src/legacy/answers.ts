@@ -11,7 +11,10 @@ import { TaskState } from '../model/task-state.ts';
 import { hasRestartLimit } from '../tasks/outcome.ts';
 import type { TaskFacts } from '../tasks/task.ts';
 
-/** `service` must have been read with its status. */
+/**
+ * Lists the problems of a service, from a manager of any release. `service` must have been read
+ * with its status.
+ */
 export function problemsIn(service: ApiService): readonly Problem[] {
   const { ID, Spec, ServiceStatus: status, Schedule, UpdateStatus, Stopped } = service;
   if (status === undefined || status.Outcome !== undefined) return status?.Problems ?? [];
@@ -28,7 +31,10 @@ export function problemsIn(service: ApiService): readonly Problem[] {
   return [...untyped(subject, 'warning', faults), ...untyped(subject, 'advice', advice)];
 }
 
-/** Such a manager does not say whether the tasks that are missing are merely starting. */
+/**
+ * Reports missing tasks as a problem if the manager is of an earlier release. Such a manager does
+ * not say whether the missing tasks are merely starting.
+ */
 export function shortageIn(
   { ID, Spec, ServiceStatus, Stopped }: ApiService,
   done: number,
@@ -65,7 +71,10 @@ function untyped(subject: Subject, level: Problem['level'], texts: readonly (str
   return texts.flatMap((text) => (text ? { code: level, subject, level, check: 'services', text, remedy: [] } : []));
 }
 
-/** `last`: the current task of each slot. */
+/**
+ * Whether a slot of the service has failed and gets no further attempt. `last` has the current task
+ * of each slot.
+ */
 export function hasGivenUp({ Spec, ServiceStatus }: ApiService, last: readonly TaskFacts[]): boolean {
   if (ServiceStatus?.Outcome !== undefined) return ServiceStatus.Outcome === 'failed';
   // A successor is written together with the `shutdown` of the task that it follows.
@@ -79,7 +88,7 @@ export function waitsForDependency({ Status }: ApiTask): boolean {
   return Status.State === 'pending' && /^service \S+ has to /.test(Status.Err ?? '');
 }
 
-/** How a task ended, from the `WaitsFor` of its explanation. */
+/** Reads how a task ended from the `WaitsFor` of its explanation. */
 export function endInWait(text: string): string | undefined {
   return /^nothing: (.*)/s.exec(text)?.[1];
 }

@@ -1,6 +1,7 @@
 /**
- * How 9e4b1e2 and 3f7fa91 ask a node for logs, volumes and images: the leader asks in the node's
- * session, and other managers get logs from the leader. Both ends of both ways are here.
+ * How the releases 9e4b1e2 and 3f7fa91 ask a node for logs, volumes and images: the leader asks in
+ * the node's session, and other managers get logs from the leader. This file has both ends of both
+ * exchanges.
  */
 
 import { setMaxListeners } from 'node:events';
@@ -27,7 +28,9 @@ import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { delegate } from './messages.ts';
 
-/** Messages with lines that may be unread: of one read in a session, and between managers. */
+/**
+ * How many messages with log lines may be unread: for one read in a session, and between managers.
+ */
 const sessionWindow = 16;
 const managersWindow = 8;
 
@@ -41,12 +44,15 @@ export function logsPassLeader(view: ClusterView): boolean {
 
 type Session = Duplex<ManagerMessage, AgentMessage>;
 
-/** The leader's sessions with released agents. Its answers are undefined for any other node. */
+/**
+ * The leader's sessions with agents of those earlier releases. For any other node, `request` and
+ * `openLogs` return undefined.
+ */
 export class ReleasedAgents {
   readonly #view: ClusterView;
   readonly #random: Random;
   readonly #leads: () => boolean;
-  /** By node. The listeners get no message when the session ends. */
+  /** The sessions by node id. When a session ends, its listeners are called without a message. */
   readonly #sessions = new Map<string, { stream: Session; heard: Listeners<[message?: AgentMessage]> }>();
 
   constructor(view: ClusterView, random: Random, leads: () => boolean) {
@@ -55,7 +61,10 @@ export class ReleasedAgents {
     this.#leads = leads;
   }
 
-  /** Listens in on a session. The dispatcher gets the result in its place. */
+  /**
+   * Wraps a session in order to listen in on it. The dispatcher gets the wrapper in place of the
+   * session.
+   */
   watch(nodeId: string, stream: Session): Session {
     const heard = new Listeners<[message?: AgentMessage]>();
     let isOld = false;
@@ -140,7 +149,7 @@ interface AgentParts {
   readonly send: (message: AgentMessage) => boolean;
 }
 
-/** An agent's answers to a released leader. */
+/** An agent's answers to a leader of those earlier releases. */
 export class SessionAnswers {
   readonly #agent: AgentParts;
   readonly #reads = new Map<string, Credit>();
@@ -179,7 +188,7 @@ export class SessionAnswers {
     const { executor, clock, send } = this.#agent;
     const credit = new Credit();
     const { signal } = credit.stop;
-    setMaxListeners(0, signal); // one for each task
+    setMaxListeners(0, signal); // one listener for each task
     credit.add(sessionWindow);
     this.#reads.set(read.id, credit);
     const sendPart = ({ id: subscription, lines, end: error }: LogPart) =>
@@ -214,7 +223,10 @@ export async function* readLogs(
   }
 }
 
-/** The leader's side: one request, then lines until they end or the other end goes away. */
+/**
+ * Serves logs on the leader: takes one request, then sends lines until they end or the other end
+ * goes away.
+ */
 export function serveLogs(
   stream: Duplex<LogsMessage, LogsAsk>,
   clock: Clock,

@@ -1,4 +1,7 @@
-/** Daemons up to d540bd71 send only the message of an error, also through a newer manager. */
+/**
+ * Recovers an error's details from its message. Daemons up to d540bd71 send only the message, also
+ * through a newer manager.
+ */
 import { defined } from '../lib/defined.ts';
 import type { ErrorDetails } from '../lib/error-details.ts';
 

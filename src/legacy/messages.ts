@@ -8,13 +8,19 @@ import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.
 
 const knownKinds = new Set(['hello', 'describe', 'beat', 'leaving', 'status', 'networkAck', 'log', 'logEnd']);
 
-/** An agent's end of a session. `open` makes the stream, and gets the decoder for it. */
+/**
+ * Makes an agent's end of a session, which works with a manager of any release. `open` makes the
+ * stream, and gets the decoder for it.
+ */
 export function withAnyManager(
   decode: (document: object) => ManagerMessage,
   open: (decode: (document: object) => ManagerMessage) => Duplex<AgentMessage, ManagerMessage>,
 ): Duplex<AgentMessage, ManagerMessage> {
   let isFirst = false;
-  /** Newer kinds wait for the first network set, which follows `welcome` and shows the release. */
+  /**
+   * Messages of newer kinds wait for the first network set, which follows `welcome` and shows the
+   * manager's release.
+   */
   let waiting: AgentMessage[] | undefined = [];
   const stream = open((document) => {
     const { kind, set } = document as { kind?: unknown; set?: Readonly<Record<string, unknown>> | null };
@@ -36,7 +42,7 @@ export function withAnyManager(
   };
 }
 
-/** A manager's end of a session. */
+/** Makes a manager's end of a session, which works with an agent of any release. */
 export function withAnyAgent(stream: Duplex<ManagerMessage, AgentMessage>): Duplex<ManagerMessage, AgentMessage> {
   let isFirst = false;
   return {

@@ -18,7 +18,7 @@ const trafficWords: readonly (readonly [RegExp, NetworkProblem['traffic']])[] = 
   [/so clients cannot reach the routes on this node/, 'routes'],
 ];
 
-/** What the node has reported, each with its kind. */
+/** Lists the problems that the node has reported, each with its kind. */
 export function reportsOf({ networkProblems = [] }: Pick<Node, 'networkProblems'>): readonly NetworkProblem[] {
   return networkProblems.map((report) => ({ ...factsIn(report), ...report }));
 }
@@ -33,7 +33,7 @@ function factsIn({ kind, message }: NetworkProblem): Partial<NetworkProblem> {
   return (commands ?? traffic) === undefined ? {} : { kind: 'firewall', ...defined({ commands, traffic }) };
 }
 
-/** The message without the mark for earlier leaders. */
+/** Returns a proxy's message without the prefix that earlier leaders need. */
 export function proxyReportText({ message }: NetworkProblem): string {
   return message.startsWith(proxyProblemPrefix) ? message.slice(proxyProblemPrefix.length) : message;
 }

@@ -5,7 +5,7 @@
 export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) {
-      work.catch(() => {}); // nothing waits for it any more, but it must not end the daemon
+      work.catch(() => {}); // nothing waits for the work, but its failure must not end the daemon
       return reject(signal.reason);
     }
     const onAbort = () => reject(signal.reason);

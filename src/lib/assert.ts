@@ -9,7 +9,7 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-/** What is corrupt: the memory of this `process`, or an `object` in the store. */
+/** `wrong` says what is corrupt: the memory of this `process`, or an `object` in the store. */
 type Handler = (error: InvariantError, wrong: 'process' | 'object') => void;
 
 let handler: Handler = (error) => {

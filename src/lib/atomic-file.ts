@@ -20,7 +20,8 @@ export async function writeAtomically(
   { durable = true, shared = false }: WriteOptions = {},
 ): Promise<void> {
   const made = shared ? undefined : await makeFolder(dirname(path), 0o700);
-  // With a fixed name, the next write removes what a crash left. But others could put a link there.
+  // A fixed name lets the next write remove what a crash left. In a shared folder the name is
+  // random, because others could put a link at a known name.
   const draft = shared ? `${path}.${newId(realRandom)}.new` : `${path}.new`;
   const file = await open(draft, shared ? 'wx' : 'w', 0o600);
   try {

@@ -1,4 +1,7 @@
-/** A map of at most `entriesMax` entries. One more replaces the entry that was set longest ago. */
+/**
+ * A map of at most `entriesMax` entries. A further entry replaces the entry that was set longest
+ * ago.
+ */
 export class BoundedCache<K, V> {
   readonly #entriesMax: number;
   readonly #entries = new Map<K, V>();

@@ -10,7 +10,7 @@ export interface Clock {
   now(): number;
   /** Monotonic time in milliseconds; only differences mean something. */
   monotonic(): number;
-  /** How long this process has had nothing to do so far. Absent: work takes no time. */
+  /** How long this process has been idle so far. Absent in a clock for which work takes no time. */
   idleMs?(): number;
   /** Calls `run` once, `delayMs` from now. */
   timer(delayMs: number, run: () => void): Cancel;

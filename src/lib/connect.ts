@@ -12,8 +12,9 @@ const headStartMs = 250;
 const addressesMax = 16;
 
 /**
- * Tries the addresses in turn, and keeps earlier attempts open meanwhile. Node.js gives each up
- * after 250 ms, which never reaches a host that is further away.
+ * Connects to the first address that accepts. Tries the addresses in turn, and keeps earlier
+ * attempts open meanwhile. Node.js itself gives up each attempt after 250 ms, and so never reaches
+ * a host that is further away.
  */
 export function connectToAny(
   clock: Clock,
@@ -58,7 +59,10 @@ export function connectToAny(
   });
 }
 
-/** IPv4 and IPv6 take turns, so that a family that does not work costs one delay only. */
+/**
+ * Orders the addresses so that IPv4 and IPv6 take turns. A family that does not work then costs
+ * only one delay.
+ */
 function alternating(addresses: readonly string[]): string[] {
   const family = isIP(addresses[0] ?? '');
   const first = addresses.filter((address) => isIP(address) === family);
@@ -105,7 +109,7 @@ export function startTls(
 
 /** Resolves with the socket after the event. At an error or an abort, it destroys the socket. */
 export function awaitEvent(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
-  socket.on('error', () => {}); // its next user may not listen yet
+  socket.on('error', () => {}); // the socket's next user may not listen yet
   return orDestroy(socket, () => once(socket, event, { signal }).then(() => socket));
 }
 

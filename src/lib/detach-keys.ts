@@ -4,7 +4,7 @@ import { quote } from './text.ts';
 
 export const defaultDetachKeys = 'ctrl-p,ctrl-q';
 
-/** `ctrl-p,ctrl-q` or `ctrl-p,x` as bytes. */
+/** Parses keys such as `ctrl-p,ctrl-q` or `ctrl-p,x` into bytes. */
 export function parseDetachKeys(text: string): readonly number[] {
   return text.split(',').map((key) => {
     const control = /^ctrl-([a-z@[\\\]^_])$/i.exec(key)?.[1];

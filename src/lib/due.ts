@@ -13,7 +13,7 @@ export class DueQueue<T> {
     else entries.splice(index, 0, { at, item });
   }
 
-  /** When the first one is due. */
+  /** When the first item is due. */
   get next(): number | undefined {
     return this.#entries[this.#head]?.at;
   }

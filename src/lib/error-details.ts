@@ -7,8 +7,8 @@ const errorCodes = [
   'route_in_use',
   'in_use_by_task', // ends when the task has stopped
   'unknown_endpoint', // the daemon is older than its client
-  'manager_disk', // the disk or log of a manager has held the change up
-  'partial_backup', // nothing has begun, and the same request without `whole` goes on
+  'manager_disk', // a manager's disk or log has held up the change
+  'partial_backup', // nothing has begun; the request works without `whole`
 ] as const;
 
 export interface ErrorDetails {
@@ -21,7 +21,10 @@ export interface ErrorDetails {
   readonly meant?: readonly string[];
 }
 
-/** Of HTTP and gRPC alike. The body of an error stays Docker's. */
+/**
+ * The header that carries the details, in HTTP and gRPC alike. The body of an error stays as Docker
+ * has it.
+ */
 export const detailsHeader = 'tscluster-error';
 /** Details may quote input, and Node.js refuses answers with over 16 KiB of headers. */
 const headerCharsMax = 8_000;
@@ -31,7 +34,7 @@ export function encodeDetails(details: ErrorDetails): string | undefined {
   return Object.keys(details).length === 0 || text.length > headerCharsMax ? undefined : text;
 }
 
-/** Leaves out what this version does not know. */
+/** Decodes the details from their header, and leaves out what this version does not know. */
 export function decodeDetails(header: unknown): ErrorDetails | undefined {
   const sent = typeof header === 'string' ? parsed(header) : undefined;
   if (!isRecord(sent)) return undefined;

@@ -30,7 +30,10 @@ export interface ClusterErrorOptions {
   readonly retryable?: boolean;
 }
 
-/** The longest message. It may quote input, and goes to logs and callers. */
+/**
+ * The longest message. Messages are bounded because they may quote input, and go to logs and
+ * callers.
+ */
 const charsMax = 4_000;
 
 export class ClusterError extends Error {
@@ -54,17 +57,23 @@ export function invalid(message: string, details?: ErrorDetails): ClusterError {
   return new ClusterError('invalid', message, { details });
 }
 
-/** The request is right, but the present state does not allow it. */
+/** Makes the error for a request that is right, but that the present state does not allow. */
 export function refused(message: string): ClusterError {
   return new ClusterError('failed_precondition', message);
 }
 
-/** A write names a version that is no longer the object's. Docker's clients match these words. */
+/**
+ * Makes the error for a write that names an outdated version of the object. Docker's clients match
+ * the words of the message.
+ */
 export function outOfSequence(why = ''): ClusterError {
   return new ClusterError('conflict', `update out of sequence${why}`, { details: { code: 'out_of_sequence' } });
 }
 
-/** `thing` ends in its verb: `image mounts are`. */
+/**
+ * Makes the error for a feature that is not supported. `thing` starts the message, and ends in its
+ * verb: `image mounts are`.
+ */
 export function unsupported(thing: string, advice = ''): ClusterError {
   return new ClusterError('unimplemented', `${thing} not supported yet${advice}`);
 }

@@ -55,7 +55,7 @@ function indexInto(value: unknown, key: unknown): unknown {
   return Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
-/** In Go, comparing the text "1" with the number 1 is an error. */
+/** Whether two values are equal. As in Go, comparing the text "1" with the number 1 is an error. */
 function isSame(first: unknown, second: unknown): boolean {
   if (typeof first !== typeof second && first !== undefined && second !== undefined)
     throw invalid(`incompatible types for comparison: ${JSON.stringify(first)} and ${JSON.stringify(second)}`);
@@ -68,7 +68,10 @@ function compare(first: unknown, second: unknown): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-/** Widths have three digits at most, so that no template can ask for gigabytes. */
+/**
+ * Formats as Go's `printf` does. Widths have three digits at most, so that no template can ask for
+ * gigabytes.
+ */
 function printf(format: string, args: unknown[]): string {
   let used = 0;
   return format.replace(/%(-?)(\d{0,3})([sdvqt%])/g, (_, left: string, width: string, verb: string) => {
@@ -86,7 +89,7 @@ export function truthy(value: unknown): boolean {
   return Boolean(value);
 }
 
-/** As Go prints a value with %v: `[a b]`, `map[k:v]`. */
+/** Formats a value as Go prints it with %v: `[a b]`, `map[k:v]`. */
 export function goText(value: unknown): string {
   if (value === undefined || value === null) return '<no value>';
   if (Array.isArray(value)) return `[${value.map(goText).join(' ')}]`;

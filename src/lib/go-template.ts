@@ -40,7 +40,7 @@ function parseError(detail: string): ClusterError {
   return new ClusterError('invalid', detail);
 }
 
-/** Errors: `invalid` for a syntax error. */
+/** Parses a template. Errors: `invalid` for a syntax error. */
 export function parseTemplate(source: string): readonly Node[] {
   const pieces = splitPieces(source);
   const cursor = { at: 0 };
@@ -168,7 +168,7 @@ const tokenPattern =
 interface Token {
   readonly kind: 'string' | 'number' | 'variable' | 'fields' | 'dot' | 'name' | 'punct';
   readonly text: string;
-  /** No blank before it: `$x.Name` is one operand. */
+  /** No blank precedes the token, so `$x.Name` is one operand. */
   readonly glued: boolean;
 }
 

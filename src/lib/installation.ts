@@ -1,6 +1,6 @@
 /**
  * Where this program's own files are. It runs from the sources, from `dist`, or bundled in a
- * package. A bundle has no files for its modules, so only this one may use `import.meta`.
+ * package. A bundle has no files for its modules, so only this module may use `import.meta`.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -27,7 +27,7 @@ const commit = existsSync(commitFile) ? readFileSync(commitFile, 'utf8') : '';
 
 /** Such as `0.2.0+1a2b3c4d`. A build outside of git has no commit. */
 export const version = commit === '' ? manifest.version : `${manifest.version}+${commit}`;
-/** Without the commit, as in the names of packages. */
+/** The version without the commit, as in the names of packages. */
 export const versionNumber = version.replace(/\+.*/, '');
 
 /** The arguments with which Node.js runs `tscluster`, in the directory `installedPath('')`. */

@@ -1,6 +1,6 @@
 /**
- * Finds the first item with a key in lists that never change.
- * A list is indexed at its first use.
+ * Makes a function that finds the first item with a given key in a list that never changes. The
+ * function indexes each list at its first use.
  */
 export function lookupBy<T>(
   keyOf: (item: T) => string,

@@ -1,6 +1,7 @@
 /**
  * Returns the resident bytes of this process. On Linux, Node.js reads them from `/proc`, and throws
- * if that is hidden or no descriptor is free. The peak needs no file, and then stands in.
+ * if that is hidden or no descriptor is free. This function then returns the peak, which needs no
+ * file.
  */
 export function measureMemory(): number {
   try {

@@ -1,8 +1,8 @@
 import { ClusterError } from './errors.ts';
 
 /**
- * Errors: `failed_precondition` if `format` is above the one that this version writes. Any other
- * value is left to the caller, who may call the file damaged.
+ * Refuses a file from a newer version. Errors: `failed_precondition` if `format` is above the one
+ * that this version writes. Any other value is left to the caller, who may call the file damaged.
  */
 export function refuseNewer(what: string, format: unknown, known: number): void {
   if (typeof format !== 'number' || format <= known) return;

@@ -16,7 +16,7 @@ export class Pace {
     this.#clock = clock;
   }
 
-  /** Counts steps. True: this turn is full, and the caller should `pause`. */
+  /** Counts steps. Returns true if this turn is full, and the caller should `pause`. */
   spend(steps = 1): boolean {
     this.#spent += steps;
     return this.#spent >= stepsPerTurn;

@@ -65,7 +65,7 @@ function draw(length: number): Uint8Array {
     poolAt = 0;
   }
   const drawn = pool.slice(poolAt, poolAt + length);
-  pool.fill(0, poolAt, poolAt + length); // it may become a key
+  pool.fill(0, poolAt, poolAt + length); // the bytes may become a key
   poolAt += length;
   return drawn;
 }

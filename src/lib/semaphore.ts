@@ -41,7 +41,10 @@ export class Semaphore {
     });
   }
 
-  /** The permit goes to the first waiter: work that comes meanwhile cannot overtake it. */
+  /**
+   * Gives up a permit. The permit goes straight to the first waiter, so work that arrives meanwhile
+   * cannot overtake that waiter.
+   */
   #release(): void {
     assert(this.#running > 0 && this.#running <= this.#limit, `${this.#running} of ${this.#limit} permits are taken`);
     const [next] = this.#waiting;

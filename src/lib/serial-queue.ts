@@ -11,7 +11,7 @@ export class SerialQueue {
     return this.#size;
   }
 
-  /** Settles as `work` does. Every later piece waits for it, so `work` must end. */
+  /** Queues `work`, and settles as it does. Every later piece waits for `work`, so it must end. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     this.#size += 1;
     const done = this.#last.then(work);

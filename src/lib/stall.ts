@@ -2,12 +2,15 @@ import { abortable } from './abortable.ts';
 import type { Clock } from './clock.ts';
 import { ClusterError } from './errors.ts';
 
-/** Writing a full page cache to a slow disk shows no progress for minutes. */
+/**
+ * The limit is long because writing a full page cache to a slow disk shows no progress for minutes.
+ */
 export const stallLimitMs = 10 * 60_000;
 
 /**
- * Fails with `failed_precondition` once `work` has not called `onProgress` for `stallLimitMs`.
- * `stalled` aborts first. It does not wait for `work` then, which may hang on a dead disk.
+ * Runs `work`, and fails with `failed_precondition` once `work` has not called `onProgress` for
+ * `stallLimitMs`. The signal `stalled` aborts first. This function then does not wait for `work`,
+ * which may hang on a dead disk.
  */
 export async function unlessStalled<T>(
   clock: Clock,

@@ -9,7 +9,7 @@ export const blockBytes = 512;
 export const extensionBytesMax = 1024 * 1024;
 export const shortNameChars = 100;
 
-/** In the order of their flags, from `0`. */
+/** The types of entries in the order of their type flags, from `0`. */
 export const entryTypes = ['file', 'hardLink', 'link', 'character', 'block', 'folder', 'pipe'] as const;
 
 export interface TarEntry {
@@ -23,9 +23,9 @@ export interface TarEntry {
   readonly size: number;
   /** Seconds since the epoch. */
   readonly modifiedAt: number;
-  /** Of a link or a hard link. */
+  /** The target of a link or a hard link. */
   readonly target: string;
-  /** Of a device. */
+  /** The major number of a device. */
   readonly major: number;
   readonly minor: number;
 }
@@ -56,7 +56,7 @@ export function padding(size: number): Buffer {
   return Buffer.alloc((blockBytes - (size % blockBytes)) % blockBytes);
 }
 
-/** All that comes before the content of an entry. */
+/** Builds all the bytes that come before the content of an entry. */
 export function tarHeader(entry: TarEntry): Buffer {
   const long = (flag: string, text: string) => {
     if (text.length < shortNameChars) return [];
@@ -77,7 +77,10 @@ export interface TarFile {
   readonly content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-/** Equal files give equal bytes, and only root may read them when they are unpacked. */
+/**
+ * Yields a tar archive of the files. Equal files give equal bytes, and only root may read the
+ * unpacked files.
+ */
 export async function* archiveOf(files: Iterable<TarFile>): AsyncGenerator<Uint8Array> {
   const plain = { type: 'file', mode: 0o600, uid: 0, gid: 0, modifiedAt: 0, target: '', major: 0, minor: 0 } as const;
   for (const { name, size, content } of files) {
@@ -108,7 +111,7 @@ export function setNumber(block: Buffer, field: keyof typeof numbers, value: num
 }
 
 export function checksumOf(block: Buffer): number {
-  // Its own field counts as spaces.
+  // The checksum's own field counts as spaces.
   return block.reduce((sum, byte, at) => sum + (at >= 148 && at < 156 ? 32 : byte), 0);
 }
 
@@ -116,7 +119,10 @@ export function textAt(block: Buffer, at: number, length: number): string {
   return block.toString('latin1', at, at + length).replace(/\0.*$/s, '');
 }
 
-/** Undefined: the field is empty, damaged, negative or too large. */
+/**
+ * Reads a number from a header. Returns undefined if the field is empty, damaged, negative or too
+ * large.
+ */
 export function numberOf(block: Buffer, field: keyof typeof numbers): number | undefined {
   const [at, length] = numbers[field];
   // Large numbers are binary.
@@ -130,8 +136,8 @@ function wholeNumber(value: number): number | undefined {
 }
 
 /**
- * The keys and values of an extension: a long name (`L`), a long target (`K`) or pax records.
- * Undefined: it is damaged, or describes a sparse file that is not accepted.
+ * Reads the keys and values of an extension: a long name (`L`), a long target (`K`) or pax records.
+ * Returns undefined if the extension is damaged, or describes a sparse file that is not accepted.
  */
 export function extensionRecords(
   flag: string,
@@ -155,11 +161,11 @@ const formatAdvice = 'send a tar archive, plain or compressed with gzip';
 const sparseAdvice = 'make the archive without --sparse';
 
 /**
- * The entries of an archive. Content that the caller has not read is skipped. Errors: `invalid`,
- * also from the content. `offset` is where the content begins. `isBackup` accepts all that a volume
- * may have: any amount of extended attributes, and sparse files, which come as pax stores them: a
- * map, and the bytes between the holes. With `needsEnd`, an archive without its two empty blocks is
- * an error.
+ * Yields the entries of an archive. Content that the caller has not read is skipped. Errors:
+ * `invalid`, also from the content. `offset` is where the content begins. `isBackup` accepts all
+ * that a volume may have: any amount of extended attributes, and sparse files, which come as pax
+ * stores them: a map, and the bytes between the holes. With `needsEnd`, an archive without its two
+ * empty blocks is an error.
  */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
@@ -195,8 +201,8 @@ export async function* readTar(
 }
 
 /**
- * Yields the text of an extended header. One that is too large for that comes record by record, if
- * `canSplit`: Linux limits an attribute to 64 kB, but a file may have thousands.
+ * Yields the text of an extended header. With `canSplit`, a header that is too large for one text
+ * comes record by record: Linux limits an attribute to 64 kB, but a file may have thousands.
  */
 async function* readExtension(input: Input, size: number, canSplit: boolean): AsyncGenerator<string> {
   const end = input.position + size;

@@ -2,7 +2,7 @@
 
 const unprintable = /[\p{Cc}\u2028\u2029\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
-/** Control characters as `\u001b`. */
+/** Escapes control characters, as in `\u001b`. */
 export function printable(text: string): string {
   return text.replace(unprintable, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
@@ -17,7 +17,7 @@ export function printableText(text: string): string {
   return text.replaceAll('\r\n', '\n').replace(unprintable, (mark) => ('\t\n'.includes(mark) ? mark : printable(mark)));
 }
 
-/** Begins with a capital, unless it begins with a URL or a name such as `app_db.1`. */
+/** Capitalizes the text, unless it begins with a URL or a name such as `app_db.1`. */
 export function asSentence(text: string): string {
   return text.replace(/^[a-z](?=[a-z]*[,:]?\s)/, (first) => first.toUpperCase());
 }
@@ -59,7 +59,9 @@ export function humanSize(bytes: number): string {
   return `${Number((bytes / 1000 ** power).toPrecision(4))}${units[power]}`;
 }
 
-/** One word of a command that a user is to copy. It has quotes only if it needs them. */
+/**
+ * Formats one word of a command that a user is to copy. The word gets quotes only if it needs them.
+ */
 export function shellArgument(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -17,7 +17,10 @@ const bytesMax = {
 
 export type FileKind = keyof typeof bytesMax;
 
-/** `name`: the file in messages. Errors: `invalid`, with the system's error as the cause. */
+/**
+ * Reads a file up to the limit of its kind. `name` names the file in messages. Errors: `invalid`,
+ * with the system's error as the cause.
+ */
 export async function readUserFile(path: string, kind: FileKind, name = path): Promise<Buffer> {
   try {
     checkSize((await stat(path)).size, kind, name);
@@ -28,7 +31,7 @@ export async function readUserFile(path: string, kind: FileKind, name = path): P
   }
 }
 
-/** Stops reading at the limit. */
+/** Reads a stream whole, and fails as soon as it exceeds the limit of its kind. */
 export async function readUserStream(chunks: AsyncIterable<Uint8Array>, kind: FileKind, name: string): Promise<Buffer> {
   const read: Uint8Array[] = [];
   let size = 0;

@@ -9,8 +9,8 @@ interface Sink {
 const events = ['drain', 'close'] as const;
 
 /**
- * Resolves when the reader has room for more, or has left. A plain `write` never waits. It writes
- * bytes, which the client's standard error passes on unescaped.
+ * Writes a chunk, and resolves when the reader has room for more, or has left. A plain `write`
+ * never waits. Text is written as bytes, which the client's standard error passes on unescaped.
  */
 export function writeTo(sink: Sink, chunk: string | Uint8Array): Promise<void> {
   return new Promise((resolve) => {

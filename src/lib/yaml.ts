@@ -5,7 +5,10 @@ import { type ClusterError, invalid } from './errors.ts';
 export const depthMax = 100;
 export const tooDeep = `it may be nested at most ${depthMax} levels deep`;
 
-/** The first document as plain data. Of a repeated key the last one counts. Errors: `invalid`. */
+/**
+ * Parses the first document as plain data. If a key is repeated, the last one counts. Errors:
+ * `invalid`.
+ */
 export function yamlData(text: string): unknown {
   const { documents, lines } = composeYaml(text);
   const problem = documents[0]?.errors[0];
@@ -20,7 +23,7 @@ export function composeYaml(text: string, options: SchemaOptions = {}) {
   return { documents: [...composer.compose(tokensOf(text, lines))], lines, text };
 }
 
-/** Stops at the limit of depth, before anything recurses. */
+/** Yields the tokens of the text, and throws at the limit of depth, before anything recurses. */
 function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
@@ -52,7 +55,10 @@ const pasted: readonly (readonly [RegExp, string])[] = [
   [/[{,] *x-schedule: +(@|\*[ /])/, 'has a schedule that YAML misreads: put it in quotes'],
 ];
 
-/** For errors. A pasted mark confuses the parser, which then complains of something else. */
+/**
+ * Returns a hint at a pasted mark in the text, to append to an error, or ''. Such a mark confuses
+ * the parser, which then complains of something else.
+ */
 export function likelyCause(text: string): string {
   for (const [pattern, advice] of pasted) {
     const found = pattern.exec(text);

@@ -1,8 +1,8 @@
 /**
  * Certificates for remote access to the API. The cluster's root signs them like node certificates,
- * but no kind can replace another. An access certificate is valid for clients only, an API
- * certificate for servers only. Neither names a node, which the port between nodes requires
- * (`subjectOf`).
+ * but no kind of certificate can be used as another. An access certificate is valid for clients
+ * only, an API certificate for servers only. Neither names a node, which the port between nodes
+ * requires (`subjectOf`).
  */
 import { X509Certificate } from 'node:crypto';
 import { issueLeaf } from './certificate.ts';

@@ -29,12 +29,15 @@ const formatVersion = 1;
 const algorithm = 'aes-256-gcm';
 const keyLength = 32;
 const tagLength = 16;
-/** Each key encrypts one file, so a constant nonce is safe. */
+/** Each key encrypts only one file, so a constant nonce is safe. */
 const nonce = Buffer.alloc(12);
 export const headBytesMax = 4096;
 const sliceBytes = 1 << 20;
 
-/** Encrypts `snapshot` as a backup file. It must come from the store that contains `cluster`. */
+/**
+ * Encrypts `snapshot` as a backup file. The snapshot must come from the store that contains
+ * `cluster`.
+ */
 export async function* sealBackup(
   cluster: Cluster,
   snapshot: AsyncIterable<Uint8Array>,
@@ -155,7 +158,7 @@ function decrypt(sealed: Buffer, { key, line }: { readonly key: Uint8Array; read
   }
 }
 
-/** Short enough to become text. */
+/** Splits the bytes into slices that are short enough to become strings. */
 async function* splitIntoSlices(bytes: Buffer): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += sliceBytes) yield bytes.subarray(at, at + sliceBytes);
 }

@@ -127,7 +127,7 @@ export interface LeafRequest {
   readonly qualifier?: string;
   /** The ends of a TLS connection at which the certificate is valid. */
   readonly usages: readonly ('serverAuth' | 'clientAuth')[];
-  /** Host names and IP addresses under which a dialer accepts it. */
+  /** Host names and IP addresses under which a dialer accepts the certificate. */
   readonly names: readonly string[];
   readonly now: number;
   readonly lifeMs: number;
@@ -161,7 +161,10 @@ export function issueLeaf(authority: Authority, request: LeafRequest): string {
   });
 }
 
-/** RFC 5280 §4.2.1.6: a name as text, an address as its bytes. */
+/**
+ * Encodes a subject's alternative name (RFC 5280 §4.2.1.6): a name as text, an address as its
+ * bytes.
+ */
 function generalName(name: string): Asn1 {
   const address = parseAddress(name);
   if (address === undefined) return asn1.create(asn1.Class.CONTEXT_SPECIFIC, 2, false, name);

@@ -15,7 +15,9 @@ export function pathFrom(first: X509Certificate, others: readonly X509Certificat
   return [first, ...(issuer === undefined ? [] : pathFrom(issuer, rest))];
 }
 
-/** Each list of routes asks, and stored objects are immutable. */
+/**
+ * Caches the results, because every listing of routes needs them, and stored objects are immutable.
+ */
 const missing = new WeakMap<Issued, string | undefined>();
 
 /**

@@ -26,8 +26,8 @@ export class IdentityStore {
   }
 
   /**
-   * Undefined when this node belongs to no cluster. Errors: `failed_precondition` for a file that
-   * cannot be understood.
+   * Loads the identity, or returns undefined if this node belongs to no cluster. Errors:
+   * `failed_precondition` for a file that cannot be understood.
    */
   async load(): Promise<StoredIdentity | undefined> {
     let text: string;
@@ -56,7 +56,10 @@ export class IdentityStore {
   }
 }
 
-/** Damage inside a name or a key leaves the file valid JSON. */
+/**
+ * Whether the identity's fields, certificates and key are intact. Damage inside a name or a key
+ * leaves the file valid JSON.
+ */
 function isWhole({ caPem, certPem, keyPem, sealed, raft, ...rest }: StoredIdentity): boolean {
   const lists = [rest.managers, ...(raft ? [raft.dataKeys, raft.members] : [])];
   if (!lists.every(Array.isArray) || typeof rest.listenAddr !== 'string' || typeof rest.advertiseAddr !== 'string')

@@ -110,7 +110,10 @@ function authorityKeyId(keyId: Buffer): Asn1 {
   return extension(oid.authorityKeyId, false, sequence([value]));
 }
 
-/** 16 random bytes, positive and without leading zeros as DER wants them (RFC 5280 §4.1.2.2). */
+/**
+ * Draws a serial number of 16 random bytes, positive and without leading zeros as DER demands (RFC
+ * 5280 §4.1.2.2).
+ */
 function serialNumber(): string {
   const bytes = randomBytes(16);
   bytes.writeUInt8((bytes.readUInt8(0) & 0x3f) | 0x40, 0);

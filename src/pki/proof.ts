@@ -55,8 +55,8 @@ function read(certPem: string | undefined): X509Certificate {
 }
 
 /**
- * The text begins with its purpose, so no other signature of the key, such as in TLS, is a valid
- * proof.
+ * Returns the text that a proof signs. The text begins with its purpose, so that no other signature
+ * of the key, such as in TLS, is a valid proof.
  */
 function signedText(csrPem: string): Buffer {
   return Buffer.from(`tscluster certificate request\n${csrPem}`);

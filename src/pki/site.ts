@@ -23,7 +23,7 @@ import { extensionOf } from './issue.ts';
 import { createAuthority } from './root.ts';
 
 const internalLifeMs = 90 * 24 * 3600_000;
-/** A proxy takes chain and key in one message. */
+/** The most bytes of a chain and its key together, because a proxy takes both in one message. */
 const pemBytesMax = 16_000;
 const oid = { subjectAltName: '2.5.29.17', authorityKeyId: '2.5.29.35', extensionRequest: '1.2.840.113549.1.9.14' };
 
@@ -69,7 +69,10 @@ export function readSite(pem: string, host?: string): Issued {
   };
 }
 
-/** OpenSSL refuses PEM that was indented, or joined into one line. */
+/**
+ * Restores the lines of a PEM block. OpenSSL refuses PEM that was indented, or joined into one
+ * line.
+ */
 function inLines(pem: string): string {
   const [, begin, body = '', end] = pem.split('-----');
   return `-----${begin}-----\n${body.trim().replaceAll(/\s+/g, '\n')}\n-----${end}-----\n`;
@@ -83,7 +86,10 @@ function undamaged<T>(what: string, read: () => T): T {
   }
 }
 
-/** Browsers ignore the common name. */
+/**
+ * Whether the certificate is valid for the host. The common name does not count, because browsers
+ * ignore it.
+ */
 function covers(leaf: X509Certificate, host: string): boolean {
   return leaf.checkHost(host, { subject: 'never', partialWildcards: false }) !== undefined;
 }

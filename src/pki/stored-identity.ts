@@ -11,7 +11,7 @@ export interface StoredIdentity {
   readonly format: 1;
   readonly caPem: string;
   readonly certPem: string;
-  /** Empty while `sealed` is there. */
+  /** Empty while `sealed` is set. */
   readonly keyPem: string;
   /** `keyPem` and `raft` in encrypted form, while a manager waits for its unlock key. */
   readonly sealed?: string;
@@ -31,11 +31,13 @@ export interface StoredIdentity {
     readonly dataKeys: readonly DataKey[];
     readonly members: readonly { readonly raftId: number; readonly nodeId: string; readonly addr: string }[];
     /**
-     * When the cluster was recovered or restored to this Raft group. Absent: it is the first one.
+     * When the cluster was recovered or restored to this Raft group. Absent: this is the cluster's
+     * first group.
      */
     readonly recoveredAt?: number;
     /**
-     * This member is to continue as the only one, because the others are lost. Absent once it does.
+     * This member is to continue as the group's only member, because the others are lost. Absent
+     * once it has done so.
      */
     readonly isAlone?: true;
   };

@@ -1,4 +1,4 @@
-/** Both ends of a blob's way from one node to another. Each blob takes a stream of its own. */
+/** Sends and fetches blobs between nodes. Each blob takes a stream of its own. */
 
 import { createHash } from 'node:crypto';
 import { abortable } from '../lib/abortable.ts';
@@ -18,7 +18,7 @@ export interface BlobSource {
 
 export interface WantedBlob {
   readonly digest: string;
-  /** Absent: it is the image's top manifest. */
+  /** Absent: the blob is the image's top manifest. */
   readonly size?: number;
 }
 
@@ -28,7 +28,7 @@ interface Offer {
   readonly size: number;
 }
 
-/** A dead or busy source delays a blob by this much: then the next one is asked too. */
+/** How long a dead or busy source may delay a blob before the next source is asked too. */
 const staggerMs = 50;
 const answerLimitMs = 5_000;
 const queuedLimitMs = 300_000;
@@ -36,7 +36,9 @@ const stallLimitMs = 30_000;
 
 const silence = () => new ClusterError('deadline', 'it does not answer');
 
-/** Answers a request. The caller has checked the rights, and closes the stream. */
+/**
+ * Sends the blob that a request asks for. The caller has checked the rights, and closes the stream.
+ */
 export async function sendBlob(
   stream: BlobStream,
   { digest, offset }: BlobRequest,
@@ -49,7 +51,10 @@ export async function sendBlob(
     await deadline(clock, stallLimitMs, stream.write(channels.output, bytes), silence);
 }
 
-/** Returns whether it did. It reads twice, because this may be the last copy. */
+/**
+ * Deletes a blob if its bytes do not match its digest, and returns whether it was deleted. The blob
+ * is read twice before that, because this may be the last copy.
+ */
 export async function discardIfDamaged(blobs: BlobStore, digest: string): Promise<boolean> {
   const isDamaged = async () => {
     if ((await blobs.size(digest)) === undefined) return false;
@@ -70,12 +75,12 @@ export function noCopy(): ClusterError {
   return new ClusterError('not_found', 'it has no copy');
 }
 
-/** One try to get the blobs of an image. It does not ask a source again that has failed. */
+/** One attempt to get the blobs of an image. A source that has failed is not asked again. */
 export class BlobFetch {
   readonly #image: string;
   readonly #clock: Clock;
   #groups: readonly (readonly BlobSource[])[];
-  /** With the reason. */
+  /** The sources that have failed, each with the reason. */
   readonly #failed = new Map<BlobSource, string>();
 
   /** The sources of a group compete. The next group is asked when all of them have failed. */
@@ -86,8 +91,9 @@ export class BlobFetch {
   }
 
   /**
-   * A broken transfer continues at the next source. Errors: `not_found` when none is left; a
-   * retryable `failed_precondition` after wrong bytes, which the caller discards before it retries.
+   * Reads a blob, beginning at the offset `from`. A broken transfer continues at the next source.
+   * Errors: `not_found` when no source is left; a retryable `failed_precondition` after wrong
+   * bytes, which the caller discards before it retries.
    */
   async *read(blob: WantedBlob, from: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const hash = createHash('sha256');
@@ -113,12 +119,16 @@ export class BlobFetch {
       }
     }
     if (from > 0 || `sha256:${hash.digest('hex')}` === blob.digest) return;
-    // Of several senders all but the last have failed already, and the last may be innocent.
+    // Blame only the first sender. If there were several, all but the last have failed already, and
+    // the last may have sent the right bytes.
     for (const source of senders.slice(0, 1)) this.#failed.set(source, 'it sent wrong bytes');
     throw new WrongBytes('failed_precondition', `got wrong bytes for ${blob.digest}`, { retryable: true });
   }
 
-  /** Calls `store` until it has had the right bytes. Each repetition has one source less. */
+  /**
+   * Passes a whole blob to `store`, and repeats that until the bytes were right. Each repetition
+   * has one source less.
+   */
   async whole<T>(blob: WantedBlob, signal: AbortSignal, store: (bytes: AsyncIterable<Uint8Array>) => Promise<T>) {
     for (;;) {
       try {
@@ -157,7 +167,7 @@ export class BlobFetch {
         won.abort();
       } catch (error) {
         stream?.close();
-        // One that lacks this blob may have those of another platform.
+        // A source that lacks this blob has not failed: it may have the blobs of another platform.
         if (!over.aborted && messageOf(error) !== noCopy().message) this.#failed.set(source, messageOf(error));
       }
     };
@@ -186,7 +196,10 @@ export class BlobFetch {
 
 class WrongBytes extends ClusterError {}
 
-/** For manifests and configs, whose size the caller has checked. */
+/**
+ * Joins the bytes into one buffer. Use this only for manifests and configs, whose size the caller
+ * has checked.
+ */
 export async function joined(bytes: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const parts = [];
   for await (const part of bytes) parts.push(part);

@@ -15,14 +15,16 @@ export function clientCredentials(identity: TlsIdentity): ChannelCredentials {
   return ChannelCredentials.createFromSecureContext(createSecureContext(contextOf(identity)));
 }
 
-/** For a node without a certificate: the server is verified against `caPem`. */
+/**
+ * Makes the credentials of a node without a certificate, which verify the server against `caPem`.
+ */
 export function anonymousCredentials(caPem: string): ChannelCredentials {
   return ChannelCredentials.createFromSecureContext(createSecureContext({ ca: caPem, minVersion: 'TLSv1.3' }));
 }
 
 /**
- * Only for fetching the root certificate, which the caller then pins by the digest in its join
- * token.
+ * Makes credentials that verify nothing. Use them only to fetch the root certificate, which the
+ * caller then pins by the digest in its join token.
  */
 export function unverifiedCredentials(): ChannelCredentials {
   return ChannelCredentials.createFromSecureContext(createSecureContext({ minVersion: 'TLSv1.3' }), {

@@ -50,7 +50,10 @@ function wrapCall<Out extends object, In>(
   return duplex;
 }
 
-/** Takes messages to the other end. It calls `receive` and `finish` with what comes from there. */
+/**
+ * Carries messages to the other end. The carrier passes what comes back to the duplex's `receive`
+ * and `finish`.
+ */
 interface Carrier {
   write(message: object, done: () => void): void;
   end(error: Error | undefined): void;

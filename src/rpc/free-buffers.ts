@@ -9,7 +9,10 @@ const collectEveryBytes = 2 * 1024 * 1024;
 let spentBytes = 0;
 let collect: ((options: { type: 'minor' }) => void) | undefined;
 
-/** Does nothing unless the process has `--expose-gc`, which only new contexts see. */
+/**
+ * Counts the bytes of used buffers, and runs a minor collection once enough have piled up. Collects
+ * nothing unless the process has `--expose-gc`, which only new contexts see.
+ */
 export function noteSpent(bytes: number): void {
   spentBytes += bytes;
   if (spentBytes < collectEveryBytes) return;

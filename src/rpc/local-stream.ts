@@ -38,8 +38,8 @@ export function openLocalStream(
 
 function copyFrame(frame: Frame<object>): object {
   if (frame.kind !== 'chunk') return JSON.parse(JSON.stringify(frame)) as object;
-  // Once for both ends. Otherwise a chunk outlives two minor collections in the window, and only a
-  // full one frees it.
+  // Count the bytes once, for both ends. Counted twice, a chunk would outlive two minor collections
+  // in the window, and only a full collection would free it.
   noteSpent(frame.bytes.length);
   return { kind: 'chunk', channel: frame.channel, bytes: Buffer.from(frame.bytes) };
 }

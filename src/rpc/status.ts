@@ -57,7 +57,10 @@ export function isValidityFailure({ cause }: ClusterError): boolean {
   return neverLeft.test(details) && outOfTime.test(details);
 }
 
-/** Anything a gRPC call rejects with, as a ClusterError; `peer` names the node that was asked. */
+/**
+ * Converts anything that a gRPC call rejects with to a ClusterError. `peer` names the node that was
+ * asked.
+ */
 export function fromServiceError(error: Error, peer: string): ClusterError {
   const { code, details = error.message, metadata } = error as Partial<ServiceError>;
   if (code === undefined) return toClusterError(error);

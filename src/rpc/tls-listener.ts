@@ -62,7 +62,10 @@ export class TlsListener {
     this.#server.on('secureConnection', (socket) => this.#onHandshake(socket));
   }
 
-  /** Errors: `failed_precondition` when the address is taken. Returns the port. */
+  /**
+   * Starts to listen, and returns the port. Errors: `failed_precondition` when the address is
+   * taken.
+   */
   listen(addr: string): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.on('error', (cause) =>
@@ -109,7 +112,7 @@ export class TlsListener {
   }
 
   #onHandshake(socket: TLSSocket): void {
-    socket.on('error', () => {}); // closes it
+    socket.on('error', () => {}); // an error closes the socket by itself
     const connection = this.#connections.get(endsOf(socket));
     if (connection === undefined) return void socket.destroy();
     connection.socket = socket;

@@ -10,7 +10,10 @@ import type { NodeUsage, UsageQuery } from '../model/messages/usage.ts';
 import type { Node } from '../model/objects.ts';
 import { hostnameOf } from '../tasks/name.ts';
 
-/** With `idleMax`, this leaves 128 of the manager's streams to `exec` and others. */
+/**
+ * The most nodes that are asked at a time. Together with `idleMax`, this leaves 128 of the
+ * manager's streams to `exec` and others.
+ */
 const askedMax = 64;
 const idleMax = 320;
 const idleMs = 30_000;
@@ -20,7 +23,7 @@ export class UsageReader {
   readonly #clock: Clock;
   readonly #open: (nodeId: string) => Promise<NodeStream>;
   readonly #asked = new Semaphore(askedMax);
-  /** By node. */
+  /** The idle streams, by node id. */
   readonly #idle = new Map<string, { readonly stream: NodeStream; readonly forget: Cancel }>();
 
   constructor(clock: Clock, open: (nodeId: string) => Promise<NodeStream>) {
@@ -28,7 +31,10 @@ export class UsageReader {
     this.#open = open;
   }
 
-  /** Errors: `unavailable` for a node that is down, `deadline` for a silent one, the node's own. */
+  /**
+   * Asks a node for its usage. Errors: `unavailable` for a node that is down, `deadline` for a
+   * silent one, and the node's own errors.
+   */
   async read(node: Node, query: UsageQuery): Promise<NodeUsage> {
     if (node.status.state === 'down') throw new ClusterError('unavailable', `node ${hostnameOf(node)} is down`);
     return this.#asked.run(() => this.#ask(node, query));

@@ -1,18 +1,24 @@
-/** HTTP/2's default window holds one chunk of a stream, so each chunk would cost a round trip. */
+/**
+ * Widens HTTP/2's flow-control window. The default window holds one chunk of a stream, so each
+ * chunk would cost a round trip.
+ */
 import type { Http2Server } from 'node:http2';
 import type { Server } from '@grpc/grpc-js';
 import { wideWindowBytes } from '../lib/byte-stream.ts';
 import { managerMethods } from './services.ts';
 
-/** More would keep the pings of a slow link waiting behind the data. */
+/** A larger window would keep the pings of a slow link waiting behind the data. */
 export const http2WindowBytes = 256 * 1024;
 /**
- * For a connection of byte streams, which have windows of their own. HTTP/2 renews a window only
- * when half of it is used.
+ * The window of a connection for byte streams, which have windows of their own. It is twice as wide
+ * as theirs, because HTTP/2 renews a window only when half of it is used.
  */
 export const streamsWindowBytes = 2 * wideWindowBytes;
 
-/** grpc-js has an option for clients only, so this wraps a private method. */
+/**
+ * Widens the HTTP/2 windows of a server. grpc-js has an option for clients only, so this function
+ * wraps a private method.
+ */
 export function widenWindow(server: Server): void {
   const inner = server as unknown as { createHttp2Server(credentials: unknown): Http2Server };
   const create = inner.createHttp2Server;

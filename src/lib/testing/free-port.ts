@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 
 /**
- * A port for a test to listen on later. It lies below the kernel's ephemeral range, where any
- * client of a concurrent test could get it first.
+ * Finds a free port on which a test can listen later. The port lies below the kernel's ephemeral
+ * range, because in that range any client of a concurrent test could take it first.
  */
 export async function freePort(): Promise<number> {
   for (let attempt = 1; ; attempt++) {

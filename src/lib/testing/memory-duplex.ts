@@ -8,7 +8,7 @@ export interface MemoryDuplexOptions {
    * turn.
    */
   readonly delayMs?: () => number;
-  /** Messages on the way in one direction; one more closes the stream. */
+  /** The most messages on the way in one direction. A further message closes the stream. */
   readonly limit?: number;
 }
 
@@ -54,7 +54,7 @@ class End<Out, In> implements Duplex<Out, In> {
   readonly #clock: Clock;
   readonly #options: MemoryDuplexOptions;
   #other: End<In, Out> | undefined;
-  /** On the way to this end, in order. */
+  /** The events on their way to this end, in order. */
   #arriving: Event<In>[] = [];
   #lastDue = 0;
   #closed = false;
@@ -99,7 +99,7 @@ class End<Out, In> implements Duplex<Out, In> {
     if (other !== undefined) other.#arrive({ kind: 'close', error });
   }
 
-  /** The end as this side sees it; nothing arrives after it. */
+  /** Ends the stream for this side. Nothing arrives after that. */
   ended(error: Error | undefined): void {
     if (this.#outcome !== undefined) return;
     this.#closed = true;
@@ -127,7 +127,7 @@ class End<Out, In> implements Duplex<Out, In> {
     else this.#clock.defer(() => this.#deliver());
   }
 
-  /** One event per call: each has its own turn, as with a socket. */
+  /** Delivers one event per call, so that each event has its own turn, as with a socket. */
   #deliver(): void {
     if (this.#stalled || this.#handle === undefined) return;
     const event = this.#arriving.shift();

@@ -126,7 +126,10 @@ export class VirtualClock implements Clock {
   }
 }
 
-/** A macrotask of the real loop comes after every microtask, however long their chain. */
+/**
+ * Waits until all microtasks have run. A macrotask of the real loop comes after every microtask,
+ * however long their chain.
+ */
 function microtasks(): Promise<void> {
   return new Promise((resolve) => realClock.defer(resolve));
 }
