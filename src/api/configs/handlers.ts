@@ -15,7 +15,7 @@ import { convertConfig } from './convert.ts';
 const filterKeys = new Set(['id', 'name', 'names', 'label']);
 const configJson: (config: Config) => string = memoJson(convertConfig);
 
-export function configRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addConfigHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, cache } = context;
 
   app.get('/configs', (request, reply) => {

@@ -17,7 +17,7 @@ import { auditor, shortened } from './audit.ts';
 import { findContainer } from './find.ts';
 import { answer, openStream } from './node.ts';
 
-export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addContainerArchiveHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond } = context;
 
   const begin = async (action: CopyRequest['action'], request: FastifyRequest, { raw }: FastifyReply) => {

@@ -23,7 +23,7 @@ const leavingSignals = /^(SIG)?(INT|TERM|HUP|QUIT)$|^(2|15|1|3)$/;
 /** The exit code of a program that Ctrl-C has ended. */
 const interruptedCode = 130;
 
-export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addAttachHandlers(app: FastifyInstance, context: ApiContext): void {
   /** Clients that are attached to a task or wait for its end. */
   const clients = new Map<string, Set<AbortController>>();
   /** A signal reaches only the clients of the caller that sends it. */

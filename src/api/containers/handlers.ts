@@ -20,7 +20,7 @@ import { findContainer, serviceNamed } from './find.ts';
 import { askContainerNode } from './node-facts.ts';
 import { filterKeys, selectContainers } from './select.ts';
 
-export function containerRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addContainerHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, clock } = context;
 
   app.get('/containers/json', async (request, reply) => {

@@ -11,7 +11,7 @@ import { examine } from './examine.ts';
 import { adviseOnPorts, examinePorts } from './ports.ts';
 import { reportOf } from './report.ts';
 
-export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addDoctorHandlers(app: FastifyInstance, context: ApiContext): void {
   /** Clients that ask at the same time share one examination. */
   let running: Promise<DoctorReport> | undefined;
 

@@ -14,7 +14,7 @@ import { readVolumes } from '../volumes/handlers.ts';
 const loginBody = object({ serveraddress: string }, { zero: { serveraddress: '' } });
 const usageTypes = ['container', 'image', 'volume', 'build-cache'];
 
-export function engineRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addEngineHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, node } = context;
 
   app.post('/auth', async (request, reply) => {

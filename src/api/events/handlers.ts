@@ -27,7 +27,7 @@ interface Query {
   readonly tail: number;
 }
 
-export function eventRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addEventHandlers(app: FastifyInstance, context: ApiContext): void {
   let clients = 0;
 
   app.get('/events', async (request, reply) => {

@@ -73,7 +73,7 @@ const keptMs = 5 * 60_000;
 /** Beyond this, the oldest finished instance is dropped. */
 const execsMax = 1_000;
 
-export function execRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addExecHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, clock } = context;
   const execs = new Map<string, { readonly exec: Exec; readonly task: Task; readonly keys: readonly number[] }>();
 

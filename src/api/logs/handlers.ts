@@ -14,7 +14,7 @@ import { frame, joinLines, streamType } from './frame.ts';
 
 const tasksMax = 10_000;
 
-export function logRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addLogHandlers(app: FastifyInstance, context: ApiContext): void {
   app.get('/services/:id/logs', (request, reply) => {
     const service = lookup(freshView(context), 'service', pathId(request));
     const tty = service.spec.TaskTemplate.ContainerSpec.TTY === true;

@@ -23,7 +23,7 @@ import { containersHere, networkDetails } from './verbose.ts';
 const filterKeys = new Set(['id', 'name', 'label', 'driver', 'scope', 'type', 'dangling']);
 const pruneKeys = new Set(['label', 'label!', 'until']);
 
-export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addNetworkHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond } = context;
 
   app.get('/networks', (request, reply) => {

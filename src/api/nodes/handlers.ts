@@ -14,7 +14,7 @@ import { convertNode, managerStatus } from './convert.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'node.label', 'role', 'membership']);
 
-export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addNodeHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, cache } = context;
 
   app.get('/nodes', (request, reply) => {

@@ -4,7 +4,7 @@ import type { FastifyInstance } from 'fastify';
 import { controlOf } from '../access/rights.ts';
 import type { ApiContext } from '../context.ts';
 
-export function notifyRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addNotifyHandlers(app: FastifyInstance, context: ApiContext): void {
   app.post('/tscluster/notify/test', async (request, reply) => {
     const { accepted } = await controlOf(context, request).call('cluster.testNotify', {});
     return context.respond.json(reply, { Message: accepted.includes('notify'), Ping: accepted.includes('notifyPing') });

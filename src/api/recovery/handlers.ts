@@ -23,7 +23,7 @@ const waysOn = {
   rehearsal: 'A rehearsal needs a spare host that is in no cluster.',
 };
 
-export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addRecoveryHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, node } = context;
 
   app.get('/tscluster/backup', async (_request, reply) => {

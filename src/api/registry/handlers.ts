@@ -52,7 +52,7 @@ const handlers: Readonly<Record<string, (asked: Asked) => Promise<Answer>>> = {
 const pathPattern = /^(.{1,300})\/(blobs\/uploads|blobs|manifests|tags(?=\/list$))\/([^/]*)$/s;
 const json = { 'content-type': 'application/json' };
 
-export function registryRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addRegistryHandlers(app: FastifyInstance, context: ApiContext): void {
   const common = { ...context.respond.common, 'docker-distribution-api-version': 'registry/2.0' };
   const send = (reply: FastifyReply, { status, headers, body }: Answer) => {
     // Closing a connection with unread bytes resets it, and the client would miss the reason.

@@ -16,7 +16,7 @@ import { convertSecret } from './convert.ts';
 const filterKeys = new Set(['id', 'name', 'names', 'label']);
 const secretJson: (secret: Secret) => string = memoJson(convertSecret);
 
-export function secretRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addSecretHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, cache } = context;
 
   app.get('/secrets', (request, reply) => {

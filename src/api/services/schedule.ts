@@ -12,7 +12,7 @@ import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
 import { pathId } from '../query.ts';
 
-export function scheduleRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addScheduleHandlers(app: FastifyInstance, context: ApiContext): void {
   app.post('/tscluster/services/:id/runs', async (request, reply) => {
     const { iteration } = await controlOf(context, request).call('service.startRun', { id: pathId(request) });
     return context.respond.json(reply, { Iteration: iteration }, 201);

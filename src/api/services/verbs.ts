@@ -7,7 +7,7 @@ import { controlOf } from '../access/rights.ts';
 import type { ApiContext } from '../context.ts';
 import { pathId } from '../query.ts';
 
-export function verbRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addVerbHandlers(app: FastifyInstance, context: ApiContext): void {
   for (const noun of ['service', 'stack'] as const) {
     for (const verb of verbs) {
       app.post(`/tscluster/${noun}s/:id/${verb}`, async (request, reply) => {

@@ -10,7 +10,7 @@ import { checkMayWrite } from '../access/limited.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { param, pathId } from '../query.ts';
 
-export function distributionRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addDistributionHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, failedLookups } = context;
 
   // `GET /distribution/{name}/json`. Names contain slashes.

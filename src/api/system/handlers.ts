@@ -3,7 +3,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { convertInfo, convertVersion, swarmHeader } from './convert.ts';
 
-export function systemRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addSystemHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, node } = context;
 
   const ping = (reply: FastifyReply) =>

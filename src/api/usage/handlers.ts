@@ -30,7 +30,7 @@ export function usageReaderOf(context: ApiContext): UsageReader {
   return reader;
 }
 
-export function usageRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addUsageHandlers(app: FastifyInstance, context: ApiContext): void {
   const reader = usageReaderOf(context);
   let requests = 0;
 

@@ -16,7 +16,7 @@ import { processTable } from './processes.ts';
 import { containerStats } from './stats.ts';
 import { UsageFeeds } from './usage-feeds.ts';
 
-export function liveRoutes(app: FastifyInstance, context: ApiContext): void {
+export function addRunningContainerHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, clock } = context;
   const feeds = new UsageFeeds(context);
 
