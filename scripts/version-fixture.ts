@@ -9,7 +9,7 @@ import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { execute, type Host, Hosts, projectDir, until } from '../test/e2e/hosts.ts';
 import { serveLocalImages } from '../test/e2e/images.ts';
-import { buildPrevious, releases } from '../test/e2e/previous-version.ts';
+import { buildPrevious, commitOf, isBefore, releases } from '../test/e2e/previous-version.ts';
 import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
 
 const commit = releases.find((one) => one.startsWith(process.argv[2] ?? '?'));
@@ -42,9 +42,9 @@ const { open } = member;
 member.open = (options) => open.call(member, { ...options, snapshotEveryEntries: 40 });
 `;
 
-const isLater = commit !== releases[0];
+const isLater = commit !== commitOf['9e4b1e2'];
 /** Since 0.6.0, a service stores its hold and its rotations. */
-const storesHolds = releases.indexOf(commit) >= 7;
+const storesHolds = !isBefore(commit, '0.6.0');
 const flags = isLater ? ['--api-addr', '0.0.0.0:2376'] : [];
 const start = (host: Host) =>
   host.startEngine(process.execPath, ['--import', recorder, program, 'daemon', ...host.daemonFlags, ...flags]);

@@ -6,7 +6,7 @@ import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, nodeTable } from './cluster.ts';
 import { execute, type Host, Hosts, until } from './hosts.ts';
-import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
+import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 function planMount(host: Host, mount: string, more = '') {
   const file = join(host.dir, 'compose.yaml');
@@ -29,7 +29,7 @@ test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager onl
   };
   const nodes = async () => (await nodeTable(leader)).map((node) => `${node.hostname} ${node.status} ${node.manager}`);
 
-  for (const [at, commit] of releases.slice(0, 2).entries()) {
+  for (const [at, commit] of [commitOf['9e4b1e2'], commitOf['3f7fa91']].entries()) {
     const host = hosts.host(at + 2);
     const program = await previousProgram(commit);
     await host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
@@ -53,7 +53,7 @@ test.skipIf(!releases.every(hasPreviousCommit))(
     const hosts = await Hosts.up({ prefix: 'crb', network: '10.202.81', count: 2 });
     onTestFinished(() => hosts.down());
     const old = hosts.host(1);
-    const program = await previousProgram(releases[1]);
+    const program = await previousProgram(commitOf['3f7fa91']);
     await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
     await formCluster(hosts, 2);
     for (const host of hosts.hosts) {
@@ -70,11 +70,11 @@ test.skipIf(!releases.every(hasPreviousCommit))(
 );
 
 if (isAll)
-  test.skipIf(!hasPreviousCommit(releases[5]))('0.4.0 never takes a limited access for a full one', async () => {
+  test.skipIf(!hasPreviousCommit(commitOf['0.4.0']))('0.4.0 never takes a limited access for a full one', async () => {
     const hosts = await Hosts.up({ prefix: 'tsol', network: '10.204.94', count: 3 });
     onTestFinished(() => hosts.down());
     const [first, second, spare] = hosts.hosts;
-    const [program, api] = [await previousProgram(releases[5]), ['--api-addr', '0.0.0.0:2376']];
+    const [program, api] = [await previousProgram(commitOf['0.4.0']), ['--api-addr', '0.0.0.0:2376']];
     const listOldArgs = (host: Host) => [program, 'daemon', ...host.daemonFlags, ...api];
     const run = (line: string) => runCommand(line.split(' '), { cwd: hosts.dir, env: {} });
     const create = (host: Host, words: string) => run(`-H unix://${host.socket} access create ${words}`);

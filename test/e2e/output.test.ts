@@ -8,7 +8,7 @@ import { isAll } from '../support/tier.ts';
 import { beCalm, containers, formCluster, running, taskTable } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
+import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 const mebibyte = 1024 * 1024;
 const limited = ['--log-opt', 'max-size=500k', '--log-opt', 'max-file=2'];
@@ -172,7 +172,7 @@ test.each(['ingress', 'host'])('a UDP sender that is older than the port gets th
 });
 
 if (isAll)
-  test.skipIf(!hasPreviousCommit(releases[1]))(
+  test.skipIf(!hasPreviousCommit(commitOf['3f7fa91']))(
     'a container without a relay keeps its log, and its backlog is freed',
     async () => {
       const first = host;
@@ -180,7 +180,11 @@ if (isAll)
         host = first;
       });
       host = hosts.host(2);
-      await host.startEngine(process.execPath, [await previousProgram(releases[1]), 'daemon', ...host.daemonFlags]);
+      await host.startEngine(process.execPath, [
+        await previousProgram(commitOf['3f7fa91']),
+        'daemon',
+        ...host.daemonFlags,
+      ]);
       await host.ok(['init']);
       const script = `echo before; trap 'yes ${line} | head -n 400000; echo after' USR1; while :; do sleep 0.1; done`;
       const task = await started('old', limited, script);

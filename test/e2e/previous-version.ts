@@ -18,18 +18,27 @@ import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { projectDir } from './hosts.ts';
 
+/** The commit of every release by its name, oldest first. The first three share the version 0.1.0. */
+export const commitOf = {
+  '9e4b1e2': '9e4b1e2cc3fb26e2b690d1e4378719d5c1fbd195',
+  '3f7fa91': '3f7fa91162dec287e94640ea2c9b6639a22c7d83',
+  d540bd71: 'd540bd71fea24b4fe241d005311fd83243daa775',
+  '0.2.0': '10407aa5b60c65a063281f186102a0aecfccb192',
+  '0.3.0': '25b9f8c88a4601b61eb5208f98ea706091c7a077',
+  '0.4.0': '09dd4e6610dee40ee6dbb4ab4ff43e533f6bc64e',
+  '0.5.0': 'aaf33e88fd7b518ffce4f81af77e44ddf6cc5f67',
+  '0.6.0': '64d2bf37576baaeb52d966acb0177729fac2f931',
+  '0.7.0': 'd6652cbe84152c5c056832ad1b379296a855d432',
+} as const;
 /** Every released commit, oldest first. Each has a fixture, and the upgrade test starts from it. */
-export const releases = [
-  '9e4b1e2cc3fb26e2b690d1e4378719d5c1fbd195',
-  '3f7fa91162dec287e94640ea2c9b6639a22c7d83',
-  'd540bd71fea24b4fe241d005311fd83243daa775',
-  '10407aa5b60c65a063281f186102a0aecfccb192',
-  '25b9f8c88a4601b61eb5208f98ea706091c7a077',
-  '09dd4e6610dee40ee6dbb4ab4ff43e533f6bc64e',
-  'aaf33e88fd7b518ffce4f81af77e44ddf6cc5f67',
-  '64d2bf37576baaeb52d966acb0177729fac2f931',
-  'd6652cbe84152c5c056832ad1b379296a855d432',
-] as const;
+export const releases: readonly string[] = Object.values(commitOf);
+export const lastRelease = releases[releases.length - 1] ?? '';
+
+/** Whether a released commit is older than the named release. */
+export function isBefore(commit: string, name: keyof typeof commitOf): boolean {
+  return releases.indexOf(commit) < releases.indexOf(commitOf[name]);
+}
+
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';
 

@@ -6,7 +6,7 @@ import { BackupSite } from './backup-site.ts';
 import { beCalm, formCluster, postponeBackups, running } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
+import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 let site: BackupSite;
 let asked: Host;
@@ -23,11 +23,11 @@ ln sub/big hard; ln -s sub/big soft; truncate -s 5000000 holes; touch -t 2001020
 const listing = 'cd /d; stat -c "%N %a %u %g %h %s %Y" rows sub/big hard soft holes; md5sum rows sub/big holes';
 const describeFiles = () => asked.ok(['exec', 'db.1', 'sh', '-ec', listing]);
 
-describe.skipIf(!hasPreviousCommit(releases[3]))('a cluster of 0.2.0', () => {
+describe.skipIf(!hasPreviousCommit(commitOf['0.2.0']))('a cluster of 0.2.0', () => {
   beforeAll(async () => {
     const hosts = await Hosts.up({ prefix: 'tsru', network: '10.204.63', count: 4 });
     site = new BackupSite(hosts, { restic: 'this system', storage: 'a local folder' }, undefined);
-    const [previous] = await Promise.all([previousProgram(releases[3]), serveLocalImages(hosts)]);
+    const [previous] = await Promise.all([previousProgram(commitOf['0.2.0']), serveLocalImages(hosts)]);
     for (const one of hosts.hosts.slice(0, 3))
       await site.start(one, () => one.startEngine(process.execPath, [previous, 'daemon', ...one.daemonFlags]));
     await formCluster(hosts, 3, 3);

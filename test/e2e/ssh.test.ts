@@ -8,10 +8,10 @@ import { version, versionNumber } from '../../src/lib/installation.ts';
 import { beCalm, containerMap, nodeTable } from './cluster.ts';
 import { type Host, Hosts, type Result } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { hasPreviousCommit, previousProgram, previousVersion, releases } from './previous-version.ts';
+import { commitOf, hasPreviousCommit, previousProgram, previousVersion } from './previous-version.ts';
 import { groupId, lacksSshd, SshHosts } from './ssh-hosts.ts';
 
-const isSkipped = lacksSshd || !hasPreviousCommit(releases[2]);
+const isSkipped = lacksSshd || !hasPreviousCommit(commitOf.d540bd71);
 let hosts: Hosts;
 let ssh: SshHosts;
 let n1: Host, n2: Host, n3: Host, n4: Host, n5: Host;
@@ -48,7 +48,7 @@ beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'tssh', network: '10.205.51', count: 5 });
   [n1, n2, n3, n4, n5] = hosts.hosts;
   await serveLocalImages(hosts);
-  oldProgram = await previousProgram(releases[2]);
+  oldProgram = await previousProgram(commitOf.d540bd71);
   writeFiles(hosts.dir, {
     [`new/tscluster_${versionNumber}_amd64.deb`]: version,
     [`old/tscluster_${previousVersion}_amd64.deb`]: previousVersion,

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { beCalm, formCluster } from './cluster.ts';
 import { execute, type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
+import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 type Run = (line: string, input?: string) => Promise<unknown>;
 
@@ -44,11 +44,11 @@ async function rollBackDatabase(run: Run, stack: string): Promise<void> {
   await run(`service rollback -q ${stack}_db`);
 }
 
-describe.skipIf(!hasPreviousCommit(releases[7]))('a worker that was stopped during a deploy of 0.6.0', () => {
+describe.skipIf(!hasPreviousCommit(commitOf['0.6.0']))('a worker that was stopped during a deploy of 0.6.0', () => {
   beforeAll(async () => {
     hosts = await Hosts.up({ prefix: 'sup', network: '10.203.110', count: 1 });
     host = hosts.host(1);
-    [previous] = await Promise.all([previousProgram(releases[7]), serveLocalImages(hosts)]);
+    [previous] = await Promise.all([previousProgram(commitOf['0.6.0']), serveLocalImages(hosts)]);
     await host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
     await formCluster(hosts, 1);
     await host.ok(beCalm);

@@ -8,7 +8,7 @@ import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { previousProgram, releases } from './previous-version.ts';
+import { commitOf, previousProgram } from './previous-version.ts';
 
 let hosts: Hosts;
 let manager: Host;
@@ -136,7 +136,7 @@ if (isAll) {
     await hosts.down();
     hosts = await Hosts.up({ ...hosts.options, count: 1 });
     manager = hosts.host(1);
-    const [previous] = await Promise.all([previousProgram(releases[7]), serveLocalImages(hosts)]);
+    const [previous] = await Promise.all([previousProgram(commitOf['0.6.0']), serveLocalImages(hosts)]);
     await manager.startEngine(process.execPath, [previous, 'daemon', ...manager.daemonFlags]);
     await formCluster(hosts, 1);
     await run('network create back');

@@ -21,7 +21,14 @@ import {
 import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';
-import { hasPreviousCommit, previousProgram, previousVersion, releases } from './previous-version.ts';
+import {
+  commitOf,
+  hasPreviousCommit,
+  isBefore,
+  lastRelease,
+  previousProgram,
+  previousVersion,
+} from './previous-version.ts';
 
 let hosts: Hosts;
 let previous: string;
@@ -40,11 +47,10 @@ function startDaemon(host: Host, program: string): Promise<void> {
 }
 
 const startPrevious = (host: Host) => startDaemon(host, previous);
-/** The first three releases have neither. */
-const hasClaimsAndTunnel = (commit: string) => !releases.slice(0, 3).some((one) => one === commit);
+const hasClaimsAndTunnel = (commit: string) => !isBefore(commit, '0.2.0');
 /** Lists the services that a release before 0.4.0 has started under crun as this one would not. */
 function listOutdated(commit: string): readonly string[] {
-  if (releases.indexOf(commit) >= 5) return [];
+  if (!isBefore(commit, '0.4.0')) return [];
   return [...(isCrunBefore(21) ? ['db', 'web'] : []), ...(isCrunBefore(9) ? ['named_crun'] : [])].sort();
 }
 const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
@@ -196,7 +202,7 @@ async function useMixedCluster(name: string, commit: string, asked = hosts.hosts
   for (const host of asked) {
     const log = () => host.ok(['service', 'logs', '--raw', name]);
     await until(`five lines on ${host.name}`, async () => (await log()).match(/hello/g)?.length === 5 || undefined);
-    if (commit === releases[0]) continue; // it lists neither volumes nor images
+    if (commit === commitOf['9e4b1e2']) continue; // it lists neither volumes nor images
     for (const kind of ['volume', 'image']) {
       const stdout = expect.stringContaining(kind === 'volume' ? name : 'busybox');
       // A node that does not answer is named in a warning.
@@ -235,7 +241,7 @@ async function changeRoles(old: Host, commit: string): Promise<void> {
   await becomes('Reachable');
   await useMixedCluster('old-manager', commit, [old]);
   const { stderr } = await first.cli(['volume', 'create', 'shared']);
-  if (commit === releases[0]) expect(stderr).toContain(`upgrade tscluster on ${old.name},`);
+  if (commit === commitOf['9e4b1e2']) expect(stderr).toContain(`upgrade tscluster on ${old.name},`);
   else expect(stderr).toBe('');
   await first.ok(['node', 'demote', old.name]);
   await becomes('');
@@ -248,7 +254,7 @@ async function containerIds(): Promise<readonly string[]> {
 }
 
 // CI has the last release. `test:release` has them all.
-test.for(isAll ? releases : releases.slice(-1))(
+test.for(isAll ? releases : [lastRelease])(
   'an upgrade of five nodes from %s loses no request and restarts no container',
   async (commit, context) => {
     if (!hasPreviousCommit(commit)) {

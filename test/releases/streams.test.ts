@@ -10,7 +10,7 @@ import { sleep } from '../../src/lib/clock.ts';
 import { memoryDuplex } from '../../src/lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { projectDir } from '../e2e/hosts.ts';
-import { hasPreviousCommit, releases } from '../e2e/previous-version.ts';
+import { commitOf, hasPreviousCommit, isBefore, lastRelease, releases } from '../e2e/previous-version.ts';
 import { isAll } from '../support/tier.ts';
 
 const kib = 1024;
@@ -42,7 +42,7 @@ async function transfer(Writer: typeof ByteStream, Reader: typeof ByteStream, is
 }
 
 // The first release has no byte streams. CI has the oldest with them, which cannot widen, and the last.
-const commits = isAll ? releases.slice(1) : [releases[1], ...releases.slice(-1)];
+const commits = isAll ? releases.filter((commit) => !isBefore(commit, '3f7fa91')) : [commitOf['3f7fa91'], lastRelease];
 describe.skipIf(!commits.every(hasPreviousCommit)).each(commits)('release %s', (commit) => {
   let folder: string;
   let Released: typeof ByteStream;

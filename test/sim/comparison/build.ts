@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';
 import { writeAtomically } from '../../../src/lib/atomic-file.ts';
 import { installedPath } from '../../../src/lib/installation.ts';
-import { releases } from '../../e2e/previous-version.ts';
+import { commitOf } from '../../e2e/previous-version.ts';
 import type { Ending, List } from './list.ts';
 import type { Played } from './player.ts';
 
@@ -42,7 +42,7 @@ function runGit(...args: readonly string[]): Buffer {
 /** Gives 0.6.0 the `Rig` of 0.7.0, since its own has no passwords that fail. */
 function lendRig(root: string): void {
   const path = 'test/sim/releases/rig.ts';
-  const text = `${runGit('show', `${releases[8]}:${path}`)}`;
+  const text = `${runGit('show', `${commitOf['0.7.0']}:${path}`)}`;
   writeFileSync(join(root, path), text.replace('model/services/file-versions', 'model/file-versions'));
 }
 
@@ -56,7 +56,7 @@ function unpackCommit(name: string): string {
     execFileSync('tar', ['-xC', draft], {
       input: runGit('archive', commit, 'package.json', 'src', 'packages', 'test'),
     });
-    if (commit === releases[7]) lendRig(draft);
+    if (commit === commitOf['0.6.0']) lendRig(draft);
     mkdirSync(join(draft, 'node_modules'));
     symlinkSync('../packages/raft-ts', join(draft, 'node_modules/raft-ts'));
     renameSync(draft, root);

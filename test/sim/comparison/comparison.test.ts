@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { installedPath } from '../../../src/lib/installation.ts';
-import { hasPreviousCommit, releases } from '../../e2e/previous-version.ts';
+import { commitOf, hasPreviousCommit, lastRelease } from '../../e2e/previous-version.ts';
 import { isAll } from '../../support/tier.ts';
 import { acceptedKinds } from './accepted.ts';
 import { Build } from './build.ts';
@@ -11,11 +11,11 @@ import { drawList } from './draw.ts';
 
 const seeds = [1, 2, 30, 216, 267];
 
-describe.skipIf(!hasPreviousCommit(releases.at(-1)))('against the last release', () => {
+describe.skipIf(!hasPreviousCommit(lastRelease))('against the last release', () => {
   let builds: [Build, Build];
 
   beforeAll(async () => {
-    builds = await Promise.all([Build.prepare(releases.at(-1)), Build.prepare()]);
+    builds = await Promise.all([Build.prepare(lastRelease), Build.prepare()]);
   });
   afterAll(() => builds?.forEach((build) => build.close()));
 
@@ -31,8 +31,8 @@ describe.skipIf(!hasPreviousCommit(releases.at(-1)))('against the last release',
 });
 
 if (isAll)
-  test.skipIf(!hasPreviousCommit(releases[7]))('two lists find what 0.7.0 does worse than 0.6.0', async () => {
-    const builds = await Promise.all([Build.prepare(releases[7]), Build.prepare(releases[8])]);
+  test.skipIf(!hasPreviousCommit(commitOf['0.6.0']))('two lists find what 0.7.0 does worse than 0.6.0', async () => {
+    const builds = await Promise.all([Build.prepare(commitOf['0.6.0']), Build.prepare(commitOf['0.7.0'])]);
     onTestFinished(() => builds.forEach((build) => build.close()));
     const findLosses = async (seed: number) => (await compareList(drawList(seed), builds, [])).open;
     // A migration that was taken back goes on.

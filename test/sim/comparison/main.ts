@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../src/lib/errors.ts';
 import { versionNumber } from '../../../src/lib/installation.ts';
-import { releases } from '../../e2e/previous-version.ts';
+import { lastRelease } from '../../e2e/previous-version.ts';
 import { drawNewSeeds, parseSeeds } from '../seed-range.ts';
 import { acceptedKinds } from './accepted.ts';
 import { Build } from './build.ts';
@@ -47,7 +47,7 @@ async function main(): Promise<void> {
   const seeds = values.new
     ? parseSeeds(drawNewSeeds(versionNumber)).slice(0, newListCount)
     : (values.seed ?? values.seeds ?? '1..100').split(',').flatMap(parseSeeds);
-  const builds = await Promise.all([Build.prepare(values.base ?? releases.at(-1)), Build.prepare(values.candidate)]);
+  const builds = await Promise.all([Build.prepare(values.base ?? lastRelease), Build.prepare(values.candidate)]);
   const comparisons = new Map<number, Comparison>();
   const failed: number[] = [];
   try {
