@@ -140,6 +140,7 @@ export const programs: readonly Program[] = [
   { name: 'sysctl', package: 'procps', use: 'test', without: 'tests cannot change settings of the kernel' },
   { name: 'git', package: 'git', use: 'test', without: 'the rules about this repository are not checked' },
   { name: 'shellcheck', package: 'shellcheck', use: 'lint', without: 'shell scripts are not linted' },
+  { name: 'pyflakes3', package: 'pyflakes3', use: 'lint', without: 'Python programs are not linted' },
   { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
   { name: 'ssh', package: 'openssh-client', use: 'test', without: noSsh },
   { name: 'ssh-keygen', package: 'openssh-client', use: 'test', without: noSsh },
