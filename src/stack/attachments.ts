@@ -12,7 +12,10 @@ import { refusals } from './refusals.ts';
 
 type Uses = Readonly<Record<string, NetworkUse | null>>;
 
-/** The service's networks, by their key in the file. Empty for `host` and `none`. */
+/**
+ * Returns the service's networks, by their key in the file. The result is empty for `host` and
+ * `none`.
+ */
 export function networkUses(entry: ServiceEntry, file: StackFile): Uses {
   if (hostNetwork(entry, file) !== undefined) return {};
   const { networks = {} } = entry;
@@ -20,8 +23,8 @@ export function networkUses(entry: ServiceEntry, file: StackFile): Uses {
 }
 
 /**
- * `host` or `none`: the name of the service's only network, if that is external, or the mode of a
- * service without networks.
+ * Returns `host` or `none` if the service is on that network: as its only network, declared as
+ * external, or as the `network_mode` of a service without networks.
  */
 export function hostNetwork(
   { network_mode: mode = '', networks = {} }: ServiceEntry,
@@ -35,8 +38,8 @@ export function hostNetwork(
 }
 
 /**
- * The cluster forwards no ports to the host's own network. There, a port in host mode only keeps
- * other tasks with this port off the node.
+ * Lists the ports that the service publishes. The cluster forwards no ports to the host's own
+ * network. There, a port in host mode only keeps other tasks with this port off the node.
  */
 export function publishedPorts(entry: ServiceEntry, file: StackFile): readonly PortEntry[] {
   const host = hostNetwork(entry, file);
@@ -52,7 +55,8 @@ export function attachments(
   entry: ServiceEntry,
   { stack, file }: ConvertInput,
 ): NetworkAttachmentConfig[] {
-  // Ignoring it would be dangerous: such a container may rely on the VPN of the other one.
+  // Ignoring a shared namespace would be dangerous: the container may rely on the other container's
+  // VPN.
   if (sharesNamespace(entry))
     throw new PathError(['network_mode'], `: ${refusals.sharedNamespace(entry.network_mode ?? '')}`);
   const own = hostNetwork(entry, file);
@@ -74,15 +78,18 @@ export function attachments(
 }
 
 interface OtherNames {
-  /** By `NETWORK SERVICE`. */
+  /** The additional aliases, by `NETWORK SERVICE`. */
   readonly given: ReadonlyMap<string, readonly string[]>;
   readonly findings: readonly Finding[];
 }
 
-/** Every service asks, so the file is searched only once. */
+/** Caches the results of `otherNames`, which is called for every service of a file. */
 const searched = new WeakMap<StackFile, OtherNames>();
 
-/** The aliases that `container_name` and `links` give. None may stand for two services. */
+/**
+ * Finds the aliases that `container_name` and `links` give. A name that would stand for two
+ * services becomes a finding instead.
+ */
 export function otherNames(file: StackFile): OtherNames {
   const known = searched.get(file);
   if (known !== undefined) return known;
@@ -116,7 +123,10 @@ interface Name {
   readonly network: string;
   readonly service: string;
   readonly name: string;
-  /** Absent for the service's key and its `aliases`, which always hold. */
+  /**
+   * Where the file gives the name. Absent for the service's key and its `aliases`, which always
+   * hold.
+   */
   readonly path?: Path;
 }
 

@@ -3,10 +3,13 @@ import { familiarName, parseImageReference } from '../model/values/image-referen
 import type { Build } from './build.ts';
 import type { Pairs } from './file/document.ts';
 
-/** No name of an image is longer, and arguments that repeat each other would grow without end. */
+/**
+ * The longest value of an argument. No image has a longer name, and arguments that repeat each
+ * other would otherwise grow without end.
+ */
 const valueCharsMax = 1_000;
 
-/** Those of `all` whose image `build` names in its Dockerfile, or as a context. */
+/** Lists the builds in `all` whose image `build` names in its Dockerfile, or as a context. */
 export function basesOf(build: Build, dockerfile: string, all: readonly Build[]): readonly Build[] {
   const ofContexts = Object.values(build.contexts).flatMap((url) => /^docker-image:\/\/(.+)/.exec(url)?.[1] ?? []);
   const ofText = imagesIn(dockerfile, build.args).filter((name) => !Object.hasOwn(build.contexts, name));
@@ -16,7 +19,10 @@ export function basesOf(build: Build, dockerfile: string, all: readonly Build[])
   );
 }
 
-/** What `FROM`, `COPY --from` and `RUN --mount` name, without the file's own stages. */
+/**
+ * Lists the images that `FROM`, `COPY --from` and `RUN --mount` name, without the Dockerfile's own
+ * stages.
+ */
 function imagesIn(dockerfile: string, args: Pairs): readonly string[] {
   const values = new Map(Object.entries(args));
   const stages = new Set<string>();
@@ -59,7 +65,10 @@ function expand(word: string, values: ReadonlyMap<string, string>): string {
   return bare.replace(/\$(?:(\w+)|\{(\w+)(?::?-([^}]*))?\})/g, valueOf).slice(0, valueCharsMax);
 }
 
-/** podman and buildah put `localhost/` before a name without a registry. */
+/**
+ * Normalizes an image's name for comparison. podman and buildah put `localhost/` before a name
+ * without a registry.
+ */
 function comparable(name: string): string {
   try {
     return familiarName(parseImageReference(name.replace(/^localhost\//, '')));

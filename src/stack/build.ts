@@ -14,11 +14,11 @@ import { parseBytes } from './file/values.ts';
 export interface Build extends Recipe {
   /** The name of the image, with a tag. */
   readonly image: string;
-  /** The keys of the services that run it. */
+  /** The keys of the services that run the image. */
   readonly services: readonly string[];
-  /** More names for it on the user's machine. */
+  /** More names for the image on the user's machine. */
   readonly tags: readonly string[];
-  /** None: those of the nodes. */
+  /** The platforms to build for. If the list is empty, those of the nodes are used. */
   readonly platforms: readonly string[];
 }
 
@@ -31,7 +31,10 @@ interface Recipe {
   readonly dockerfileText: string | undefined;
   readonly target: string | undefined;
   readonly args: Pairs;
-  /** By the name that the Dockerfile uses: a path or a URL, such as `docker-image://NAME`. */
+  /**
+   * Additional contexts, by the name that the Dockerfile uses. Each is a path or a URL, such as
+   * `docker-image://NAME`.
+   */
   readonly contexts: Pairs;
   readonly options: readonly BuildOption[];
   readonly secrets: readonly BuildSecret[];
@@ -71,7 +74,10 @@ interface BuildEntry {
   readonly ulimits?: Readonly<Record<string, number | { readonly soft: number; readonly hard: number }>>;
 }
 
-/** `image`, or else `STACK/SERVICE` in the letters that a name may have. Empty: it has neither. */
+/**
+ * Returns a service's `image`, or else for a build `STACK/SERVICE` in the letters that a name may
+ * have. Returns an empty string if the service has neither `image` nor `build`.
+ */
 export function imageOf(stack: string, key: string, { image = '', build }: ServiceEntry): string {
   if (image !== '' || build === undefined) return image;
   const words = (text: string) =>
@@ -82,7 +88,7 @@ export function imageOf(stack: string, key: string, { image = '', build }: Servi
   return `${words(stack)}/${words(key)}`;
 }
 
-/** One for each image, in the order of `depends_on`. Errors: PathError. */
+/** Lists one build for each image, in the order of `depends_on`. Errors: PathError. */
 export function buildsOf(stack: string, file: StackFile, variables: LookUp): readonly Build[] {
   const nameOf = (key: string) => {
     const name = imageOf(stack, key, file.services[key] ?? {});
@@ -193,15 +199,17 @@ function optionsOf(entry: BuildEntry): readonly BuildOption[] {
       typeof limit === 'object' ? `${name}=${limit.soft}:${limit.hard}` : `${name}=${limit}`,
     ),
   };
-  // `false` is the default of each, and to buildah `--pull=false` would mean "never".
+  // Leave out `false`, which is the default of each option. To buildah, `--pull=false` would mean
+  // "never".
   return Object.entries(values)
     .flatMap(([flag, value]) => [value ?? []].flat().map((one): BuildOption => [flag, String(one)]))
     .filter(([, value]) => value !== 'false');
 }
 
 /**
- * Secrets that only builds use stay on the user's machine. A service with `image`, deployed without
- * `--build`, is as in Docker's stacks: they create every secret.
+ * Removes the secrets that only builds use, so that they stay on the user's machine. A service with
+ * `image` that is deployed without `--build` keeps them, as in Docker's stacks, which create every
+ * secret.
  */
 export function withoutBuildSecrets(file: StackFile, builds: boolean): StackFile {
   const services = Object.values(file.services);

@@ -51,7 +51,7 @@ function tmpfsParts(size: number | undefined, mode: number | undefined, flags: r
   return Object.keys(options).length > 0 ? { TmpfsOptions: options } : {};
 }
 
-/** `tmpfs: /run:size=64m,mode=1770,exec`. */
+/** Converts an entry of `tmpfs`, such as `/run:size=64m,mode=1770,exec`. */
 export function convertTmpfs(text: string): Mount {
   const [target = '', optionText = ''] = splitOnce(text, ':');
   const options = optionText.split(',').filter((option) => option !== '');

@@ -19,7 +19,7 @@ export interface PlannedMount {
   readonly Source: string;
   readonly Target: string;
   readonly Kind: MountKind;
-  /** For people: what it is now, and why. */
+  /** For people: what the mount has become, and why. */
   readonly Note: string;
 }
 
@@ -28,7 +28,7 @@ export interface ServicePlan {
   readonly spec: ServiceSpec;
   /** The service's name in the file. */
   readonly key: string;
-  /** What its relative mounts have become. */
+  /** What the service's relative mounts have become. */
   readonly mounts?: readonly PlannedMount[];
 }
 
@@ -101,7 +101,7 @@ function checkDots(section: string, keys: readonly string[]): void {
   }
 }
 
-/** The networks that services are on: those they name, or `default`. */
+/** Lists the networks that services are on: those that they name, or `default`. */
 function usedNetworks(file: StackFile, refuse: Refuse): string[] {
   const used = new Set<string>();
   for (const [name, service] of Object.entries(file.services)) {
@@ -165,7 +165,10 @@ function filePlans(input: ConvertInput, section: 'secrets' | 'configs', refuse: 
     });
 }
 
-/** Undefined for an entry with a driver, which supplies the data. */
+/**
+ * Returns the content of a secret or config. Returns undefined for an entry with a driver, which
+ * supplies the data.
+ */
 function dataOf(entry: FileEntry, { contents, environment }: ConvertInput): Uint8Array | undefined {
   if (entry.driver !== undefined) return undefined;
   if (entry.content !== undefined) return Buffer.from(entry.content);

@@ -17,7 +17,7 @@ export const ownKeys: Readonly<Record<string, string>> = {
   'x-mount': 'on a mount in the long syntax',
 };
 
-/** The application runs the same without them. */
+/** The ignored keys without which an application runs the same. */
 const harmless = ['annotations', 'attach', 'develop', 'expose', 'ports.app_protocol', 'pull_policy'];
 
 const fixedAddress = "the cluster chooses the address: use the service's name instead";
@@ -41,7 +41,10 @@ const consequences = new Map([
   ['pre_stop', 'its command does not run: let the program do that work when it gets its "stop_signal"'],
 ]);
 
-/** Whether the key matters, but has no finding that says how. */
+/**
+ * Whether an ignored key matters, but has no finding that says how, so that a deploy only lists its
+ * name.
+ */
 export function isOnlyNamed(key: IgnoredKey): boolean {
   return !harmless.includes(key.name) && ignoredFindings(key).length === 0;
 }

@@ -45,7 +45,8 @@ export function describeClusterServer(server: string, networks: readonly Address
 }
 
 /**
- * Whether a container may get the address. On a LAN, the host reaches the router and the others.
+ * Whether a container of the network may get the address. On a LAN, the host does reach the router
+ * and the other addresses that no container gets.
  */
 function mayAllocate({ IPAM }: AddressedNetwork, address: string): boolean {
   return (IPAM?.Config ?? []).some(({ Subnet = '', IPRange, Gateway, AuxiliaryAddresses }) => {

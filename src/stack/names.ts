@@ -7,13 +7,13 @@ export const imageLabel = 'com.docker.stack.image';
 export interface ConvertInput {
   readonly stack: string;
   readonly file: StackFile;
-  /** Contents by absolute path, for secrets, configs. */
+  /** The contents of the files of secrets and configs, by absolute path. */
   readonly contents: ReadonlyMap<string, Uint8Array>;
   /** For secrets and configs whose content is a variable's value. */
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** `<stack>_<name>`, or the name that the file gives. */
+/** Returns the name of a stack's object: `<stack>_<key>`, or the name that the file gives. */
 export function scopedName(
   stack: string,
   key: string,
@@ -22,7 +22,10 @@ export function scopedName(
   return entry?.name ?? (entry?.external === true ? key : `${stack}_${key}`);
 }
 
-/** Of a service or a network. Compose allows dots in them, and the cluster does not. */
+/**
+ * Returns the name of a service or a network, with dashes in place of dots. Compose allows dots in
+ * these names, and the cluster does not.
+ */
 export function dnsName(stack: string, key: string, entry?: NetworkEntry): string {
   const dashed = (name: string) => name.replaceAll('.', '-');
   return entry?.name === undefined ? scopedName(stack, dashed(key), entry) : dashed(entry.name);
@@ -32,7 +35,7 @@ export function stackLabels(stack: string, labels: Pairs | undefined): Pairs {
   return { ...labels, [stackLabel]: stack };
 }
 
-/** `/data/` and `/data` are one place in a container. */
+/** Normalizes the target of a mount, since `/data/` and `/data` are one place in a container. */
 export function cleanTarget(target: string): string {
   const names: string[] = [];
   for (const name of target.split('/')) {

@@ -3,7 +3,7 @@ import type { Refuse } from './file/location.ts';
 
 export const obstaclesMax = 100;
 
-/** Lets `work` go on after an obstacle, and then throws all in one error. */
+/** Lets `work` go on after an obstacle, and then throws all obstacles in one error. */
 export async function withObstacles<T>(work: (refuse: Refuse) => Promise<T>): Promise<T> {
   const found = new Map<string, unknown>();
   const refuse: Refuse = (error) => {

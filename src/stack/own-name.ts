@@ -6,7 +6,10 @@
 import { networkUses, otherNames } from './attachments.ts';
 import type { ServiceEntry, StackFile } from './file/document.ts';
 
-/** What comes before a host. A mere word may be a user or a database, as in `-U postgres`. */
+/**
+ * The patterns that come before a host's name in a command. A mere word is not enough, since it may
+ * be a user or a database, as in `-U postgres`.
+ */
 const beforeHost = [
   String.raw`://(?:[^/\s@]*@)?`,
   String.raw`(?:^|\s)(?:-h\s*|--host(?:name)?[=\s])`,
@@ -15,7 +18,7 @@ const beforeHost = [
   String.raw`\b(?:nc|wget|curl)(?:\s+-[^\su]\S*)*\s+`,
 ];
 const hosts = new RegExp(String.raw`(?:${beforeHost.join('|')})["']?(\w[\w.-]*)(?![\w.-]|://)`, 'g');
-/** It bounds the time of the search. */
+/** How much of a health check is searched, which bounds the time of the search. */
 const testCharsMax = 4_096;
 const hostnameCharsMax = 64;
 

@@ -15,7 +15,9 @@ type Optional = 'PublishedPort' | 'HostIP' | 'Source';
  */
 export type FullPort = Required<Omit<PortConfig, 'Name' | Optional>> & Pick<PortConfig, Optional>;
 
-/** `--publish`: the long form when it has `key=value` fields, else the short one. */
+/**
+ * Parses `--publish`: in the long form if the text has `key=value` fields, else in the short form.
+ */
 export function parsePublish(text: string): FullPort[] {
   return text.includes('=') ? [parseLongPort(text)] : parseShortPort(text);
 }
@@ -54,7 +56,10 @@ function parseLongPort(text: string): FullPort {
   return port(parts);
 }
 
-/** An address of a host, without brackets; empty for all of them. */
+/**
+ * Checks an address of a host, and returns it without brackets. Returns an empty string for the
+ * address that means all addresses.
+ */
 export function checkHostIp(text: string): string {
   const address = text.replace(/^\[(.*)\]$/, '$1');
   const parsed = parseAddress(address);
@@ -104,7 +109,7 @@ function port({ protocol, target, published, mode, hostIp = '', source }: PortPa
   };
 }
 
-/** `[ip:][published[-last]:]target[-last][/protocol]`. */
+/** Parses `[ip:][published[-last]:]target[-last][/protocol]`. */
 export function parseShortPort(text: string): FullPort[] {
   const [address = '', protocolText = ''] = splitOnce(text, '/');
   const protocol = checkProtocol(protocolText.toLowerCase() || 'tcp');

@@ -15,8 +15,9 @@ export function deriveHostname(key: string): string {
 }
 
 /**
- * Gives a new service that is at risk its hostname, which it then keeps. An existing one gets none,
- * since that would hide the data of its present task. Nor does one whose owner names the node.
+ * Gives a new service whose data depends on its hostname a lasting hostname, and keeps that in
+ * later deploys. An existing service gets no new hostname, which would hide the data of its present
+ * task. Nor does a service whose settings name the database's node.
  */
 export function addStableHostname(key: string, spec: ServiceSpec, existing: ServiceSpec | undefined): ServiceSpec {
   const Hostname = deriveHostname(key);
@@ -29,7 +30,7 @@ export function addStableHostname(key: string, spec: ServiceSpec, existing: Serv
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
 }
 
-/** Tells whether both mount the same volume or path at a database's folder. */
+/** Whether both specs mount the same volume or path at a database's folder. */
 export function sharesDataFolder(one: ServiceSpec, other: ServiceSpec): boolean {
   const source = findDataSource(one);
   return source !== undefined && source === findDataSource(other);

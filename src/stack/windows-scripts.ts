@@ -4,7 +4,7 @@ import { listed } from '../lib/listed.ts';
 import type { FilePlan } from './convert.ts';
 import type { Notice } from './deploy/notices.ts';
 
-/** Linux reads no more of a script to find its interpreter. */
+/** Linux reads no more than this of a script to find its interpreter. */
 const firstLineBytesMax = 256;
 
 /** Whether the `#!` line ends with a carriage return, which Linux takes for a part of that line. */

@@ -11,7 +11,7 @@ import type { StackPlan } from '../convert.ts';
 import type { Notice } from './notices.ts';
 import type { Operation } from './operations.ts';
 
-/** Each also has a form with `_FILE`. */
+/** The variables that set a database's password. Each also has a form with `_FILE`. */
 const passwordVariables = [
   'POSTGRES_PASSWORD',
   'MYSQL_ROOT_PASSWORD',
@@ -21,7 +21,10 @@ const passwordVariables = [
   'MONGO_INITDB_ROOT_PASSWORD',
 ];
 
-/** Notes each database that stays on its volume and gets another password. No note quotes one. */
+/**
+ * Notes each database that stays on its volume and gets another password. No note quotes a
+ * password.
+ */
 export function noteChangedPasswords({ services }: StackPlan, operations: readonly Operation[]): readonly Notice[] {
   const written = operations.filter((one) => one.kind === 'service');
   return services.flatMap(({ key, spec: { Name } }) => {
@@ -31,7 +34,8 @@ export function noteChangedPasswords({ services }: StackPlan, operations: readon
     const source = findDatabaseMount(after)?.Source;
     if (!source || source !== findDatabaseMount(before)?.Source) return [];
     const known = passwordVariables.flatMap((name) => identifyPassword(before, name) ?? []);
-    // A first password mends a start that has failed for the lack of one, and has written nothing.
+    // A first password needs no note: it mends a start that has failed for the lack of a password,
+    // and so has written nothing.
     if (known.length === 0 && !existing.ServiceStatus?.RunningTasks) return [];
     const changed = passwordVariables.filter((name) => {
       const [old, next] = [identifyPassword(before, name), identifyPassword(after, name)];

@@ -10,7 +10,7 @@ import type { Deployed } from '../../model/services/service.ts';
 import { diffSpecs, type FieldChange } from '../../model/services/spec-diff.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 
-/** The newest record of any of these services. */
+/** Returns the newest record of a deploy that any of these services has. */
 export function lastDeployOf(services: readonly ApiService[]): Deployed | undefined {
   return services
     .flatMap(({ TsCluster }) => TsCluster?.Deployed ?? [])
@@ -19,8 +19,8 @@ export function lastDeployOf(services: readonly ApiService[]): Deployed | undefi
 }
 
 /**
- * The changes since the last deploy that were no rollbacks. `history`: newest first. Of a service
- * that another client deploys, nothing is known.
+ * Lists the changes since the last deploy that were no rollbacks. `history` is newest first. The
+ * list is empty for a service that another client deploys, of which nothing is known.
  */
 export function madeByHand(
   { Spec, TsCluster }: ApiService,
@@ -34,7 +34,7 @@ export function madeByHand(
     const earlier = history[at + 1]?.Spec;
     return IsRollback || earlier === undefined ? [] : diffSpecs({ ...earlier, Mode: spec.Mode }, spec, networks);
   });
-  // Scaling makes no revision.
+  // Scaling makes no revision, so the mode is compared with the deploy's record.
   const { Mode } = (since.some(({ IsRollback }) => IsRollback) && Before) || After;
   return [...edits, ...diffSpecs(keepingReplicas({ ...Spec, Mode }, Spec), Spec)];
 }
@@ -45,7 +45,10 @@ export function isSameRelease(one: ServiceSpec, other: ServiceSpec): boolean {
   return isScaled({ ...one, TaskTemplate: { ...one.TaskTemplate, ForceUpdate } }, other);
 }
 
-/** It runs once for each change. Its earlier version would meet the data of the later one. */
+/**
+ * Whether the service is a migration or a job without a schedule, which runs once for each change.
+ * Its earlier version would meet the data of the later version.
+ */
 export function isMigration({ Spec }: ApiService, stack: readonly ApiService[]): boolean {
   return (
     (isJobSpec(Spec) && !hasSchedule(Spec.Labels)) ||

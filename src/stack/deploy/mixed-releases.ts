@@ -8,14 +8,22 @@ export interface Destination {
   readonly name: string;
   readonly history: readonly ApiRevision[];
   readonly runs: ApiRevision;
-  /** The revision that it had before the deploy. Absent: the rollback leaves it alone. */
+  /**
+   * The revision that the service had before the deploy. Absent: the rollback leaves the service
+   * alone.
+   */
   readonly before?: number;
 }
 
-/** Revisions without the number of their deploy can be one deploy's if they are this close. */
+/**
+ * Two revisions without a deploy number may belong to one deploy if they are this close in time.
+ */
 const sameDeployMs = 5_000;
 
-/** The others have worked in the later release, so only the user knows whether they may stay. */
+/**
+ * Warns if some services will run an earlier release than others after the rollback. Those others
+ * have worked in the later release, so only the user knows whether they may stay on it.
+ */
 export function warnOfMixedReleases(services: readonly Destination[]): readonly string[] {
   const isAhead = (one: Destination, other: Destination): boolean =>
     one !== other && listMissed(other).some((missed) => isOfItsDeploy(one, missed, other));
@@ -37,7 +45,10 @@ function getOrigin({ history, runs }: Destination): ApiRevision {
   return history.find(({ Revision }) => Revision === runs.Origin) ?? runs;
 }
 
-/** Lists the revisions that brought later code than it will run, before the last deploy. */
+/**
+ * Lists the revisions from before the last deploy that brought later code than the service will
+ * run.
+ */
 function listMissed(service: Destination): readonly ApiRevision[] {
   const { history, before = 0 } = service;
   const first = getOrigin(service).Revision;

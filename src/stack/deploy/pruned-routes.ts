@@ -1,4 +1,6 @@
-/** Warns of a rename, which no `update_config` guards. Pure. */
+/**
+ * Warns of the outage when a routed service is renamed, which no `update_config` prevents. Pure.
+ */
 import { listed } from '../../lib/listed.ts';
 import { routeAddress } from '../../model/routes/route.ts';
 import { routesOf } from '../../model/routes/routing.ts';

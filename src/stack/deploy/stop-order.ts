@@ -3,8 +3,9 @@ import { ownLabels } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 
 /**
- * Groups the names of the services that stop before the rest, dependants first. The rest depend on
- * no other of them, or a circle of labels leaves their order open.
+ * Groups the names of the services that have to stop early, in the order of stopping: dependants
+ * come before their dependencies. A service is in no group if it depends on none of `specs`, or if
+ * a circle of dependencies leaves its order open.
  */
 export function groupDependants(specs: readonly ServiceSpec[]): readonly (readonly string[])[] {
   const left = new Map(

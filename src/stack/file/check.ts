@@ -12,13 +12,16 @@ import type { Refuse } from './location.ts';
 import { at, atOnce, attempt, type Path, PathError } from './location.ts';
 import { fileShape, protections, type Shape } from './schema.ts';
 
-/** Leaves out the keys that it refuses. Unknown `x-…` keys are not validated. */
+/**
+ * Checks the data of a file against the schema, and leaves out the keys that it refuses. Unknown
+ * `x-…` keys are not validated.
+ */
 export function checkFile(data: Data, { raw, refuse }: Pick<Position, 'raw' | 'refuse'>): CheckedFile {
   const ignored: IgnoredKey[] = [];
   return { data: conform(data, fileShape, { path: [], words: [], ignored, raw, refuse }) as Data, ignored };
 }
 
-/** The paths of its errors begin at the value. */
+/** Checks one value against a shape. The paths in the errors begin at that value. */
 export function checkValue(value: unknown, shape: Shape): unknown {
   return conform(value, shape, { path: [], words: [], ignored: [], raw: false, refuse: atOnce });
 }
@@ -74,7 +77,10 @@ function conform(value: unknown, shape: Shape, position: Position): unknown {
   }
 }
 
-/** `0444` is octal, as in YAML 1.1 and in Docker's reader: file modes are written so. */
+/**
+ * Parses a number. `0444` is octal, as in YAML 1.1 and in Docker's reader, because file modes are
+ * written so.
+ */
 function numberOf(text: string): number | undefined {
   if (/^0[0-7]+$/.test(text)) return Number.parseInt(text, 8);
   return text.trim() === '' || Number.isNaN(Number(text)) ? undefined : Number(text);
@@ -91,7 +97,10 @@ function conformText(value: unknown, shape: Extract<Shape, { kind: 'text' }>, po
   return text;
 }
 
-/** An empty value is an empty text or object. For other types the entry is left out. */
+/**
+ * Checks a mapping. An empty value is kept where a scalar or an object is expected. For other types
+ * its entry is left out.
+ */
 function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, position: Position): unknown {
   if (!isRecord(value)) throw wrong(position, 'a mapping', value);
   const isSection = position.path.length === 1;
@@ -106,16 +115,22 @@ function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, posi
   );
 }
 
-/** A misspelt or misplaced `x-exclusive` must not pass in silence. */
+/**
+ * Whether the key is an `x-…` key that the file may use freely. A key that resembles one of ours is
+ * not: a misspelt or misplaced `x-exclusive` must not pass in silence.
+ */
 function isFree(key: string, { path }: Position): boolean {
   const ours = Object.keys(ownKeys);
   return key.startsWith('x-') && (path.length === 0 || suggestion(key, ours) === undefined);
 }
 
-/** Leaves keys without a value out, e.g. `labels:` with nothing below it. */
+/**
+ * Checks an object, and leaves out keys without a value, such as `labels:` with nothing below it.
+ */
 function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>, position: Position): unknown {
   if (!isRecord(value)) throw wrong(position, 'a mapping', value);
-  // Only the outer keys are left out singly: a route must not be read without its `auth`.
+  // Only a wrong outer key is left out by itself. Further in, the whole object is refused: a route
+  // must not be read without its `auth`.
   const refuse = position.path.length <= 2 || position.words.includes('deploy') ? position.refuse : atOnce;
   const entries = Object.entries(value).flatMap((entry) => {
     const item = attempt(refuse, () => conformKey(entry, shape, position));
@@ -128,7 +143,7 @@ function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>
   return checked;
 }
 
-/** Undefined: the key is left out. */
+/** Checks one key of an object. Returns its value, or undefined if the key is left out. */
 function conformKey(
   [key, item]: [string, unknown],
   shape: Extract<Shape, { kind: 'object' }>,
@@ -163,8 +178,8 @@ function adviseOnKey(key: string, { keys }: Extract<Shape, { kind: 'object' }>):
 }
 
 /**
- * For an invalid mapping the error names the wrong key. For other values it lists the accepted
- * types.
+ * Checks a value that may have one of several shapes. For an invalid mapping, the error names the
+ * wrong key. For other values, the error lists the accepted types.
  */
 function conformAny(value: unknown, shape: Extract<Shape, { kind: 'any-of' }>, position: Position): unknown {
   const kind = Array.isArray(value)

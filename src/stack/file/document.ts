@@ -213,7 +213,7 @@ export interface FileEntry {
   readonly external?: boolean;
   readonly file?: string;
   readonly content?: string;
-  /** A variable that contains the content. */
+  /** The name of a variable that holds the content. */
   readonly environment?: string;
   readonly labels?: Pairs;
   readonly driver?: string;

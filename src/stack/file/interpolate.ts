@@ -5,10 +5,13 @@ export type Variables = Readonly<Record<string, string | undefined>>;
 export type LookUp = (name: string) => string | undefined;
 
 interface Listeners {
-  /** Hears of a variable that is replaced by nothing, because it is not set and has no default. */
+  /**
+   * Is called for a variable that is replaced by nothing, because it is not set and has no default.
+   */
   readonly onUnset?: (name: string, isBraced: boolean) => void;
   /**
-   * Hears of a variable whose default is used, and is not what was written, because it has a `$`.
+   * Is called for a variable whose default is used, if a `$` in the default makes it differ from
+   * what was written.
    */
   readonly onExpandedDefault?: (name: string) => void;
 }
@@ -18,7 +21,7 @@ export function lookUpIn(variables: Variables | LookUp): LookUp {
   return (name) => (Object.hasOwn(variables, name) ? variables[name] : undefined);
 }
 
-/** Its message quotes the text. */
+/** A malformed interpolation. The message quotes the text. */
 export class InterpolationError extends PathError {
   constructor(path: Path, text: string) {
     super(path, `: invalid interpolation format: "${text}"; you may need to escape any $ with another $`);
@@ -76,7 +79,10 @@ export function interpolate(
   return result;
 }
 
-/** Braces in a default pair up, as in `${A:-{"a":1}}`. If they do not, the last one ends it. */
+/**
+ * Finds the brace that closes a variable, or returns -1. Braces in a default pair up, as in
+ * `${A:-{"a":1}}`. If they do not, the last closing brace ends the variable.
+ */
 function closingBrace(text: string, open: number): number {
   let [depth, last] = [0, -1];
   for (let at = open; at < text.length; at++) {

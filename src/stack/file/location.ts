@@ -41,7 +41,10 @@ interface Place {
   readonly unset: readonly Unset[];
 }
 
-/** Also names the variables that the wrong value lacks, which are the likely cause. */
+/**
+ * Adds the file's name and the line to an error. Also names the unset variables in the wrong value,
+ * which are the likely cause.
+ */
 export function locatedError(error: PathError, { name, line, unset }: Place): ClusterError {
   const inside = unset.filter(({ path }) => error.path.every((key, depth) => path[depth] === key));
   const names = [...new Set(inside.map((variable) => variable.name))];
@@ -49,14 +52,16 @@ export function locatedError(error: PathError, { name, line, unset }: Place): Cl
   return new ClusterError('invalid', `${name}:${line}: ${error.message}${hint}`, { cause: error });
 }
 
-/** Hears of an obstacle. If it returns, the work goes on without the part that is wrong. */
+/**
+ * Receives an obstacle. If the function returns, the work goes on without the part that is wrong.
+ */
 export type Refuse = (error: ClusterError) => undefined;
 
 export const atOnce: Refuse = (error) => {
   throw error;
 };
 
-/** Undefined if `act` was refused. */
+/** Runs `act`, and passes its `ClusterError` to `refuse`. Returns undefined in that case. */
 export function attempt<T>(refuse: Refuse, act: () => T): T | undefined {
   try {
     return act();

@@ -2,7 +2,9 @@ import { stringify } from 'yaml';
 import type { StackFile } from './document.ts';
 import { changeTexts } from './interpolate.ts';
 
-/** Writes the merged file, for `stack config`. `stack deploy` can read it on any machine. */
+/**
+ * Writes the merged file, for `stack config`. `stack deploy` can read the result on any machine.
+ */
 export function renderStack(file: StackFile, { interpolated }: { readonly interpolated: boolean }): string {
   const sorted = <T>(entries: Readonly<Record<string, T>>) =>
     Object.fromEntries(Object.entries(entries).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -4,7 +4,7 @@ import { capability } from '../../model/values/capabilities.ts';
 
 const sizeUnits = 'bkmgtp';
 
-/** `64m`, `1.5GiB`, `512` in bytes; units are powers of 1024. */
+/** Parses a size such as `64m`, `1.5GiB` or `512` to bytes. Units are powers of 1024. */
 export function parseBytes(text: string): number {
   const match = /^(\d+(?:\.\d+)?) ?([bkmgtp]?)i?b?$/i.exec(text.trim());
   if (match === null) throw invalid(`invalid size: '${text}'`);
@@ -14,7 +14,7 @@ export function parseBytes(text: string): number {
   return bytes;
 }
 
-/** A decimal number of CPUs in billionths. */
+/** Parses a decimal number of CPUs to billionths. */
 export function parseCpus(text: string): number {
   const match = /^(\d*)(?:\.(\d*))?$/.exec(text.trim());
   const whole = match?.[1] ?? '';
@@ -62,8 +62,8 @@ export function splitWords(line: string): string[] {
 }
 
 /**
- * One record of comma-separated values with CSV quoting, as Docker's `--mount` and `--publish` use
- * it.
+ * Splits one record of comma-separated values with CSV quoting, as Docker's `--mount` and
+ * `--publish` use it.
  */
 export function splitCsv(text: string): string[] {
   const fields: string[] = [];
@@ -94,20 +94,26 @@ export function parseBool(text: string): boolean {
   throw invalid(`strconv.ParseBool: parsing "${text}": invalid syntax`);
 }
 
-/** A non-negative integer. */
+/** Parses a non-negative integer. */
 export function parseUint(text: string): number {
   const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(value)) throw invalid(`"${text}" is not a whole number of 0 or more`);
   return value;
 }
 
-/** `NET_ADMIN` → `CAP_NET_ADMIN`; `ALL` absorbs the others. Sorted, without repeats. */
+/**
+ * Normalizes a list of capabilities: `NET_ADMIN` becomes `CAP_NET_ADMIN`, and `ALL` absorbs the
+ * others. The result is sorted, without repeats.
+ */
 export function normalizeCapabilities(names: readonly string[]): string[] {
   const full = names.map(capability);
   return full.includes('ALL') ? ['ALL'] : [...new Set(full)].sort();
 }
 
-/** A capability that is both added and dropped is added, like in Docker. */
+/**
+ * Normalizes the added and dropped capabilities. A capability that is both added and dropped is
+ * added, as in Docker.
+ */
 export function effectiveCapabilities(
   add: readonly string[],
   drop: readonly string[],

@@ -11,11 +11,11 @@ import type { MountSource } from './sources.ts';
 
 export interface Settled extends Choice {
   readonly source: MountSource;
-  /** Absent: the choice needed no look at it. */
+  /** What is at the path on this machine. Absent if the choice needed no look at it. */
   readonly content?: Content;
-  /** Those at or below the path that are not checked out. */
+  /** The submodules at or below the path that are not checked out. */
   readonly submodules?: readonly string[];
-  /** Of files that travel. */
+  /** The archive of the files that are uploaded. */
   readonly archive?: Buffer;
 }
 
