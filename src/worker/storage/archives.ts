@@ -30,7 +30,7 @@ export interface ArchivesOptions {
   readonly clock: Clock;
   readonly records: VolumeRecords;
   readonly swaps: Swaps;
-  /** By volume. A task that asks for one waits here. */
+  /** The queue of each volume. A task that asks for a volume waits in its queue. */
   readonly queues: SerialQueues<string>;
   readonly refuseUsed: (name: string) => Promise<void>;
   readonly isUsed: (name: string) => Promise<boolean>;
@@ -57,7 +57,10 @@ export class Archives implements VolumeArchives {
   readonly #options: ArchivesOptions;
   readonly #busy = new Set<string>();
   readonly #imports = new Map<string, { readonly facts: VolumeFacts; readonly done: Promise<void> }>();
-  /** Archives are unpacked here, so a volume gets all files or none. Snapshots lie here too. */
+  /**
+   * The folders in which archives are unpacked, so that a volume gets all files or none. Snapshots
+   * lie there too.
+   */
   readonly #drafts: Drafts;
 
   constructor(options: ArchivesOptions) {
@@ -125,7 +128,8 @@ export class Archives implements VolumeArchives {
       return this.#runLocked(names, async () => {
         for (const name of names) await this.#checkSource(name);
         if (isLive) return sendFrom(() => directory, 0);
-        // Also without a task, since one that starts must not wait for the upload.
+        // A snapshot is taken even if no task runs, since a task that starts must not wait for the
+        // upload.
         await this.#drafts.during(names, chooseSnapshotDisk, async (into) => {
           const pausedMs = await this.#snapshot({ ...request, failure, onProgress, signal }, into);
           for (const name of names) await this.#checkSource(name);
@@ -194,7 +198,8 @@ export class Archives implements VolumeArchives {
       throw error;
     }
     await this.#drafts.swept;
-    // The room of a draft comes back: a restore ends a backup that is under way.
+    // The room is not reported during an export, import or backup, because the room of its draft
+    // comes back: a restore ends a backup that is under way.
     const wasBusy = this.#busy.size > 0;
     const room = await measureRoom(await findDisk(this.#options.directory, name));
     return wasBusy || this.#busy.size > 0 ? {} : { room };
@@ -222,7 +227,10 @@ export class Archives implements VolumeArchives {
     return [...this.#imports.values()].map(({ facts }) => ({ ...facts, isArriving: true }));
   }
 
-  /** Waits for the volume's import, if any. A task that came for it must not start without it. */
+  /**
+   * Waits for the volume's import, if any. A task that came to this node for the volume must not
+   * start without its files.
+   */
   async untilImported(name: string, signal: AbortSignal = new AbortController().signal): Promise<void> {
     const done = this.#imports.get(name)?.done;
     if (done === undefined) return;
@@ -271,7 +279,7 @@ export class Archives implements VolumeArchives {
     await checkRoom(await findDisk(directory, name), 0);
   }
 
-  /** Refuses what keeps any import out, also once the volume's tasks have stopped. */
+  /** Throws for what would prevent any import into the volume, even once its tasks have stopped. */
   async #checkFolder(name: string): Promise<void> {
     const { directory, records } = this.#options;
     checkUnmarked(name, await records.mark(name));
@@ -302,7 +310,8 @@ export class Archives implements VolumeArchives {
         request.onReplaced?.(oldCopy);
       } else await rename(files, join(directory, name, '_data'));
       await records.writeUse(name, { usedBy, usedAt: clock.now() });
-      // With a new time of creation, `prune` does not take an old copy for one of these files.
+      // The volume gets a new time of creation, so that `prune` does not mistake an earlier old
+      // copy for a copy of these files.
       await records.write({ name, labels, ...(await records.read(name)), createdAt });
       await syncFolder(directory);
     });

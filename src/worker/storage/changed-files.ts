@@ -6,7 +6,10 @@ import { type EmbeddedProgram, embed } from '../system/embedded.ts';
 
 export const commonFunctions: EmbeddedProgram = embed('src/worker/storage/embedded/common.sh');
 
-/** A write sets the ctime before it copies its bytes, and a file system's clock is coarse. */
+/**
+ * A file counts as settled this long after its ctime. A write sets the ctime before it copies its
+ * bytes, and a file system's clock is coarse.
+ */
 export const settleMs = 60_000;
 
 /** Formats the latest ctime of a file that has settled by `now`, in seconds for `find`. */

@@ -13,12 +13,15 @@ interface Copy {
   readonly volume: string;
 }
 
-/** Images may have gigabytes to copy. */
+/** How long the copy may take. Images may have gigabytes to copy. */
 const copyLimitMs = 10 * 60_000;
 
 const script = embed('src/worker/storage/embedded/copy-up.sh');
 
-/** Keeps owners and modes. The volume stays empty if the image has no directory at `target`. */
+/**
+ * Copies the image's files at `target` into the volume. Keeps owners and modes. The volume stays
+ * empty if the image has no directory at `target`.
+ */
 export async function copyUp(programs: FilePrograms, { image, target, volume }: Copy): Promise<void> {
   const source = await resolveInRoot(image, target);
   const stats = source === undefined ? undefined : await stat(source);
@@ -34,8 +37,9 @@ export async function copyUp(programs: FilePrograms, { image, target, volume }: 
 }
 
 /**
- * Fills an empty folder, and gives it to `writer` if that leaves it root's. An earlier writer keeps
- * it, so that it does not matter whether a service of root starts before or after that one.
+ * Fills an empty folder, and gives it to `writer` if it belongs to root afterwards. A folder that
+ * an earlier writer has stays that writer's, so that it does not matter whether a service of root
+ * starts before or after that writer.
  */
 export async function fillForWriter(
   folder: string,

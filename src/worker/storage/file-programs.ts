@@ -19,7 +19,7 @@ export class FilePrograms {
     this.#clock = clock;
   }
 
-  /** As `runUnqueued`. */
+  /** Runs a program, as `runUnqueued` does. */
   run(program: string, args: readonly Word[], limitMs?: number): Promise<string> {
     return runUnqueued(program, args, { clock: this.#clock, ...defined({ limitMs }) });
   }

@@ -37,7 +37,7 @@ export function watchFolders(
   return stop;
 }
 
-/** For a missing folder, it watches for the first missing part of the path. */
+/** Watches a folder. For a missing folder, it watches for the first missing part of the path. */
 function watchNearest(folder: string, changed: (name?: string) => void, only?: string): FSWatcher | undefined {
   if (!existsSync(folder)) return watchNearest(dirname(folder), changed, basename(folder));
   try {

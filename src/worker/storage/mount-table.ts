@@ -10,7 +10,10 @@ export async function mountTable(): Promise<readonly MountEntry[]> {
   return parseMountTable(await readFile('/proc/self/mountinfo', 'utf8'));
 }
 
-/** `36 35 98:0 / PATH rw,noatime master:1 - TYPE SOURCE rw`, proc_pid_mountinfo(5). */
+/**
+ * Parses mountinfo, whose lines read `36 35 98:0 / PATH rw,noatime master:1 - TYPE SOURCE rw`: see
+ * proc_pid_mountinfo(5).
+ */
 export function parseMountTable(text: string): readonly MountEntry[] {
   return text
     .split('\n')
@@ -21,7 +24,10 @@ export function parseMountTable(text: string): readonly MountEntry[] {
     });
 }
 
-/** Spaces, tabs, newlines and backslashes are octal numbers. */
+/**
+ * Decodes a path of the mount table, in which spaces, tabs, newlines and backslashes are octal
+ * numbers.
+ */
 function unescaped(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
 }
@@ -31,7 +37,7 @@ export function isRemote({ type }: MountEntry): boolean {
   return /^(nfs|cifs|smb|ceph|9p|fuse|autofs|afs|lustre|ocfs2|gfs2|glusterfs|beegfs|orangefs|coda)/.test(type);
 }
 
-/** The mount points at or below `folder`, newest first. */
+/** Lists the mount points at or below `folder`, newest first. */
 export function listMountsIn(folder: string, mounts: readonly MountEntry[]): readonly string[] {
   return mounts
     .map(({ path }) => path)

@@ -41,8 +41,9 @@ export async function hasReflinks(folder: string): Promise<boolean> {
 }
 
 /**
- * Chooses the disk for a volume's snapshot. Without reflinks, its own has no room once it is half
- * full, and a backup that failed from then on would cost more than the room of another disk.
+ * Chooses the disk for a volume's snapshot: the volume's own, or that of `directory`. Without
+ * reflinks, the volume's own disk has no room for a copy once it is half full. A backup that failed
+ * from then on would cost more than the room on the other disk.
  */
 export async function chooseSnapshotDisk(directory: string, name: string): Promise<string> {
   const disk = await findDisk(directory, name);

@@ -14,7 +14,7 @@ export interface Owner {
   readonly gid: number;
 }
 
-/** `path` must not exist. Errors: `invalid`. */
+/** Unpacks the archive at `path`, which must not exist. Errors: `invalid`. */
 export async function unpackFiles(archive: Buffer, path: string, { uid, gid }: Owner): Promise<void> {
   const folders = new Set<string>();
   for await (const { entry, content } of readTar(Readable.from([archive]))) {
@@ -24,7 +24,7 @@ export async function unpackFiles(archive: Buffer, path: string, { uid, gid }: O
     if (!isInside || !['file', 'folder', 'link'].includes(type))
       throw invalid(`the files of a mount have the unusable entry ${quote(name)}: deploy the stack again`);
     const target = Buffer.concat([Buffer.from(path), toBytes(name.slice(packedRoot.length))]);
-    // Each of these fails if the name is taken.
+    // Each of these calls fails if the name is taken.
     if (type === 'folder') await mkdir(target);
     else if (type === 'link') await symlink(toBytes(entry.target), target);
     else await writeFile(target, content, { flag: 'wx' });
@@ -34,7 +34,10 @@ export async function unpackFiles(archive: Buffer, path: string, { uid, gid }: O
   }
 }
 
-/** The runtime cannot make a mount point in a read-only folder. `inner` is relative to `folder`. */
+/**
+ * Creates a mount point in unpacked files, because the runtime cannot make one in a read-only
+ * folder. `inner` is relative to `folder`.
+ */
 export async function addMountPoint(folder: string, inner: string, isFolder: boolean): Promise<void> {
   const names = inner.split('/');
   let path = folder;

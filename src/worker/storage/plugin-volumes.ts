@@ -23,11 +23,13 @@ export class PluginVolumes {
   readonly #path: string;
   readonly #writes = new SerialQueue();
   /**
-   * Mounts and unmounts, by volume. Some plugins only count them, so a repeated unmount would take
-   * the volume from the next task.
+   * Serialises the mounts and unmounts of each volume. Some plugins only count them, so a repeated
+   * unmount would take the volume from the next task.
    */
   readonly #calls = new SerialQueues<string>();
-  /** By id. The file is read once, so a task without plugins costs no file call. */
+  /**
+   * The mounts by id. Their file is read only once, so a task without plugins costs no file call.
+   */
   #mounts: Map<string, PluginMount> | undefined;
 
   constructor(plugins: Plugins, path: string) {
@@ -47,7 +49,10 @@ export class PluginVolumes {
     });
   }
 
-  /** Returns the mount point. `at` numbers the mounts of a task. Safe to repeat. */
+  /**
+   * Has the plugin mount the volume, and returns the mount point. `at` numbers the mounts of a
+   * task. Safe to repeat.
+   */
   async mount(mount: PluginMount, at: number): Promise<string> {
     const { driver, name, taskId } = mount;
     const id = `${taskId}-${at}`;
@@ -60,7 +65,10 @@ export class PluginVolumes {
     throw new ClusterError('failed_precondition', `volume plugin "${driver}" gave no mount point for "${name}"`);
   }
 
-  /** Does not fail for a plugin that is away: `releaseStale` completes the work. */
+  /**
+   * Unmounts the task's volumes. Does not fail for a plugin that is away, because `releaseStale`
+   * completes the work.
+   */
   release(taskId: string): Promise<void> {
     return this.#unmount((mount) => mount.taskId === taskId && mount.isStale !== true);
   }
@@ -76,7 +84,10 @@ export class PluginVolumes {
     });
   }
 
-  /** The protocol has no code for "not found": every refusal means it. */
+  /**
+   * Whether the plugin has the volume. The protocol has no code for "not found", so every refusal
+   * counts as that.
+   */
   async #exists(driver: string, name: string): Promise<boolean> {
     try {
       return Boolean((await this.#plugins.call(driver, 'VolumeDriver.Get', { Name: name }))['Volume']);

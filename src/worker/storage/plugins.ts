@@ -11,7 +11,9 @@ import { readUserFile } from '../../lib/user-file.ts';
 import { hostOf, portOf } from '../../model/networks/proxy.ts';
 import { Outbound, type Server } from '../outbound/outbound.ts';
 
-/** Earlier ones win. */
+/**
+ * The folders in which Docker's plugins announce themselves. A plugin in an earlier folder wins.
+ */
 const dockerFolders = ['/run/docker/plugins', '/etc/docker/plugins', '/usr/lib/docker/plugins'];
 const pluginsMax = 100;
 const answerBytesMax = 1024 * 1024;
@@ -46,7 +48,9 @@ export class Plugins {
     this.#roots = roots;
   }
 
-  /** Where a plugin may appear: each may have a subfolder of its own. */
+  /**
+   * Lists the folders in which a plugin may appear. Each plugin may have a subfolder of its own.
+   */
   folders(): readonly string[] {
     return this.#roots.flatMap((root) => [
       root,
@@ -56,12 +60,16 @@ export class Plugins {
     ]);
   }
 
-  /** It calls none of them: a plugin that hangs must not delay the node's session. */
+  /**
+   * Lists the names of the plugins. It calls none of them, because a plugin that hangs must not
+   * delay the node's session.
+   */
   names(): readonly string[] {
     return [...this.#files().keys()].sort().slice(0, pluginsMax);
   }
 
   /**
+   * Calls a method of a plugin.
    * Errors: `not_found` for a missing plugin; `unavailable` when it does not answer;
    * `failed_precondition` with its own words when it refuses.
    */
@@ -114,7 +122,7 @@ interface SpecFile {
   readonly TLSConfig?: { CAFile?: string; CertFile?: string; KeyFile?: string; InsecureSkipVerify?: boolean } | null;
 }
 
-/** A plugin's unix socket, or its server. */
+/** Returns the path of a plugin's unix socket, or its server. */
 async function addressIn(file: string): Promise<string | Server> {
   if (file.endsWith('.sock')) return file;
   const text = decodeText(await readUserFile(file, 'a file of settings'), file);
@@ -128,7 +136,10 @@ async function addressIn(file: string): Promise<string | Server> {
   return { host: hostOf(url), port: Number(url.port || 443), tls: { ...files, isUnverified } };
 }
 
-/** A failure that the plugin reports, in whatever form, is the field `Err`. */
+/**
+ * Posts a request to a plugin, and returns the answer's fields. A failure that the plugin reports,
+ * in whatever form, becomes the field `Err`.
+ */
 async function post(outbound: Outbound, to: string | Server, { path, body, signal }: Call): Promise<Fields> {
   const headers = { accept: mediaType, 'content-type': mediaType };
   const isLocal = typeof to === 'string';

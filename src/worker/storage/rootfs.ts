@@ -7,7 +7,7 @@ import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { isMissing } from '../system/files.ts';
 import { start } from '../system/run.ts';
 
-/** As containerd's snapshotters describe it. */
+/** A mount as containerd's snapshotters describe it. */
 export interface RootfsMount {
   readonly type: string;
   readonly source: string;
@@ -51,8 +51,8 @@ export async function withRootfs<T>(
 }
 
 /**
- * Overlay options with paths relative to their common directory: the kernel takes one page of
- * options.
+ * Rewrites overlay options with paths relative to their common directory, because the kernel takes
+ * only one page of options.
  */
 function shorten(options: readonly string[]): { options: readonly string[]; directory: string } {
   const lower = options.find((option) => option.startsWith('lowerdir='));
@@ -70,8 +70,8 @@ function shorten(options: readonly string[]): { options: readonly string[]; dire
 }
 
 /**
- * The host path of `path` inside `root`; undefined when it does not exist there. Never leaves
- * `root`.
+ * Returns the host's path of `path` inside `root`, or undefined if it does not exist there. Never
+ * leaves `root`.
  */
 export async function resolveInRoot(root: string, path: string): Promise<string | undefined> {
   let pending = path.split('/').filter((part) => part !== '' && part !== '.');
@@ -108,7 +108,7 @@ async function linkTarget(path: string): Promise<'missing' | { link: string } | 
   }
 }
 
-/** A text file of the image; empty when it has none. */
+/** Reads a text file of the image. Returns an empty text if the image has no such file. */
 export async function readInRoot(root: string, path: string): Promise<string> {
   const found = await resolveInRoot(root, path);
   if (found === undefined) return '';

@@ -35,7 +35,10 @@ function buildArguments({ sends, isFinal, changes }: Transfer, now: number): rea
   return [action, pass, exchangesList, formatSettledAt(now), listsName, configName, commonFunctions];
 }
 
-/** See `VolumeMoves.transfer`. `folder` has the volume's `_data`. */
+/**
+ * Runs this node's end of a transfer: see `VolumeMoves.transfer`. `folder` has the volume's
+ * `_data`.
+ */
 export async function rsync(folder: string, transfer: Transfer, clock: Clock): Promise<string> {
   const [lists, configFile] = [join(folder, listsName), join(folder, configName)];
   const args = buildArguments(transfer, clock.now());

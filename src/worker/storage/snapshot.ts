@@ -11,7 +11,7 @@ import type { DraftOf } from './drafts.ts';
 import { hasReflinks } from './own-disks.ts';
 
 const script = embed('src/worker/storage/embedded/snapshot.sh');
-/** In the order of the script's arguments. */
+/** The programs that the script gets as arguments, in their order. */
 const subprograms = [
   commonFunctions,
   embed('src/worker/storage/embedded/plan-copy.pl'),
@@ -24,10 +24,13 @@ const subprograms = [
 type Step = 'measure' | 'copy_before_pause' | 'copy_in_pause' | 'verify';
 
 export interface Snapshot {
-  /** It has a folder for each volume. */
+  /** The directory that has a folder for each volume. */
   readonly directory: string;
   readonly names: readonly string[];
-  /** An empty folder on each disk, which gets the same layout. The caller removes them. */
+  /**
+   * Returns an empty folder on each disk, which gets the same layout as `directory`. The caller
+   * removes these folders.
+   */
   readonly into: DraftOf;
   /** No task of these volumes runs during `work`, unless `signal` aborts first. */
   readonly whilePaused: (work: () => Promise<void>) => Promise<void>;
@@ -57,7 +60,8 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
   try {
     await whilePaused(() => (finishing = finish()));
   } finally {
-    // A pause can end before its programs do, and they would fill the folder after its removal.
+    // The programs are awaited, because a pause can end before they do, and they would fill the
+    // folder after its removal.
     await finishing.catch(() => {});
   }
   for (const name of names)

@@ -33,7 +33,10 @@ const defaultMode = 0o444;
 
 export class TaskFiles {
   readonly #stateDir: string;
-  /** The root goes with its last task, which must not happen while the next makes its folder. */
+  /**
+   * Serialises changes of the root folder. It is removed with its last task, which must not happen
+   * while the next task makes its folder.
+   */
   readonly #rootChanges = new SerialQueue();
   #root: Promise<string> | undefined;
 
@@ -41,7 +44,7 @@ export class TaskFiles {
     this.#stateDir = stateDir;
   }
 
-  /** Writes the files and returns their mounts. Safe to repeat. `owner` gets packed files. */
+  /** Writes the files and returns their mounts. Safe to repeat. Packed files belong to `owner`. */
   async write(
     taskId: string,
     files: readonly TaskFile[],
@@ -95,7 +98,10 @@ export class TaskFiles {
   }
 }
 
-/** Docker's rules: secrets are relative to /run/secrets, configs to the root. */
+/**
+ * Returns a file's path in the container. As in Docker, secrets are relative to /run/secrets, and
+ * configs to the root.
+ */
 export function targetOf(entry: Pick<TaskFile, 'kind' | 'name' | 'file'>): string {
   const name = entry.file?.Name === undefined || entry.file.Name === '' ? entry.name : entry.file.Name;
   if (name.startsWith('/')) return posix.normalize(name);

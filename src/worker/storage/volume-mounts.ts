@@ -30,7 +30,10 @@ const bindSubpath = embed('src/worker/storage/embedded/bind-subpath.sh');
 const serverLimitMs = 3_000;
 
 export interface VolumeMountsOptions {
-  /** On tmpfs, so that a reboot clears it together with the mounts. */
+  /**
+   * The directory of the mount points. It is on tmpfs, so that a reboot clears it together with the
+   * mounts.
+   */
   readonly directory: string;
   readonly programs: FilePrograms;
   readonly clock: Clock;
@@ -44,7 +47,7 @@ export class VolumeMounts {
    * Serialises the records of which task uses which mount. They are on tmpfs, so they never block.
    */
   readonly #notes = new SerialQueue();
-  /** By task: both its end and its removal release it. */
+  /** Serialises the releases of each task, because both its end and its removal release it. */
   readonly #releases = new SerialQueues<string>();
 
   constructor(options: VolumeMountsOptions) {
@@ -75,14 +78,15 @@ export class VolumeMounts {
     });
   }
 
-  /** Unmounts what no other task uses. */
+  /** Unmounts those of the task's mounts that no other task uses. */
   release(taskId: string): Promise<void> {
     return this.#releases.run(taskId, () => this.#release(taskId));
   }
 
   async #release(taskId: string): Promise<void> {
     const own = this.#usesOf(taskId);
-    // Even a look into the tmpfs keeps it busy, and would fail its unmount.
+    // The read is queued, because even a look into the tmpfs keeps it busy, and would fail its
+    // unmount.
     const keys = await this.#notes.run(() => namesIn(own));
     if (keys.length === 0) return;
     // Unmount subpaths before the volumes that contain them.
@@ -189,7 +193,10 @@ export class VolumeMounts {
   }
 }
 
-/** A refused connection counts as reachable: not every server listens on the usual port. */
+/**
+ * Whether a server can be reached. A refused connection counts as reached, because not every server
+ * listens on the usual port.
+ */
 function isListening(host: string, port: number, clock: Clock): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
@@ -204,7 +211,7 @@ function isListening(host: string, port: number, clock: Clock): Promise<boolean>
   });
 }
 
-/** Docker's error message, plus advice. */
+/** Turns a failed mount into an error with Docker's message, plus advice. */
 function explainMountFailure(fileSystem: VolumeFileSystem, error: unknown): ClusterError {
   const [first = ''] = messageOf(error).split('\n');
   const why = hidePasswords(first.replace(/^mount: \S+: /, '')).replace(/\.$/, '');

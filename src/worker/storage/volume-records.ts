@@ -26,7 +26,7 @@ import {
 } from '../../model/volumes/volume.ts';
 import { namesIn, readJson } from '../system/files.ts';
 
-/** A volume has at most one of the two. With neither, it is local. */
+/** A volume has at most one of `fileSystem` and `plugin`. With neither, it is local. */
 export interface VolumeKind {
   readonly fileSystem?: VolumeFileSystem | undefined;
   readonly plugin?: VolumePlugin | undefined;
@@ -37,7 +37,7 @@ export interface VolumeRecord extends VolumeKind {
   readonly labels: Labels;
   /** Set for an anonymous volume. */
   readonly taskId?: string;
-  /** Absent: an older version made it. */
+  /** Absent: an older version made the volume. */
   readonly createdAt?: number;
 }
 
@@ -106,7 +106,8 @@ export class VolumeRecords {
   async facts(only?: readonly string[]): Promise<readonly VolumeFacts[]> {
     const found: VolumeFacts[] = [];
     for (const name of only ?? (await this.names())) {
-      // A mark comes before its record and goes after it, also while this reads them.
+      // The mark is read before and after the record, because a mark is written before its record
+      // and removed after it, which may happen while this reads.
       const earlyMark = await this.mark(name);
       const hasFiles = await this.hasFiles(name);
       // Files without a record were put there by hand. A record without its files is no volume.
@@ -138,8 +139,8 @@ function isGeneration(value: unknown): value is number {
 export const isLocal = ({ fileSystem, plugin }: VolumeKind) => fileSystem === undefined && plugin === undefined;
 
 /**
- * Refuses other options for a plugin's volume. A plugin keeps those that it got first, and would
- * ignore others silently.
+ * Refuses other options for a plugin's volume. A plugin keeps the options that it got first, and
+ * would ignore others silently.
  */
 export function checkSamePlugin({ name, plugin }: VolumeRecord, wanted: VolumeKind): void {
   if (plugin === undefined || isLocal(wanted)) return;

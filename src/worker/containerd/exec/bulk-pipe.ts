@@ -9,10 +9,10 @@ import { run } from '../../system/run.ts';
 
 const pipeBytes = 1024 * 1024;
 const bulkFromBytes = 4 * pipeBytes;
-/** Less than this is a part of a dialogue, which must not wait. */
+/** A read of less than this is part of a dialogue, which must not wait. */
 const pieceBytes = 4096;
 const chunkBytes = 256 * 1024;
-/** Node.js has no `F_SETPIPE_SZ`. */
+/** The Perl program that enlarges a pipe, because Node.js has no `F_SETPIPE_SZ`. */
 const enlarge = `open(my $pipe, "+<", $ARGV[0]) or die; fcntl($pipe, 1031, ${pipeBytes}) or die`;
 
 export class BulkPipe extends Socket {
@@ -21,11 +21,14 @@ export class BulkPipe extends Socket {
   #bytesUntilBulk: number;
   #isLarge = false;
 
-  /** A terminal's pipe stays small, or Ctrl-C would show only after a megabyte. */
+  /**
+   * Opens the pipe at `path`. A terminal's pipe stays small, or Ctrl-C would show only after a
+   * megabyte.
+   */
   constructor(path: string, direction: 'input' | 'output', isTerminal: boolean) {
     const writable = direction === 'input';
     const fd = openSync(path, (writable ? constants.O_RDWR : constants.O_RDONLY) | constants.O_NONBLOCK);
-    // The socket stops after one read, and the rest waits in the pipe.
+    // With so small a buffer, the socket stops after one read, and the rest waits in the pipe.
     const options = { fd, writable, readable: !writable, readableHighWaterMark: 1 };
     super(options);
     this.#path = path;
@@ -62,12 +65,15 @@ export class BulkPipe extends Socket {
     if (rest.length > 0 && !this.destroyed) await new Promise((resolve) => this.write(rest, resolve));
   }
 
-  /** Returns the rest. */
+  /** Writes as much as the pipe takes now, and returns the rest. */
   #writeWhatFits(bytes: Uint8Array): Uint8Array {
     return bytes.subarray(this.#transfer(() => writeSync(this.#fd, bytes)));
   }
 
-  /** Ignores errors: the socket meets them again, and waits if the pipe is only full or empty. */
+  /**
+   * Reads or writes the pipe directly, and returns the number of bytes. Ignores errors: the socket
+   * meets them again, and waits if the pipe is only full or empty.
+   */
   #transfer(call: () => number): number {
     try {
       return this.destroyed ? 0 : call();

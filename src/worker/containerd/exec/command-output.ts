@@ -2,15 +2,19 @@
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../lib/clock.ts';
 
-/** Two seconds, as in Docker. They are counted in ticks, so that a pause of the daemon is one. */
+/**
+ * The output ends two seconds after the command, as in Docker. The time is counted in ticks, so
+ * that a pause of the daemon counts as only one.
+ */
 const tickMs = 100;
 const ticksMax = 20;
 /** More than the pipes between the command and the daemon can hold at its exit. */
 const bufferedBytesMax = 2 * 1024 * 1024;
 
 /**
+ * Yields a command's output until the pipe closes, or until two seconds after the command's exit.
  * Only time without output counts, so a slow reader still gets all that the command wrote. A child
- * that never pauses is cut off when that must have been read.
+ * that never pauses is cut off once the command's own output must have been read.
  */
 export async function* outputUntil(
   exited: Promise<unknown>,

@@ -85,7 +85,7 @@ export class Commands {
       release: () => {
         if (pipes === undefined) return released.abort();
         containerd.call(TasksService.kill, { ...request, signal: sigkill, all: false }).catch(() => {}); // it may have ended
-        // Its children may keep the pipes open.
+        // The command's children may keep the pipes open.
         for (const socket of [pipes.stdin, pipes.stdout, pipes.stderr]) socket?.destroy();
       },
     };
@@ -153,7 +153,7 @@ export class Commands {
   }
 }
 
-/** The input and output of a process. */
+/** Returns the input and output streams of a process. */
 export function streamsOf(
   { containerd, clock }: ExecutorContext,
   request: ExecId,
@@ -187,13 +187,13 @@ export interface OpenPipes {
   readonly stdout: BulkPipe;
   /** Undefined with a terminal. */
   readonly stderr: BulkPipe | undefined;
-  /** Both outputs are closed. */
+  /** Resolves when both outputs are closed. */
   readonly ended: Promise<unknown>;
 }
 
 /**
- * Reads the FIFOs through non-blocking sockets, because they have no writer yet. A file stream
- * would see EOF at once or block a pool thread.
+ * Creates and opens the FIFOs of a process. They are read through non-blocking sockets, because
+ * they have no writer yet. A file stream would see EOF at once or block a pool thread.
  */
 export async function openPipes(
   directory: string,

@@ -25,7 +25,7 @@ export class Connections {
     this.#directory = directory;
   }
 
-  /** `pid`: a process of the container. */
+  /** Connects to a port of a container. `pid` is a process of that container. */
   async connect(pid: number, port: number): Promise<Connection> {
     const key = `${pid} ${port}`;
     const helper = this.#helpers.get(key) ?? this.#start(key, [`--net=/proc/${pid}/ns/net`, String(port)]);
@@ -55,7 +55,10 @@ export class Connections {
   }
 }
 
-/** Errors: `failed_precondition` when nothing accepts. */
+/**
+ * Waits until the helper has connected to the port. Errors: `failed_precondition` when nothing
+ * accepts.
+ */
 async function accepted(socket: Socket, port: number): Promise<void> {
   socket.on('error', () => {}); // closes it
   await Promise.race([once(socket, 'readable'), once(socket, 'close')]);

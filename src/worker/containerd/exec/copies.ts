@@ -1,4 +1,4 @@
-/** `cp` with the daemon's rights: each one is a process whose root is the container's. */
+/** `cp` with the daemon's rights. Each copy is made by a process whose root is the container's. */
 import { once } from 'node:events';
 import { open, stat } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
@@ -19,11 +19,11 @@ import { processesIn } from '../host/cgroups.ts';
 import { readRuntimeName } from '../host/runtimes.ts';
 import { type CopyJob, copyCommand } from './copy-root.ts';
 
-/** Each costs a Node.js process. Others wait their turn. */
+/** The most copies at a time, since each costs a Node.js process. Others wait their turn. */
 const copiesMax = 8;
 /** A process whose client has left gets this long to remove an unfinished file. */
 const cleanUpMs = 5_000;
-/** Their containers have their files in the host's kernel, unlike those of gVisor or Kata. */
+/** The runtimes whose containers have their files in the host's kernel, unlike gVisor or Kata. */
 const plainRuntimes = ['runc', 'crun', 'nvidia-container-runtime'];
 
 interface OciSpec {
@@ -98,12 +98,15 @@ export class Copies {
     };
   }
 
-  /** Of the container's first process: a command that is just starting still has the host's. */
+  /**
+   * Opens the mount namespace of the container's main process. Another process will not do, because
+   * a command that is just starting still has the host's namespace.
+   */
   async #openNamespace(taskId: string) {
     const { runtime, cgroupParent } = this.#context;
     const { pid = 0 } = (await runtime.process(taskId)) ?? {};
     const namespace = await open(`/proc/${pid}/ns/mnt`).catch(() => undefined);
-    // Checked after it is open, because another process may have got the pid.
+    // The pid is checked after the namespace is open, because another process may have got the pid.
     if (namespace !== undefined && processesIn(`${cgroupParent}/${taskId}`).includes(pid)) {
       const [its, own] = await Promise.all([namespace.stat(), stat('/proc/self/ns/mnt')]);
       if (its.ino !== own.ino) return namespace;
@@ -130,7 +133,10 @@ function copyOf(stat: PathStat, socket: Socket, ended: Promise<void>): Copy {
   };
 }
 
-/** The copy process reports JSON. Any other text comes from before its start, or from its death. */
+/**
+ * Turns the failure of a copy process into an error. The process reports JSON, so any other text
+ * comes from before its start, or from its death.
+ */
 function failureOf(error: unknown): ClusterError {
   const [report] = /^\{"kind":.*\}$/m.exec(messageOf(error)) ?? [];
   if (report === undefined) return cannotEnter(messageOf(error));

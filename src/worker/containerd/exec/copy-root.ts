@@ -16,7 +16,7 @@ export interface CopyJob extends CopyRequest {
   /** The owner of what is unpacked. Absent: as the archive says. */
   readonly owner?: { readonly uid: number; readonly gid: number };
   readonly draftName: string;
-  /** These two only choose the words of an error. */
+  /** `hasReadOnlyRoot` and `mounts` only choose the words of an error. */
   readonly hasReadOnlyRoot: boolean;
   readonly mounts: readonly string[];
 }
@@ -27,8 +27,9 @@ const systemCalls: Readonly<Record<string, string>> = { x64: '308 272 166 56 259
 const program = embed('src/worker/containerd/embedded/copy-root.pl');
 
 /**
- * The arguments for `env`. `namespace`: a path of the container's mount namespace. Undefined: the
- * system calls of this architecture are not known.
+ * Returns the arguments for `env` that start the copy process. `namespace` is a path of the
+ * container's mount namespace. Returns undefined if the system calls of this architecture are not
+ * known.
  */
 export function copyCommand(namespace: string, job: CopyJob): readonly Word[] | undefined {
   const numbers = systemCalls[process.arch];

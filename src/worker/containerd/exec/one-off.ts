@@ -8,7 +8,7 @@ import type { ExecutorContext } from '../context.ts';
 import { type OpenPipes, openPipes, streamsOf } from './commands.ts';
 
 interface Process {
-  /** Returns the pid. */
+  /** Starts the process, and returns its pid. */
   start(): Promise<number>;
   shutdown(): Promise<void>;
 }
@@ -28,7 +28,7 @@ export class OneOff {
     this.foreground = new Foreground(context.clock);
   }
 
-  /** The paths for the container. */
+  /** Creates the pipes, and returns their paths for the container. */
   async open() {
     const { OpenStdin: input = false, TTY: terminal = false } = this.#task.spec.ContainerSpec;
     const directory = join(this.#context.states.home(this.#task.id), 'pipes');
@@ -38,7 +38,7 @@ export class OneOff {
     return this.#pipes.paths;
   }
 
-  /** An earlier agent made the container, and its client went with that agent. */
+  /** Whether an earlier agent made the container. Its client then went away with that agent. */
   get isOrphan(): boolean {
     return this.#pipes === undefined;
   }
@@ -51,12 +51,15 @@ export class OneOff {
       if (size !== undefined) await streams.resize(size);
       const pid = await process.start();
       this.#isRead = true;
-      // The removal of the task tries again.
+      // If the shutdown in `release` fails, the removal of the task tries again.
       return { ...streams, pid, release: () => void process.shutdown().catch(() => {}) };
     });
   }
 
-  /** Resolves when the shim may go: it still holds output that a slow client has not read. */
+  /**
+   * Passes the exit code to the client, and resolves when the shim may go. Until then the shim
+   * holds output that a slow client has not read.
+   */
   async exited(exitCode: number): Promise<void> {
     this.#exitCode.resolve(exitCode);
     await Promise.race([this.#pipes?.ended, this.#stopping.promise]);
@@ -73,7 +76,7 @@ export class OneOff {
     this.#closePipes();
   }
 
-  /** A reader closes the outputs itself. */
+  /** Closes the pipes. If a client reads the outputs, it closes those itself. */
   #closePipes(): void {
     const { stdin, stdout, stderr } = this.#pipes ?? {};
     for (const socket of this.#isRead ? [stdin] : [stdin, stdout, stderr]) socket?.destroy();

@@ -65,7 +65,9 @@ export async function execute(
   }
 }
 
-/** The container's own process, with changes. */
+/**
+ * Returns the spec of the container's own process with the given changes, encoded for containerd.
+ */
 export async function processSpec(
   containerd: Containerd,
   id: string,

@@ -1,12 +1,15 @@
 /** Finds the program without which a health check's shell command cannot pass. Pure. */
 
-/** A plain first word, then nothing that could pass in its place but the customary `|| exit 1`. */
+/**
+ * Matches a plain first word, followed by nothing that could pass in its place. The customary `||
+ * exit 1` may follow.
+ */
 const simpleCommand = /^\s*([\w./][\w./+-]*)(?:[ \t](?:[^;|\n]|\|(?!\|))*?)?(?:\|\|\s*(?:exit(?: \d+)?|false))?\s*$/;
 const scriptCharsMax = 2_000;
 
 /**
- * Returns the shell and that program. Undefined: `args` run no shell, or the command has other ways
- * to pass.
+ * Returns the shell of a health check, and the program without which its command cannot pass.
+ * Returns undefined if `args` run no shell, or if the command has other ways to pass.
  */
 export function findShellProgram(args: readonly string[]): { shell: readonly string[]; program: string } | undefined {
   const [shell, script = ''] = [args.slice(0, -1), args.at(-1)];

@@ -1,4 +1,4 @@
-/** Runs the health check of one container, until it is unhealthy or has ended. */
+/** Runs the health check of one container, until the container is unhealthy or has ended. */
 import { join } from 'node:path';
 import { isKind, messageOf } from '../../../lib/errors.ts';
 import { type HealthResult, healthResultsMax } from '../../../model/messages/node-stream.ts';
@@ -70,7 +70,7 @@ export class ContainerHealth {
       return -1;
     });
     const printed = (await finish?.()) ?? '';
-    // The end of the container has killed it.
+    // The end of the container has killed the probe, so its result is not recorded.
     if (signal.aborted) return exitCode;
     this.#lastProbe = `${printed.trimEnd()}\n(${failure ?? `exit code ${exitCode}`})`.trimStart();
     const output = [failure, printed].filter(Boolean).join(': ');
@@ -81,8 +81,9 @@ export class ContainerHealth {
   }
 
   /**
-   * Asks the container's own shell, which knows its built-in commands and what was installed since
-   * the start.
+   * Returns the health check's program if the container lacks it. For a shell command it asks the
+   * container's own shell, which knows its built-in commands and what was installed since the
+   * start.
    */
   async #findMissingProgram({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<string | undefined> {
     if (this.#isUnstarted) return args[0];
@@ -97,8 +98,8 @@ export class ContainerHealth {
   }
 
   /**
-   * Decides for a database in its first start. A check that cannot run would never pass, so it
-   * spares nothing.
+   * Whether to spare a database that fails its checks during its first start. A check that cannot
+   * run would never pass, so such a check spares nothing.
    */
   async #spare(plan: HealthPlan, signal: AbortSignal): Promise<boolean> {
     const exitCode = this.#log.results.at(-1)?.exitCode;
@@ -115,7 +116,7 @@ export class ContainerHealth {
     const stop = () => until.abort();
     stopped.addEventListener('abort', stop, { once: true });
     ended().then(stop, stop);
-    // It stays while the task is in the history.
+    // The results stay as long as the task is in the history.
     if (!stopped.aborted) healthLogs.set(id, this.#log);
     stopped.addEventListener('abort', () => healthLogs.delete(id), { once: true });
     return new Promise((resolve) => {

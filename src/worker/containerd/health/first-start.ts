@@ -17,7 +17,8 @@ import type { FirstStartPlan, FirstStartRecord } from '../task-state.ts';
 /** A volume with this many files has a database, whatever its image brings. */
 const filesMax = 200;
 /**
- * Without a health check nothing shows the end of a start, so a later crash is not held against it.
+ * How long a first start lasts without a health check. Nothing shows its end then, so a later crash
+ * does not count as a cut start.
  */
 const uncheckedStartMs = 600_000;
 
@@ -32,7 +33,10 @@ export interface PreparedDatabase {
   withImage<T>(work: (root: string) => Promise<T>): Promise<T>;
 }
 
-/** Plans to follow the task's start. Undefined: it is no database, or it has its files. */
+/**
+ * Plans to follow the task's first start. Returns undefined if the task is no database, or if its
+ * volume already has files.
+ */
 export async function planFirstStart(
   context: Context,
   prepared: PreparedDatabase,
@@ -115,7 +119,8 @@ export class FirstStartWatch {
   }
 
   /**
-   * Judges the container's end, while its volume is still mounted. `wasStopped`: it got our signal.
+   * Notes whether the container's end has cut the first start off. Call it while the volume is
+   * still mounted. `wasStopped`: the container got our stop signal.
    */
   async noteExit(exitCode: number, wasStopped: boolean): Promise<void> {
     // The next task gets a new anonymous volume, and so begins anew.
@@ -130,7 +135,10 @@ export class FirstStartWatch {
     return (await listFiles(this.#context, folder)).some((file) => !imageFiles.includes(file));
   }
 
-  /** A full disk must neither keep the container from starting nor hide its exit. */
+  /**
+   * Records the state, and only logs an error: a full disk must neither keep the container from
+   * starting nor hide its exit.
+   */
   async #save(state: FirstStartRecord['state']): Promise<void> {
     const { clock, log, states } = this.#context;
     this.#record = { state, at: clock.now() };

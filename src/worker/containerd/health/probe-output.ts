@@ -5,7 +5,9 @@ import { ClusterError } from '../../../lib/errors.ts';
 import { healthCheckBytesMax } from '../../../tasks/output.ts';
 import { run } from '../../system/run.ts';
 
-/** A child of the probe may keep the pipe open. */
+/**
+ * How long a probe's output is awaited after its end. A child of the probe may keep the pipe open.
+ */
 const drainLimitMs = 1_000;
 
 /**

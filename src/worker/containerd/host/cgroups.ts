@@ -3,7 +3,10 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 
 
 /** `ip netns exec` remounts /sys. The host's is still reachable through pid 1. */
 const hostRoots = ['/sys/fs/cgroup', '/proc/1/root/sys/fs/cgroup'];
-/** A container that may make cgroups must not keep the daemon busy with them. */
+/**
+ * The most cgroups that are read for one container. A container that may make cgroups must not keep
+ * the daemon busy with them.
+ */
 const subgroupsMax = 1_000;
 
 export function isCgroupV2(roots = hostRoots): boolean {
@@ -13,8 +16,9 @@ export function isCgroupV2(roots = hostRoots): boolean {
 /** Whether a cgroup can limit swap. Where it cannot, runtimes refuse such a limit. */
 export function canLimitSwap(roots = hostRoots): boolean {
   if (!isCgroupV2(roots)) return roots.some((root) => existsSync(`${root}/memory/memory.memsw.limit_in_bytes`));
-  // The root has no limits, so only a group with the memory controller shows it. Before there is
-  // one, the kernel's default holds: it accounts for swap if it can swap.
+  // The root has no limits, so only a group with the memory controller shows whether swap can be
+  // limited. Until there is such a group, the kernel's default holds: it accounts for swap if it
+  // can swap.
   const group = roots.flatMap((root) => [root, ...subgroups(root)]).find((one) => existsSync(`${one}/memory.max`));
   return existsSync(group === undefined ? '/proc/swaps' : `${group}/memory.swap.max`);
 }
@@ -25,14 +29,17 @@ export function outOfMemory(cgroupsPath: string): boolean {
   return Number(/^oom_kill (\d+)$/m.exec(events)?.[1] ?? 0) > 0;
 }
 
-/** Version 1 may lack the memory controller, but no container starts without that of devices. */
+/**
+ * Finds the folder of a cgroup. In version 1 it looks under the controller `devices`: the memory
+ * controller may be missing, but no container starts without that of devices.
+ */
 export function cgroupFolder(cgroupsPath: string, roots = hostRoots): string | undefined {
   return roots.flatMap((root) => [`${root}/devices${cgroupsPath}`, `${root}${cgroupsPath}`]).find(existsSync);
 }
 
 /**
- * The processes of a cgroup and of those below it, upper ones first. systemd and Docker in a
- * container move all of theirs into sub-groups.
+ * Lists the processes of a cgroup and of those below it, upper ones first. systemd and Docker in a
+ * container move all their processes into sub-groups.
  */
 export function processesIn(cgroupsPath: string, roots = hostRoots): readonly number[] {
   const top = cgroupFolder(cgroupsPath, roots);
@@ -84,7 +91,9 @@ function subgroups(group: string): readonly string[] {
   }
 }
 
-/** Undefined: not of this version of cgroups, or gone. */
+/**
+ * Reads a file. Returns undefined if the file belongs to the other version of cgroups, or is gone.
+ */
 function read(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');

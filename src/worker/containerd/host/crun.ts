@@ -27,7 +27,7 @@ export async function tryCrun(binary: string, trial: CrunTestOptions): Promise<s
   const version = /^crun version (\S+)/.exec(about)?.[1] ?? '';
   // Old versions ignore mount options that they lack, such as recursive read-only.
   if (!isAtLeast(version, 1, 8)) throw new ClusterError('failed_precondition', `crun ${version} is older than 1.8`);
-  // Built without these libraries, it starts containers all the same, unprotected.
+  // Built without these libraries, crun starts containers all the same, but unprotected.
   const lacking = ['SECCOMP', 'CAP'].filter((feature) => !about.split(/\s/).includes(`+${feature}`));
   if (lacking.length > 0) throw new ClusterError('failed_precondition', `crun was built without ${lacking.join(', ')}`);
   const { directory } = trial;

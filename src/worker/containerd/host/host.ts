@@ -28,16 +28,23 @@ export function hostFacts(hostname: string): HostFacts {
   };
 }
 
-/** The path of the init binary for `--init`. */
+/** Returns the path of the init binary for `--init`. */
 export function initProgram(): string | undefined {
   return initPrograms.map(findProgram).find((path) => path !== undefined);
 }
 
-/** Asks runc once. Only an answer is kept: a slow moment must not turn a protection off. */
+/**
+ * Finds out runc's version, and asks runc only once. A passing failure is not kept, because a slow
+ * moment must not turn a protection off.
+ */
 export class Runc {
   #version: Promise<string | undefined> | undefined;
 
-  /** Undefined if runc is not on our `PATH`. It may still be on containerd's. Errors: retryable. */
+  /**
+   * Returns runc's version, or undefined if runc is not on our `PATH`. It may still be on
+   * containerd's.
+   * Errors: retryable.
+   */
   version(): Promise<string | undefined> {
     this.#version ??= run('runc', ['--version']).then(
       (output) => /^runc version (\S+)/.exec(output)?.[1],
@@ -56,7 +63,7 @@ export class Runc {
   }
 }
 
-/** What limits cannot do on this host. */
+/** Returns warnings about the limits that do not work on this host. */
 export function limitWarnings(
   host: Pick<HostFacts, 'swapAccounting'>,
   meminfo = readFileSync('/proc/meminfo', 'utf8'),
@@ -65,7 +72,7 @@ export function limitWarnings(
   return ['memory limits do not limit swap on this host: boot with cgroup_enable=memory swapaccount=1'];
 }
 
-/** `encrypts`: its kernel can encrypt networks. */
+/** Describes this host for the managers. `encrypts`: its kernel can encrypt networks. */
 export function describeHost(
   hostname: string,
   engine: { readonly version: string; readonly labels: Readonly<Record<string, string>> },
@@ -87,7 +94,10 @@ export function describeHost(
   };
 }
 
-/** The lower of the kernel's limit and this process's hard limit. */
+/**
+ * Returns the most open files that are possible: the lower of the kernel's limit and this process's
+ * hard limit.
+ */
 function nofileLimit(): number {
   try {
     const kernel = Number(readFileSync('/proc/sys/fs/nr_open', 'utf8').trim());
@@ -99,8 +109,8 @@ function nofileLimit(): number {
 }
 
 /**
- * What `ALL` expands to: the bounding set of pid 1, which containerd inherits. The daemon's own is
- * narrowed by its unit.
+ * Lists the capabilities to which `ALL` expands: the bounding set of pid 1, which containerd
+ * inherits. The daemon's own set is narrowed by its unit.
  */
 function knownCapabilities(): readonly string[] {
   try {
@@ -113,8 +123,8 @@ function knownCapabilities(): readonly string[] {
 }
 
 /**
- * The namespace for host networking: the daemon's own. Undefined if it is pid 1's, which containers
- * inherit from containerd.
+ * Returns the path of the namespace for host networking, which is the daemon's own. Returns
+ * undefined if that is pid 1's, which containers inherit from containerd.
  */
 export function hostNetns(): string | undefined {
   const own = `/proc/${process.pid}/ns/net`;

@@ -12,7 +12,7 @@ export interface OciRuntime {
   readonly shim: string;
   /** For runc's shim: a program with runc's command line. Absent: runc. */
   readonly binary?: string;
-  /** It is a crun that is not known to be 1.21 or later. */
+  /** The runtime is a crun that is not known to be 1.21 or later. */
   readonly isOldCrun?: boolean;
 }
 
@@ -31,9 +31,9 @@ export class OciRuntimes {
   }
 
   /**
-   * Offers crun if it is installed and passes `trial`, which gives its version. Only from 1.21 it
-   * becomes the default: `docs/reference/runtimes.md` has the reasons. Returns the default's name.
-   * Existing containers keep their runtime, which containerd has recorded.
+   * Offers crun if it is installed and passes `trial`, which gives its version. crun becomes the
+   * default only from 1.21: `docs/reference/runtimes.md` has the reasons. Returns the default's
+   * name. Existing containers keep their runtime, which containerd has recorded.
    */
   async preferCrun(trial: (binary: string) => Promise<string>, log: Log): Promise<string> {
     const binary = this.#byName.has('crun') ? this.get('crun').binary : findProgram('crun');
@@ -53,14 +53,18 @@ export class OciRuntimes {
   }
 
   /**
-   * With `no-new-privileges`, crun stacks the container's AppArmor profile on its own, and Ubuntu's
-   * profile for crun then denies the network.
+   * Returns the name of the default runtime for a container. With `no-new-privileges` that is runc,
+   * because crun then stacks the container's AppArmor profile on its own, and Ubuntu's profile for
+   * crun denies the network.
    */
   chooseDefault(hasNoNewPrivileges: boolean): string {
     return hasNoNewPrivileges ? 'runc' : this.#default;
   }
 
-  /** An empty name means the node's default. Errors: `failed_precondition`. */
+  /**
+   * Returns the runtime of this name. An empty name means the node's default.
+   * Errors: `failed_precondition`.
+   */
   get(name: string, hasNoNewPrivileges = false): OciRuntime {
     const runtime = this.#byName.get(name || this.chooseDefault(hasNoNewPrivileges));
     if (runtime !== undefined) return runtime;
@@ -69,7 +73,10 @@ export class OciRuntimes {
   }
 }
 
-/** containerd notices a missing program only when a task starts, after it was scheduled here. */
+/**
+ * Resolves a runtime's program or shim, and throws if it is not installed. containerd would notice
+ * a missing program only when a task starts, after the task was scheduled here.
+ */
 function installed(name: string, target: string): OciRuntime {
   const [, shim, version] = /^[\w.-]+\.([\w-]+)\.(v\d+)$/.exec(target) ?? [];
   const program = shim === undefined ? target : `containerd-shim-${shim}-${version}`;
@@ -84,18 +91,23 @@ export function isRunc(runtime: OciRuntime): boolean {
   return runtime === runc;
 }
 
-/** Whether its shim is known to take a `binary://` address for the output. gVisor's does not. */
+/**
+ * Whether the runtime's shim is known to take a `binary://` address for the output. gVisor's does
+ * not.
+ */
 export function startsLoggers({ shim }: OciRuntime): boolean {
   return shim === runc.shim;
 }
 
-/** The name of the program that has made a container, or of its shim if that is not runc's. */
+/**
+ * Returns the name of the program that has made a container, or of its shim if that is not runc's.
+ */
 export function readRuntimeName({ runtime }: Container): string {
   const { name = '', options } = runtime ?? {};
   return name === runc.shim ? basename((options && Options.decode(options.value).binaryName) || 'runc') : name;
 }
 
-/** The field `runtime` of containerd's record of a container. */
+/** Returns the field `runtime` of containerd's record of a container. */
 export function runtimeField({ shim, binary }: OciRuntime) {
   if (binary === undefined) return { name: shim };
   const value = Buffer.from(Options.encode({ binaryName: binary, root: '', systemdCgroup: false }).finish());

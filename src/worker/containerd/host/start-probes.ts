@@ -5,9 +5,11 @@ import type { DiskStock, NodeImages, StartProbes } from '../../executor/port.ts'
 import type { Containerd } from '../client.ts';
 import { reserveBytes } from '../images/disk-reserve.ts';
 
-/** For a disk on which pulls keep no reserve. Hardly an image is smaller. */
+/** The free space that a disk needs if pulls keep no reserve on it. Hardly any image is smaller. */
 const leastBytes = 5e6;
-/** Other errors, such as a lack of rights, say nothing about the disk. */
+/**
+ * The errors that show a broken disk. Others, such as a lack of rights, say nothing about the disk.
+ */
 const diskErrors = ['EIO', 'EROFS'];
 
 export class HostProbes implements StartProbes {
@@ -15,7 +17,7 @@ export class HostProbes implements StartProbes {
   readonly #disks: NodeImages['disks'];
   #pulled: (hadRoom: boolean) => void = () => {};
 
-  /** The first of `disks` is that of the data directory. */
+  /** The first disk that `disks` returns is that of the data directory. */
   constructor(containerd: Containerd, disks: NodeImages['disks']) {
     this.#containerd = containerd;
     this.#disks = disks;
@@ -28,14 +30,17 @@ export class HostProbes implements StartProbes {
   async measureDisks(): Promise<readonly DiskStock[]> {
     const stocks = (await this.#disks()).map(async (disk, at) => {
       const { files, ffree } = await statfs(disk.path);
-      // btrfs reports 0 of 0.
+      // btrfs reports 0 free inodes of 0.
       const freeInodes = files === 0 ? Number.POSITIVE_INFINITY : ffree;
       return { ...disk, freeInodes, neededBytes: at === 0 && disk.hasImages ? reserveBytes : leastBytes };
     });
     return Promise.all(stocks);
   }
 
-  /** Sets the folder's times to what they are, so it leaves no file among containerd's. */
+  /**
+   * Tests whether the disk takes writes. It sets the folder's times to what they are, so that it
+   * leaves no file among containerd's.
+   */
   async touchDisk(path: string): Promise<void> {
     try {
       const folder = await open(path, 'r');
@@ -60,7 +65,10 @@ export class HostProbes implements StartProbes {
   }
 }
 
-/** The refusal of the reserve, or ENOSPC, for which containerd has no status of its own. */
+/**
+ * Whether a pull failed for lack of space: the reserve has refused it, or it met ENOSPC, for which
+ * containerd has no status of its own.
+ */
 function isLackOfRoom(error: unknown): boolean {
   const { kind, retryable, message } = toClusterError(error);
   return (kind === 'exhausted' && !retryable) || message.includes('no space left on device');

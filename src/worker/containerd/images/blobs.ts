@@ -16,7 +16,9 @@ const ownerLabel = 'tscluster.owner';
 /** containerd's streams have no back-pressure, so each call reads only this much. */
 const readBytes = 512 * 1024;
 
-/** containerd's ids have at most 76 characters, and no colon. */
+/**
+ * Returns the id of an owner's lease. containerd's ids have at most 76 characters, and no colon.
+ */
 const leaseOf = (owner: string) => `tsc-${owner.replace(':', '-')}`;
 
 function unless(kind: ErrorKind): (error: unknown) => undefined {
@@ -48,7 +50,10 @@ export class ContainerdBlobs implements BlobStore {
     }
   }
 
-  /** One stream for the whole blob: containerd hashes all its bytes again for each new one. */
+  /**
+   * Starts writing a blob. One stream carries the whole blob, because containerd hashes all its
+   * bytes again for each new stream.
+   */
   async write(owner: string): Promise<BlobWriter> {
     await this.pin(owner, []);
     const ref = leaseOf(owner);
@@ -64,7 +69,8 @@ export class ContainerdBlobs implements BlobStore {
         if (writer.inFlight >= inFlightMax) await writer.reply();
       },
       commit: async (expected) => {
-        // In a stream's first message, the digest would stand for a blob of another namespace.
+        // An empty blob begins with a STAT. In a stream's first message, the expected digest would
+        // stand for a blob of another namespace.
         if (offset === 0) writer.send(message({ ref, action: WriteAction.STAT }));
         writer.send(message({ ref, action: WriteAction.COMMIT, offset, total: offset, expected }));
         isCommitted = (await writer.drain().catch(unless('already_exists'))) !== undefined;
@@ -78,7 +84,10 @@ export class ContainerdBlobs implements BlobStore {
     };
   }
 
-  /** Only a collection removes the file, and containerd would prefer it to a new one. */
+  /**
+   * Deletes a blob, and has containerd collect its garbage. Only a collection removes the file, and
+   * containerd would prefer that file to a new one.
+   */
   async discard(digest: string): Promise<void> {
     await this.#containerd.call(ContentService.delete, { digest }).catch(unless('not_found'));
     await this.sweep();
@@ -89,7 +98,10 @@ export class ContainerdBlobs implements BlobStore {
     await this.#containerd.call(LeasesService.delete, { id: leaseOf('sweep'), sync: true }).catch(unless('not_found'));
   }
 
-  /** Reads first, because each change costs containerd a sync of its database. */
+  /**
+   * Adds the blobs to the owner's lease. Reads the lease first, because each change costs
+   * containerd a sync of its database.
+   */
   async pin(owner: string, digests: readonly string[]): Promise<void> {
     const id = leaseOf(owner);
     const known = await this.#containerd.call(LeasesService.listResources, { id }).catch(unless('not_found'));
@@ -111,7 +123,10 @@ export class ContainerdBlobs implements BlobStore {
     return leases.flatMap(({ labels }) => labels[ownerLabel] ?? []);
   }
 
-  /** Where containerd's folders cannot be seen, the data directory stands for them. */
+  /**
+   * Returns the room on the fullest disk with images. Where containerd's folders cannot be seen,
+   * the data directory stands for them.
+   */
   async room(): Promise<DiskRoom> {
     const all = await this.#images.disks();
     const disks = all.some(({ hasImages }) => hasImages) ? all.filter(({ hasImages }) => hasImages) : all;

@@ -36,8 +36,8 @@ export async function withLease<T>(
 }
 
 /**
- * Adds a blob or snapshot that may exist already. Otherwise the removal of another image could take
- * a shared layer away in the middle of a pull.
+ * Adds a blob or snapshot to a lease, also one that exists already. Otherwise the removal of
+ * another image could take a shared layer away in the middle of a pull.
  */
 export async function addToLease(containerd: Containerd, lease: string, resource: Resource): Promise<void> {
   await containerd.call(LeasesService.addResource, { id: lease, resource });

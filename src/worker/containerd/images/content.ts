@@ -15,7 +15,7 @@ export interface Blob {
   /** The ingest key, under which an interrupted write resumes. */
   readonly ref: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** The bytes from `offset` on. */
+  /** Reads the blob's bytes from `offset` on. */
   open(offset: number): AsyncIterable<Uint8Array>;
 }
 
@@ -32,7 +32,10 @@ const readBytesMax = 8 * 1024 * 1024;
 export class ContentStore {
   readonly #containerd: Containerd;
   readonly #clock: Clock;
-  /** By digest: containerd refuses a second writer of the same ref. */
+  /**
+   * Serialises the writes of each digest, because containerd refuses a second writer of the same
+   * ref.
+   */
   readonly #writes = new SerialQueues<string>();
 
   constructor(containerd: Containerd, clock: Clock) {

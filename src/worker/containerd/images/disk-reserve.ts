@@ -5,17 +5,26 @@ import type { DiskSpace } from '../../executor/port.ts';
 
 export interface ReserveOptions {
   readonly clock: Clock;
-  /** The first is that of the data directory. */
+  /** Measures the disks. The first is that of the data directory. */
   disks(): Promise<readonly DiskSpace[]>;
-  /** Ends a refusal. Only a manager keeps images that its node cannot remove by itself. */
+  /**
+   * Returns the text that a refusal ends with. Only a manager keeps images that its node cannot
+   * remove by itself.
+   */
   readonly describeUnneeded?: (() => string) | undefined;
 }
 
-/** Far less than a push leaves: a node that is short of space must still take over tasks. */
+/**
+ * The space that a pull must leave free. It is far less than a push leaves, because a node that is
+ * short of space must still take over tasks.
+ */
 export const reserveBytes = 500e6;
 const checkMs = 100;
 
-/** The refusal is final, so the pull frees its bytes at once, and the task may go elsewhere. */
+/**
+ * Returns an error if `comingBytes` more would go below the reserve. The error is not retried, so
+ * the pull frees its bytes at once, and the task may go elsewhere.
+ */
 async function refusal(options: ReserveOptions, comingBytes: number): Promise<ClusterError | undefined> {
   const [disk] = await options.disks();
   if (disk?.hasImages !== true || disk.freeBytes - comingBytes >= reserveBytes) return undefined;
@@ -28,7 +37,10 @@ export async function assertReserve(options: ReserveOptions, comingBytes: number
   if (error !== undefined) throw error;
 }
 
-/** Ends `pull` when it reaches the reserve: no manifest says how large a layer is unpacked. */
+/**
+ * Runs `pull`, and ends it if the disk reaches the reserve. This has to be watched, because no
+ * manifest says how large a layer is once unpacked.
+ */
 export async function aboveReserve<T>(options: ReserveOptions, pull: (full: AbortSignal) => Promise<T>): Promise<T> {
   const [full, done] = [new AbortController(), new AbortController()];
   const watch = async () => {

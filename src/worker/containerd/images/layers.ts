@@ -61,7 +61,7 @@ export class Layers {
     }
   }
 
-  /** The files of an image, read-only, while `work` runs. */
+  /** Gives `work` the mounts of a read-only view of an image's files. */
   view<T>(chainId: string, snapshotter: string, work: (mounts: readonly Mount[]) => Promise<T>): Promise<T> {
     const { containerd, random } = this.#options;
     return withLease(this.#options, async (lease) => {
@@ -77,8 +77,8 @@ export class Layers {
   }
 
   /**
-   * Unpacks a layer in containerd's content store, on top of its parent. Does nothing where it is
-   * unpacked.
+   * Unpacks a layer in containerd's content store, on top of its parent. Does nothing if the layer
+   * is already unpacked.
    */
   unpack(layer: Descriptor, ids: LayerIds, options: Unpacking): Promise<void> {
     return this.#unpacking.run(ids.chainId, () => this.#unpack(layer, ids, options));

@@ -29,8 +29,8 @@ export async function lacksProgram(root: string, program: string, search: Progra
 }
 
 /**
- * Returns a path that the image lacks, with the links on its way resolved. Undefined: the image has
- * it, or a link leads out of the image's files, perhaps into a mount.
+ * Returns a path that the image lacks, with the links on its way resolved. Returns undefined if the
+ * image has the path, or if a link leads out of the image's files, perhaps into a mount.
  */
 async function findMissingPath(root: string, path: string): Promise<string | undefined> {
   const parts = path.split('/').filter((part) => part !== '');

@@ -38,7 +38,7 @@ export interface ImagePullOptions extends ReserveOptions {
 }
 
 export interface ImageSource {
-  /** Verified. The media type may be empty. */
+  /** Fetches a manifest, and verifies its digest. The media type may be empty. */
   manifest(digest: string, signal: AbortSignal): Promise<{ readonly body: Buffer; readonly mediaType: string }>;
   blob(blob: Pick<Descriptor, 'digest' | 'size'>, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
 }
@@ -86,7 +86,10 @@ interface Blob {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** Ms since the epoch. Only images that this daemon pulled have it: those it can pull again. */
+/**
+ * The label that says when an image was last used, in ms since the epoch. Only images that this
+ * daemon pulled have the label, because only those can be pulled again.
+ */
 export const usedAtLabel = 'tscluster.used-at';
 const layerFetchersMax = 3;
 
@@ -99,7 +102,9 @@ export class ImagePull {
     this.#request = request;
   }
 
-  /** `digest`: what the reference points to, an index or a manifest. */
+  /**
+   * Pulls and unpacks the image. `digest` is what the reference points to: an index or a manifest.
+   */
   async run(digest: string): Promise<UnpackedImage> {
     const target = await this.#fetchManifest(digest);
     const image = await this.#fetchImage(target.manifest);

@@ -4,8 +4,8 @@ import type { Containerd } from '../client.ts';
 import { IntrospectionService } from '../gen/containerd/introspection.ts';
 
 /**
- * `wanted`, or by default overlayfs where it works and native elsewhere. Errors:
- * `failed_precondition`, with containerd's reason.
+ * Chooses the snapshotter: `wanted`, or by default overlayfs where it works and native elsewhere.
+ * Errors: `failed_precondition`, with containerd's reason.
  */
 export async function chooseSnapshotter(containerd: Containerd, wanted: string | undefined): Promise<string> {
   const filters = ['type==io.containerd.snapshotter.v1'];

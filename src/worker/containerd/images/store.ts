@@ -81,7 +81,7 @@ interface Pull {
 
 const cachedMax = 256;
 const resolveTimeoutMs = 10_000;
-/** So long the next try can continue with what a failed pull has fetched. */
+/** How long the data of a failed pull is kept, so that the next try can continue with it. */
 const unfinishedKeptMs = 5 * 60_000;
 
 export class ImageStore {
@@ -90,10 +90,13 @@ export class ImageStore {
   readonly #layers: Layers;
   readonly #pulls = new Map<string, Pull>();
   readonly #removals = new SerialQueue();
-  /** Parsed blobs by digest: they cannot change. */
+  /** The parsed images by digest. A digest's content cannot change. */
   readonly #parsed = new BoundedCache<string, UnpackedImage>(cachedMax);
   readonly #resolved = new BoundedCache<string, ResolvedImage>(cachedMax);
-  /** By digest: a deploy asks for the images of its services at the same time. */
+  /**
+   * Serialises the look-ups of each digest, because a deploy asks for the images of its services at
+   * the same time.
+   */
   readonly #resolving = new SerialQueues<string>();
 
   constructor(options: ImageStoreOptions) {
@@ -134,7 +137,10 @@ export class ImageStore {
     return repeatLookup(this.#options, () => this.#lookUp(reference, auth, signal), signal);
   }
 
-  /** Public registries count a GET of a manifest as a pull, but not the HEAD for its digest. */
+  /**
+   * Looks up an image once. It fetches only manifests that it does not know yet: public registries
+   * count a GET of a manifest as a pull, but not the HEAD for its digest.
+   */
   async #lookUp(reference: ImageReference, auth?: RegistryAuth, signal?: AbortSignal): Promise<ResolvedImage> {
     const { registry } = this.#options;
     const target = await registry.resolve(reference, auth, signal);
@@ -154,7 +160,7 @@ export class ImageStore {
     });
   }
 
-  /** Reads the config of a local image. Undefined: it is gone. */
+  /** Reads the config of a local image. Returns undefined if the image is gone. */
   async readConfig(digest: string): Promise<ImageConfig | undefined> {
     return (await this.#parse(digest, ''))?.config;
   }
@@ -164,7 +170,7 @@ export class ImageStore {
     await this.#removals.run(() => this.#options.containerd.call(ImagesService.delete, { name, sync: true }));
   }
 
-  /** The files of an image, read-only, while `work` runs. */
+  /** Gives `work` the mounts of a read-only view of an image's files. */
   view<T>(chainId: string, snapshotter: string, work: (mounts: readonly Mount[]) => Promise<T>): Promise<T> {
     return this.#layers.view(chainId, snapshotter, work);
   }
@@ -216,7 +222,7 @@ export class ImageStore {
     return this.#pull(reference, target.digest, source, signal);
   }
 
-  /** Uses a shorter registry timeout when a local image is available. */
+  /** Resolves a tag at its registry, with a shorter timeout when a local image is available. */
   async #resolveQuickly(
     reference: ImageReference,
     auth: RegistryAuth | undefined,
@@ -233,7 +239,7 @@ export class ImageStore {
     }
   }
 
-  /** The local image, if it is complete. */
+  /** Returns the local image, if it is complete. */
   async #local(reference: ImageReference): Promise<LocalImage | undefined> {
     const { containerd } = this.#options;
     try {

@@ -114,7 +114,7 @@ export class StoredImages implements NodeImages {
     );
   }
 
-  /** One for each file system. */
+  /** Finds one folder on each file system that has the data directory or containerd's images. */
   async #findFolders() {
     const filters = ['type==io.containerd.content.v1', `id=="${await this.#context.snapshotter()}"`];
     const { plugins } = await this.#context.containerd.call(IntrospectionService.plugins, { filters });

@@ -77,9 +77,12 @@ const thisHost: AppArmorHost = {
 export class AppArmor {
   readonly #log: Log;
   readonly #host: AppArmorHost;
-  /** Tasks that start together load the profile once. */
+  /** Serialises the loads, so that tasks that start together load the profile only once. */
   readonly #turns = new SerialQueue();
-  /** Until then, a loaded profile may be that of an older version. */
+  /**
+   * Whether this daemon has loaded the profile. Until then, a loaded profile may be that of an
+   * older version.
+   */
   #isReplaced = false;
 
   constructor(log: Log, host = thisHost) {
@@ -120,7 +123,10 @@ export class AppArmor {
     }
   }
 
-  /** The kernel applies a replaced profile to the containers that run, too. */
+  /**
+   * Loads the profile, unless this daemon's version of it is loaded. The kernel applies a replaced
+   * profile to running containers too.
+   */
   async #load(list: string): Promise<void> {
     // Each line is a name and a mode.
     const isLoaded = new RegExp(`^${profileName} `, 'm').test(readFileSync(list, 'utf8'));
@@ -137,7 +143,10 @@ export class AppArmor {
     }
   }
 
-  /** Why a kernel's AppArmor is not used. */
+  /**
+   * Returns why the kernel's AppArmor is not used. Returns undefined if it is used, or if the
+   * kernel has none.
+   */
   #obstacle(): string | undefined {
     if (this.#find('kernel/security/apparmor/profiles') === undefined) {
       const flag = this.#find('module/apparmor/parameters/enabled');

@@ -19,8 +19,8 @@ export const defaultCapabilities: readonly string[] = [
 ];
 
 /**
- * The bounding set of a container: defaults − drop + add; `ALL` stands for every capability the
- * kernel knows.
+ * Returns the bounding set of a container: defaults − drop + add. `ALL` stands for every capability
+ * the kernel knows.
  */
 export function resolveCapabilities(
   add: readonly string[],

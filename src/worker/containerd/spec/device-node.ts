@@ -12,8 +12,8 @@ export function ruleOf({ device: { type, major, minor }, access }: Found): OciDe
 }
 
 /**
- * Undefined if `host` is not a device. Keeps the host's uid and gid, so programs need that numeric
- * group.
+ * Describes the device at `host` for a container, or returns undefined if that is no device. Keeps
+ * the host's uid and gid, so programs need that numeric group.
  */
 export async function deviceAt(host: string, path: string): Promise<OciDevice | undefined> {
   const stats = await lstat(host);
@@ -22,7 +22,7 @@ export async function deviceAt(host: string, path: string): Promise<OciDevice | 
   return {
     path,
     type: stats.isBlockDevice() ? 'b' : 'c',
-    // As the C library splits them (makedev(3)).
+    // The numbers are split as the C library splits them (makedev(3)).
     major: (rdev >> 8) & 0xfff,
     minor: (rdev & 0xff) | ((rdev >> 12) & 0xfff00),
     fileMode: mode & 0o777,

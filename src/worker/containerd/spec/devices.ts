@@ -36,7 +36,7 @@ export async function hostPartsOf(
   return joined(own, await partsOf([...access.cdiDevices, ...assignedDevices(assigned, known)], known));
 }
 
-/** Errors: `permission_denied`. */
+/** Throws `permission_denied` if `access` needs something that `daemon --allow` does not grant. */
 export function checkAllowed(access: HostAccess, allowed: readonly string[]): void {
   const missing = missingGrants(access, allowed);
   if (missing.length === 0) return;
@@ -79,7 +79,10 @@ function notADevice(path: string, why: string): ClusterError {
   return new ClusterError('failed_precondition', text);
 }
 
-/** Each container has its own. */
+/**
+ * The folders and, below, the devices that are not taken from the host, because each container has
+ * its own.
+ */
 const ownFolders = new Set(['/dev/pts', '/dev/shm', '/dev/fd', '/dev/mqueue', '/dev/hugepages']);
 const ownDevices = new Set(['/dev/console', '/dev/ptmx']);
 

@@ -8,7 +8,7 @@ import { join, relative } from 'node:path';
 import { type RootfsMount, resolveInRoot, withRootfs } from '../../storage/rootfs.ts';
 import { isMissing, writeSmallFile } from '../../system/files.ts';
 
-/** A folder of an image, and no link. The path is relative to the root. */
+/** A real folder of an image, not a link. The path is relative to the root. */
 export interface ImageFolder {
   readonly path: string;
   readonly mode: number;
@@ -18,7 +18,7 @@ export interface ImageFolder {
 
 export interface DockerFiles {
   readonly needsMarker: boolean;
-  /** The folders down to the one that gets `mtab`. Empty: it is left out. */
+  /** The folders down to the one that gets `mtab`. Empty: `mtab` is left out. */
   readonly mtabFolders: readonly ImageFolder[];
 }
 
@@ -41,7 +41,10 @@ async function listMtabFolders(root: string): Promise<readonly ImageFolder[]> {
   );
 }
 
-/** Leaves out what the task mounts itself. A mount on the link `mtab` would fail, in `/proc`. */
+/**
+ * Leaves out the files that the task mounts itself. A mount on the link `mtab` would fail, because
+ * the link leads into `/proc`.
+ */
 export function omitMounted({ needsMarker, mtabFolders }: DockerFiles, targets: readonly string[]): DockerFiles {
   const paths = ['/etc/mtab', `/${mtabFolders.at(-1)?.path}/mtab`];
   return {
@@ -50,20 +53,27 @@ export function omitMounted({ needsMarker, mtabFolders }: DockerFiles, targets: 
   };
 }
 
-/** Writes into a new snapshot. One of overlayfs needs no mount for that, and so no program. */
+/**
+ * Writes Docker's files into a new snapshot. A snapshot of overlayfs needs no mount for that, and
+ * so no program.
+ */
 export function addDockerFiles(files: DockerFiles, mounts: readonly RootfsMount[], scratch: string): Promise<void> {
   const upper = mounts[0]?.options.find((option) => option.startsWith('upperdir='))?.slice('upperdir='.length);
   const write = (layer: string) => writeInto(layer, files);
   return upper === undefined ? withRootfs(mounts, scratch, write, 'rw') : write(upper);
 }
 
-/** Follows no link: the plan names only real folders, and both files are created exclusively. */
+/**
+ * Writes the files into a layer. Follows no link: the plan names only real folders, and both files
+ * are created exclusively.
+ */
 async function writeInto(layer: string, { needsMarker, mtabFolders }: DockerFiles): Promise<void> {
   if (needsMarker) await writeSmallFile(join(layer, '.dockerenv'), '', { flag: 'wx', mode: 0o755 });
   for (const { path, mode, uid, gid } of mtabFolders) {
     const folder = join(layer, path);
     if (await exists(folder)) continue;
-    // A folder of the upper layer hides the owner and the mode of the image's.
+    // The new folder gets the owner and the mode of the image's, because a folder of the upper
+    // layer hides those.
     await mkdir(folder);
     await lchown(folder, uid, gid);
     await chmod(folder, mode);
@@ -72,7 +82,7 @@ async function writeInto(layer: string, { needsMarker, mtabFolders }: DockerFile
   if (etc !== undefined) await symlink('/proc/mounts', join(layer, etc.path, 'mtab'));
 }
 
-/** A link exists, wherever it leads. */
+/** Whether something has this path. A link counts, wherever it leads. */
 async function exists(path: string): Promise<boolean> {
   try {
     await lstat(path);

@@ -10,10 +10,14 @@ interface OciSpec {
   readonly mounts: readonly OciMount[];
 }
 
-/** `home` is that of the container's user in the image. */
+/**
+ * Adapts a runtime spec to an old crun. `home` is the home folder of the container's user in the
+ * image.
+ */
 export function adaptToOldCrun(spec: object, home: string): object {
   const { process, mounts } = spec as OciSpec;
-  // crun sets no HOME for a user that /etc/passwd lacks. But only crun reads a mounted passwd.
+  // We set HOME, because crun sets none for a user that /etc/passwd lacks. With a mounted passwd we
+  // leave that to crun, since only crun can read that file.
   const hasOtherUsers = mounts.some(({ destination }) => ['/etc', '/etc/passwd'].includes(destination));
   const setsHome = !hasOtherUsers && !process.env.some((entry) => entry.startsWith('HOME='));
   return {

@@ -63,7 +63,7 @@ timer_settime64 timerfd_create timerfd_gettime timerfd_gettime64 timerfd_settime
 truncate64 ugetrlimit umask uname unlink unlinkat uretprobe utime utimensat utimensat_time64 utimes vfork vmsplice wait4
 waitid waitpid write writev`;
 
-/** Allowed when the container has the capability. */
+/** The system calls that are allowed when the container has the capability. */
 const byCapability: Readonly<Record<string, string>> = {
   CAP_DAC_READ_SEARCH: 'open_by_handle_at',
   CAP_SYS_ADMIN: `bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie lsm_get_self_attr
@@ -83,7 +83,7 @@ const byCapability: Readonly<Record<string, string>> = {
   CAP_PERFMON: 'perf_event_open',
 };
 
-/** Allowed with no capability. Calls that the kernel has dropped need no entry. */
+/** The system calls that no capability allows. Calls that the kernel has dropped need no entry. */
 const forbidden = `add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load kexec_load keyctl migrate_pages
 move_pages pivot_root request_key swapoff swapon sysfs uselib userfaultfd ustat vm86 vm86old`;
 
@@ -97,7 +97,10 @@ const byArchitecture: Readonly<Record<string, string>> = {
   ppc64: 'sync_file_range2 swapcontext',
 };
 
-/** The kernel kills a program of an architecture that the filter does not list. */
+/**
+ * The architectures that the filter lists, by the host's. The kernel kills a program of an
+ * architecture that is not listed.
+ */
 const architectures: Readonly<Record<string, string>> = {
   x64: 'SCMP_ARCH_X86_64 SCMP_ARCH_X86 SCMP_ARCH_X32',
   ia32: 'SCMP_ARCH_X86',
@@ -123,15 +126,15 @@ export interface SeccompContext {
   readonly isRunc?: boolean | undefined;
 }
 
-/** Nearly all containers of a node have the same filter. */
+/** Caches the filters, because nearly all containers of a node have the same one. */
 const filters = new BoundedCache<string, Seccomp>(8);
 
 export function defaultSeccomp(context: SeccompContext): Seccomp {
   const key = JSON.stringify(context);
   const filter = filters.get(key) ?? resolveFilter(context);
   filters.set(key, filter);
-  // runc takes only numbers above all listed ones for newer calls, and 32-bit ARM has very high
-  // ones.
+  // Only x64 gets the short form. runc takes a call for a newer one only if its number is above all
+  // listed ones, and 32-bit ARM has very high numbers.
   return context.isRunc === true && context.arch === 'x64' ? shortenForRunc(filter) : filter;
 }
 
@@ -164,8 +167,9 @@ function resolveFilter(context: SeccompContext): Seccomp {
 }
 
 /**
- * Gives the filter Docker's shorter form, which allows the same calls. runc compiles it again for
- * each health check, and needs no list of refusals: it makes newer calls look unimplemented itself.
+ * Gives the filter Docker's shorter form, which allows the same calls. runc compiles the filter
+ * again for each health check, and needs no list of refusals: it makes newer calls look
+ * unimplemented itself.
  */
 function shortenForRunc(filter: Seccomp): Seccomp {
   const allowed = filter.syscalls.filter(({ action }) => action === allow.action);
@@ -174,7 +178,10 @@ function shortenForRunc(filter: Seccomp): Seccomp {
   return { ...filter, defaultErrnoRet: eperm, syscalls };
 }
 
-/** One rule per value or range: libseccomp takes at most one comparison per argument and rule. */
+/**
+ * Returns the rules that depend on a call's arguments. Each value or range has its own rule,
+ * because libseccomp takes at most one comparison per argument and rule.
+ */
 function argumentRules(arch: string, admin: boolean): readonly SeccompRule[] {
   const first = (name: string, op: string, value: number) => ({ names: [name], args: [{ index: 0, value, op }] });
   const { alg, vsock } = addressFamilies;
@@ -205,7 +212,9 @@ function words(text: string): readonly string[] {
   return text.split(/\s+/).filter((word) => word !== '');
 }
 
-/** `release` begins with its version: `6.1.0-18-amd64`. */
+/**
+ * Whether a release is `major.minor` or later. `release` begins with its version: `6.1.0-18-amd64`.
+ */
 export function isAtLeast(release: string, major: number, minor: number): boolean {
   const [, a, b] = /^(\d+)\.(\d+)/.exec(release) ?? [];
   const have = [Number(a ?? 0), Number(b ?? 0)] as const;

@@ -47,7 +47,7 @@ export interface SpecInput {
   readonly host: HostFacts;
   readonly hostname: string;
   readonly templates: TemplateContext;
-  /** Undefined: the namespace that containerd is in. */
+  /** The container's network namespace. Undefined: the namespace that containerd is in. */
   readonly netnsPath: string | undefined;
   /** The container uses the host's network, whose settings it must not change. */
   readonly isHostNetwork?: boolean;
@@ -126,7 +126,7 @@ export function containerSpec(input: SpecInput): Record<string, unknown> {
   });
 }
 
-/** The OCI process spec. Health checks reuse it with other arguments. */
+/** Builds the OCI process spec. Health checks reuse it with other arguments. */
 function processOf(input: SpecInput, capabilities: readonly string[]): Record<string, unknown> {
   const { task, image, user, appArmorProfile, access, parts = noParts } = input;
   const container = task.spec.ContainerSpec;
@@ -181,7 +181,7 @@ export function environmentOf(
   ]);
 }
 
-/** Later entries win by key; a bare `K` unsets the variable. */
+/** Merges environment variables. A later entry wins, and a bare `K` unsets the variable. */
 export function mergedEnvironment(entries: readonly string[]): readonly string[] {
   const variables = new Map<string, string>();
   for (const entry of entries) {
@@ -192,7 +192,10 @@ export function mergedEnvironment(entries: readonly string[]): readonly string[]
   return [...variables.values()];
 }
 
-/** As Docker does: `DOCKER_RESOURCE_GPU=UUID1,UUID2`, or the count. */
+/**
+ * Returns the variables for a task's generic resources, as Docker does:
+ * `DOCKER_RESOURCE_GPU=UUID1,UUID2`, or the count.
+ */
 function genericEnvironment(assigned: readonly GenericResource[]): readonly string[] {
   const values = new Map<string, string[]>();
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of assigned) {
@@ -202,7 +205,10 @@ function genericEnvironment(assigned: readonly GenericResource[]): readonly stri
   return [...values].map(([kind, own]) => `DOCKER_RESOURCE_${kind.toUpperCase()}=${own.join(',')}`);
 }
 
-/** Only /dev/shm needs a bind mount: message queues follow the IPC namespace. */
+/**
+ * The mount for a container that shares the host's IPC. Only /dev/shm needs one, because message
+ * queues follow the IPC namespace.
+ */
 const hostMemory: OciMount = {
   destination: '/dev/shm',
   type: 'bind',
@@ -255,7 +261,7 @@ function mountsOf(input: SpecInput): readonly OciMount[] {
   return [...(input.access?.isPrivileged === true ? basic.map(writable) : basic), ...sorted];
 }
 
-/** Privileged containers may write to /sys and the cgroups. */
+/** Makes a mount writable, because privileged containers may write to /sys and the cgroups. */
 function writable(mount: OciMount): OciMount {
   return { ...mount, options: mount.options.filter((option) => option !== 'ro') };
 }
@@ -271,12 +277,13 @@ function namespacesOf(input: SpecInput): readonly Record<string, string>[] {
 const ownNetworkSysctls = {
   'net.ipv4.ip_unprivileged_port_start': '0',
   'net.ipv4.ping_group_range': '0 2147483647',
-  // A peer on a dead host closes nothing, and keeps its locks. These end its connection after about
-  // two minutes: an idle one, for which Linux takes two hours,
+  // A peer on a dead host closes nothing, and keeps its locks. The keepalive settings end its idle
+  // connection after about two minutes, where Linux would take two hours.
   'net.ipv4.tcp_keepalive_time': '60',
   'net.ipv4.tcp_keepalive_intvl': '10',
   'net.ipv4.tcp_keepalive_probes': '6',
-  // and one with unacknowledged data, which sends no keepalive, and for which it takes 15 minutes.
+  // This does the same for a connection with unacknowledged data, which sends no keepalive, and for
+  // which Linux would take 15 minutes.
   'net.ipv4.tcp_retries2': '8',
 };
 
@@ -286,7 +293,8 @@ function sysctlsOf(
 ): Readonly<Record<string, string>> {
   const isHost = netnsPath === undefined || isHostNetwork === true;
   const own = container.Sysctls ?? {};
-  // A name may be written with slashes, and the runtime sets two spellings in any order.
+  // A default is left out if the task sets it in either spelling. A name may be written with
+  // slashes, and the runtime sets two spellings in any order.
   const taken = new Set(Object.keys(own).map((name) => name.replaceAll('/', '.')));
   const defaults = isHost ? [] : Object.entries(ownNetworkSysctls).filter(([name]) => !taken.has(name));
   return { ...Object.fromEntries(defaults), ...networkSysctls, ...own };
@@ -324,9 +332,9 @@ function resourcesOf(task: AssignedTask, host: HostFacts, rules: readonly OciDev
 const unlimited = 2 ** 64;
 
 /**
- * A spec, or its process, as the runtime reads it. Only the exact RLIM_INFINITY is unlimited: glibc
- * takes any other value as the size of each thread's stack. Inside strings, quotes are escaped, so
- * a user's text cannot match.
+ * Encodes a spec, or its process, as the runtime reads it. Writes RLIM_INFINITY exactly, because
+ * only that is unlimited: glibc takes any other value as the size of each thread's stack. Inside
+ * strings, quotes are escaped, so a user's text cannot match.
  */
 export function encodeSpec(spec: unknown): Buffer {
   const rounded = new RegExp(`("(?:soft|hard)":)${unlimited}`, 'g');

@@ -31,8 +31,8 @@ export class UnknownUserError extends ClusterError {}
 const idMax = 2 ** 31 - 1;
 
 /**
- * `spec` is `""`, `user`, `uid`, `user:group`, `uid:gid` or a mix; `extra` are names or ids from
- * group-add.
+ * Resolves a container's user and groups. `spec` is `""`, `user`, `uid`, `user:group`, `uid:gid` or
+ * a mix. `extra` has the names or ids from group-add.
  */
 export function resolveUser(
   spec: string,
