@@ -9,12 +9,14 @@ import { join } from 'node:path';
 import type { Route } from '../rpc/port.ts';
 
 export interface CablesOptions {
-  /** The folder of the sockets. It must be short: macOS limits a socket's path to 103 bytes. */
+  /**
+   * The folder of the sockets. Its path must be short: macOS limits a socket's path to 103 bytes.
+   */
   readonly dir: string;
   /** Names of the nodes by address. */
   readonly names: ReadonlyMap<string, string>;
   /**
-   * Whether traffic passes to and from this node. `changed` fires when the answer may have changed.
+   * Whether traffic passes to and from this node. Call `changed` when the answer may have changed.
    */
   readonly isConnected: (node: string) => boolean;
 }
@@ -36,7 +38,7 @@ export class Cables {
     this.#options = options;
   }
 
-  /** How `from` reaches the others. */
+  /** Returns the route by which the node `from` reaches the other nodes. */
   routeOf(from: string): Route {
     return (addr) => {
       const key = `${from} ${addr}`;
@@ -59,8 +61,8 @@ export class Cables {
   }
 
   /**
-   * Returns the socket's path. The socket listens at once, because a unix socket binds
-   * synchronously.
+   * Opens the socket through which `from` reaches `addr`, and returns its path. The socket listens
+   * at once, because a unix socket binds synchronously.
    */
   #serve(from: string, addr: string): string {
     const path = join(this.#options.dir, String(this.#servers.length));

@@ -41,7 +41,7 @@ export class DevCluster {
   readonly #cables: Cables;
   readonly #off = new Set<string>();
   readonly #cut = new Set<string>();
-  /** Requests so far, by port. */
+  /** How many requests each port has had, for the round robin. */
   readonly #turns = new Map<number, number>();
 
   private constructor(options: DevClusterOptions, addresses: readonly string[], routes: Server) {
@@ -59,7 +59,10 @@ export class DevCluster {
     });
   }
 
-  /** Resolves when every node is ready. `dir` must contain `cables` and a folder for each node. */
+  /**
+   * Starts a cluster, and resolves when every node is ready. `dir` must contain `cables` and a
+   * folder for each node.
+   */
   static async form(options: DevClusterOptions): Promise<DevCluster> {
     const cluster = new DevCluster(options, await freeAddresses(options.nodes), await listenForRoutes());
     try {
@@ -71,7 +74,10 @@ export class DevCluster {
     return cluster;
   }
 
-  /** The first three nodes, or the first alone: two managers are less available than one. */
+  /**
+   * The managers are the first three nodes, or else the first node alone, because two managers are
+   * less available than one.
+   */
   get managers(): readonly DevNode[] {
     return this.nodes.slice(0, this.nodes.length < managersMax ? 1 : managersMax);
   }
@@ -159,8 +165,8 @@ export class DevCluster {
   }
 
   /**
-   * `localhost` is any reachable node, `n2.localhost` is n2. Tasks answer round robin. Without a
-   * task, the connection is closed.
+   * Answers a request to a published port. The host `localhost` means any reachable node, and
+   * `n2.localhost` means n2. Tasks answer round robin. Without a task, the connection is closed.
    */
   #answer(port: number, request: IncomingMessage, response: ServerResponse): void {
     const wanted = /^(.+)\.localhost(:|$)/.exec(request.headers.host ?? '')?.[1];
@@ -175,7 +181,7 @@ export class DevCluster {
     else answerFor(page, request, response);
   }
 
-  /** The first proxy node that can be reached answers. */
+  /** Answers a request for a route, through the first proxy node that can be reached. */
   #route(request: IncomingMessage, response: ServerResponse): void {
     const exchange = { request, response, pagesOf: (taskIds: readonly string[]) => this.#pagesOf(taskIds) };
     if (!this.nodes.some(({ name, runtime }) => this.#isConnected(name) && runtime.networks.proxy.answer(exchange)))
@@ -195,7 +201,10 @@ async function listenForRoutes(): Promise<Server> {
   return server;
 }
 
-/** All ports stay open until the last one is known, so that no two are the same. */
+/**
+ * Finds free ports of this machine. All ports stay open until the last one is known, so that no two
+ * are the same.
+ */
 async function freeAddresses(count: number): Promise<readonly string[]> {
   const servers = Array.from({ length: count }, () => createServer());
   try {

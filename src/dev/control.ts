@@ -6,7 +6,10 @@ import type { DevCluster } from './cluster.ts';
 
 export const devActions = ['stop', 'start', 'cut', 'heal'] as const;
 
-/** Requests wait until there is a cluster, and run one after the other. */
+/**
+ * Creates the server for these requests. They wait until the cluster is formed, and run one after
+ * the other.
+ */
 export function controlServer(forming: Promise<DevCluster>): Server {
   const requests = new SerialQueue();
   return createServer(async (request, response) => {

@@ -9,8 +9,8 @@ export const home = join(tmpdir(), `tscluster-dev-${process.getuid?.() ?? ''}`);
 export const controlSocket = join(home, 'control');
 
 /**
- * Only the owner may read the folder, which has the nodes' keys. Leftovers of a killed run are
- * removed.
+ * Creates the folder anew, which removes the leftovers of a killed run. Only the owner may read the
+ * folder, because it has the nodes' keys.
  */
 export async function makeHome(folders: readonly string[]): Promise<void> {
   await removeHome();

@@ -18,7 +18,7 @@ export interface MeshOptions {
   readonly networks: NetworkStateDriver | undefined;
 }
 
-/** A port that another program has is tried again. */
+/** How soon a port that another program has is tried again. */
 const retryMs = 2_000;
 
 export class Mesh implements NetworkStateDriver {
@@ -53,7 +53,7 @@ export class Mesh implements NetworkStateDriver {
     await this.#publish();
   }
 
-  /** Ids of the healthy tasks behind the port, on whatever node. */
+  /** Lists the ids of the healthy tasks behind the port, on whatever node. */
   targetsOf(port: number): readonly string[] {
     const { services, tasks } = this.#state;
     const isBehind = (serviceId: string) => services.get(serviceId)?.ports.some(({ published }) => published === port);

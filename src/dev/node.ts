@@ -24,7 +24,7 @@ import { EmbeddedRuntime } from './runtime.ts';
 export interface DevNodeOptions {
   readonly name: string;
   readonly dir: string;
-  /** The address at which other nodes reach it: a port of this machine. */
+  /** The address at which other nodes reach this node: a port of this machine. */
   readonly addr: string;
   readonly route: Route;
   readonly ports: PublishedPorts;
@@ -56,7 +56,7 @@ export class DevNode {
     return join(this.#options.dir, `${this.name}.sock`);
   }
 
-  /** Undefined while it is off. */
+  /** The node's daemon, or undefined while the node is off. */
   get daemon(): ClusterNode | undefined {
     return this.#daemon?.node;
   }
@@ -118,10 +118,12 @@ export class DevNode {
   }
 }
 
-/** Always `linux`, because constraints in stack files ask for it. */
+/**
+ * The nodes' platform. The system is always `linux`, because constraints in stack files ask for it.
+ */
 const platform = { architecture: { x64: 'x86_64', arm64: 'aarch64' }[arch() as string] ?? arch(), os: 'linux' };
 
-/** Each node is as large as the machine. */
+/** Describes a node. Each node claims all the CPUs and memory of the machine. */
 function describe({ name: hostname, routePort }: DevNodeOptions): NodeDescription {
   return {
     hostname,

@@ -4,20 +4,23 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
 export interface PageOwner {
-  /** `web.2`. */
+  /** The task's name, such as `web.2`. */
   readonly name: string;
   readonly node: string;
-  /** Shown as they are, by label. */
+  /** The values that the page shows as they are, by label. */
   readonly facts: Readonly<Record<string, readonly string[]>>;
   write(line: string): void;
   exit(exitCode: number): void;
 }
 
-/** `POST /fail` ends the task with exit code 1; anything else gets the page. */
+/**
+ * Answers a request to a task. `POST /fail` ends the task with exit code 1; anything else gets the
+ * page.
+ */
 export function answerFor(owner: PageOwner, request: IncomingMessage, response: ServerResponse): void {
   const { method = '', url = '/' } = request;
   owner.write(`${method} ${url}\n`);
-  // One request per connection, so that the next one goes to the next task.
+  // Each connection carries one request, so that the next request goes to the next task.
   response.setHeader('Connection', 'close');
   if (url === '/fail' && method === 'POST') {
     response.end(`${owner.name} on ${owner.node} ends with exit code 1\n`);

@@ -24,8 +24,8 @@ export class PublishedPorts {
   }
 
   /**
-   * Returns the port's number; 0 asks for any free port. Errors: `failed_precondition` if it is
-   * unavailable.
+   * Listens on the port for `owner`, and returns the port's number; 0 asks for any free port.
+   * Errors: `failed_precondition` if the port is unavailable.
    */
   async acquire(port: number, owner: string): Promise<number> {
     const listener = this.#listeners.get(port) ?? this.#listen(port);

@@ -1,13 +1,14 @@
-/**
- * The stand-in for a container's program. It interprets a few known scripts, and otherwise idles.
- */
+/** Simulates a container's program. It interprets a few known scripts, and otherwise idles. */
 import type { Clock } from '../lib/clock.ts';
 import type { AssignedTask } from '../model/messages/assignment.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { MemoryProcess } from '../worker/executor/memory.ts';
 import { pause, play, stepsOf } from '../worker/executor/script.ts';
 
-/** A job's program is expected to end. */
+/**
+ * How long a job with an unknown command runs. It must not idle for ever, because a job is expected
+ * to end.
+ */
 const jobMs = 1_000;
 
 /** Simulates the task's command. */

@@ -1,4 +1,4 @@
-/** Stands in for HAProxy: routes as plain HTTP, to the pages of tasks. */
+/** Replaces HAProxy in `tscluster dev`: it serves routes as plain HTTP, with the pages of tasks. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NetworkState } from '../model/networks/network.ts';
 import {
@@ -11,26 +11,32 @@ import {
 import { contains, parseBlock } from '../model/values/ip.ts';
 import { answerFor, type PageOwner } from './page.ts';
 
-/** Only root may listen on port 80. If another program has this one, any free port will do. */
+/**
+ * The port of routes, since only root may listen on port 80. If another program has this port, any
+ * free port is used.
+ */
 export const usualRoutePort = 8880;
 
 export interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** The pages of those of the tasks that can be reached. */
+  /** Returns the pages of those tasks that can be reached. */
   readonly pagesOf: (taskIds: readonly string[]) => readonly PageOwner[];
 }
 
 export class DevProxy {
   readonly #state: () => NetworkState;
-  /** A route that has changed is another object. */
+  /**
+   * The answers of each route. A route that has changed is another object, so its counts begin
+   * anew.
+   */
   readonly #counts = new WeakMap<SiteRoute, AnswerCounts>();
 
   constructor(state: () => NetworkState) {
     this.#state = state;
   }
 
-  /** False: this node has no route for the request. */
+  /** Answers the request. Returns false if this node has no route for it. */
   answer(exchange: Exchange): boolean {
     const { headers, url = '/' } = exchange.request;
     const host = (headers.host ?? '').toLowerCase().replace(/\.?(:\d+)?$/, '');

@@ -13,8 +13,9 @@ import { controlSocket, home, makeHome, removeHome } from './home.ts';
 const endingSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * Resolves when a signal has ended the cluster and its files are removed. Calls `onReady` once
- * every node is ready. Errors: `failed_precondition` if this user already runs a cluster.
+ * Runs the cluster, and resolves when a signal has ended it and its files are removed. Calls
+ * `onReady` once every node is ready. Errors: `failed_precondition` if this user already runs a
+ * cluster.
  */
 export async function runDevCluster(nodes: number, onReady: (cluster: DevCluster) => void): Promise<void> {
   await assertUnused(controlSocket).catch((cause) => {

@@ -138,12 +138,12 @@ export class EmbeddedRuntime implements Executor {
     await this.networks.destroy();
   }
 
-  /** Undefined when the task does not run here. */
+  /** Returns the task's page, or undefined when the task does not run here. */
   page(taskId: string): PageOwner | undefined {
     return this.#pages.get(taskId);
   }
 
-  /** The ids of the tasks that are backends of this port on this node. */
+  /** Lists the ids of the tasks that are backends of this port on this node. */
   targetsOf(port: number): readonly string[] {
     const here = [...this.#hostPorts].filter(([, ports]) => ports.some(({ PublishedPort }) => PublishedPort === port));
     return [...here.map(([taskId]) => taskId), ...this.networks.targetsOf(port)];
@@ -162,7 +162,9 @@ export class EmbeddedRuntime implements Executor {
     void runProgram(task, process, clock);
   }
 
-  /** What the page shows. Errors: `invalid` for a template that cannot be expanded. */
+  /**
+   * Collects what the task's page shows. Errors: `invalid` for a template that cannot be expanded.
+   */
   #factsOf(task: AssignedTask): PageOwner['facts'] {
     const { Image, Env = [], Secrets = [], Configs = [], Hostname = '' } = task.spec.ContainerSpec;
     const budget = new TemplateBudget();

@@ -15,7 +15,10 @@ import { type Failures, failureReasons } from './failures.ts';
 import { jobMetrics } from './jobs.ts';
 import { counter, gauge, histogram, type Sample } from './text.ts';
 
-/** The services after these are summed under a name that no service can have. */
+/**
+ * The most services with series of their own. Further services are summed under a name that no
+ * service can have.
+ */
 const servicesMax = 1_000;
 const dataSeriesMax = 1_000;
 const others = { service: '(other)', stack: '' };
@@ -33,7 +36,7 @@ export function raftMetrics(manager: ManagerBackend, nodeId: string): string {
 
 export function nodeMetrics(view: ClusterView, now: number): string {
   const nodes = [...view.list('node')];
-  // Host names need not be unique.
+  // Each series has the node's id too, because host names need not be unique.
   const of = (value: (node: Node) => number | undefined) =>
     nodes.map((node): Sample => [{ node: hostnameOf(node), node_id: node.id }, value(node)]);
   const up = of(({ status }) => Number(status.state === 'ready'));

@@ -1,4 +1,4 @@
-/** The list of problems, for alerts. Texts change, so they are no label. */
+/** The list of problems, for alerts. A problem's text is no label, because texts change. */
 
 import { groupBy } from '../lib/group-by.ts';
 import type { Problem } from '../model/problem.ts';

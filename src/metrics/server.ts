@@ -26,12 +26,12 @@ export interface MetricsOptions {
   /** `agent` gives undefined outside a cluster. */
   readonly node: Pick<NodeBackend, 'info' | 'manager'> & { agent(): AgentActivity | undefined };
   readonly meter: Meter;
-  /** Of this node's proxy. */
+  /** Returns the counts of the answers of this node's proxy. */
   readonly routeAnswers?: () => Promise<RouteAnswers>;
   readonly clock: Clock;
 }
 
-/** Anyone who reaches the port may ask, so requests share a page for this long. */
+/** Requests share one rendered page for this long, because anyone who reaches the port may ask. */
 const pageMs = 1_000;
 const connectionsMax = 32;
 const requestLimitMs = 10_000;
@@ -49,7 +49,7 @@ export class MetricsServer {
     this.#server.on('error', () => {}); // a failed accept loses one scrape
   }
 
-  /** Returns the port. Errors: `failed_precondition`. */
+  /** Starts to listen, and returns the port. Errors: `failed_precondition`. */
   async listen(host: string, port: number): Promise<number> {
     try {
       await once(this.#server.listen({ host, port }), 'listening');
@@ -96,7 +96,10 @@ export class MetricsServer {
     return Buffer.from(parts.join(''));
   }
 
-  /** The subscription ends with the manager's store. */
+  /**
+   * Returns the manager's counts of failures, and begins to count at the first call. The
+   * subscription ends with the manager's store.
+   */
   #failuresOf(manager: ManagerBackend): Failures {
     const known = this.#failures.get(manager);
     if (known !== undefined) return known;
@@ -129,7 +132,10 @@ function answerMetrics(answers: RouteAnswers): string {
   return counter('tscluster_route_responses_total', "Answers of this node's proxy, by status class.", samples);
 }
 
-/** The old numbers of a manager that is cut off would hide what the others report. */
+/**
+ * Whether the manager's copy of the store is current. The old numbers of a manager that is cut off
+ * would hide what the other managers report.
+ */
 function isFresh(manager: ManagerBackend): boolean {
   try {
     manager.assertFresh();

@@ -1,6 +1,7 @@
 /**
- * Sends notifications of problems, and pings a monitor. It runs on every manager: the leader speaks
- * for the cluster, and another one only of having no leader. Nothing in the cluster waits for it.
+ * Sends notifications of problems, and pings a monitor. The notifier runs on every manager: the
+ * leader reports the cluster's problems, and any other manager reports only that it has no leader.
+ * Nothing in the cluster waits for the notifier.
  */
 
 import { Backoff } from '../../lib/backoff.ts';
@@ -25,7 +26,10 @@ import { type Failure, send } from './send.ts';
 import { formatMessage, sign } from './text.ts';
 
 const lookMs = 5_000;
-/** While nothing changes, only time can bring a problem, and the leader looks less often. */
+/**
+ * How often the leader looks for problems while the cluster rests. While nothing changes, only the
+ * passing of time can bring a problem.
+ */
 const restingLookMs = 20_000;
 const pingMs = 60_000;
 const retry = { firstMs: 10_000, maxMs: 5 * 60_000 };
@@ -47,11 +51,14 @@ export class Notifier {
   readonly #backoff = new Backoff(retry);
   /** No message goes to this URL before this monotonic time. */
   #pause: { readonly url: string; readonly until: number } | undefined;
-  /** Without a leader nothing can be stored. */
+  /**
+   * What this manager has sent about its own problems. It is kept in memory, because without a
+   * leader nothing can be stored.
+   */
   #ownSent: Sent = { notices: {} };
   #ownPending: PendingChanges = new Map();
   #pending: PendingChanges = new Map();
-  /** What the leader's last list of problems came from, and its monotonic time. */
+  /** The inputs of the leader's last list of problems, and the monotonic time of that list. */
   #lastLook: { readonly inputs: string; readonly at: number } | undefined;
   #pingAt = 0;
 
@@ -69,8 +76,8 @@ export class Notifier {
   }
 
   /**
-   * Sends a test to each receiver, and returns those that have accepted it. Only the leader calls
-   * this. Errors: `failed_precondition`.
+   * Sends a test to each receiver, and returns the receivers that have accepted it. Only the leader
+   * calls this. Errors: `failed_precondition`.
    */
   async test(): Promise<readonly Receiver[]> {
     const { store, nodeId } = this.#options;
@@ -98,7 +105,8 @@ export class Notifier {
         await sleep(clock, lookMs, signal);
         await step();
       } catch (error) {
-        // A lost lead ends a step, and the next leader goes on. Any other error is a bug.
+        // The loss of leadership ends a step with a `ClusterError`, and the next leader goes on.
+        // Any other error is a bug.
         if (!signal.aborted && !(error instanceof ClusterError))
           log.error('telling of problems', { error: messageOf(error) });
       }
@@ -114,12 +122,16 @@ export class Notifier {
     const backend = { view, members: () => consensus.members() };
     const facts = factsOf(backend, { nodeId, hostname: getHostname(view, nodeId) }, clock.now());
     if (consensus.isLeader()) await this.#checkCluster(facts);
-    // It speaks only for itself: it may be cut off from others that have a leader.
+    // A manager without a leader speaks only for itself: it may be cut off from managers that have
+    // one.
     const self: Subject = { kind: 'node', id: nodeId, name: facts.manager };
     await this.#notifyOfOwn(hasLeader(facts) ? [] : about(self, [noLeader(facts)]));
   }
 
-  /** Lists the cluster's problems, unless it rests: that is most of the work of an idle leader. */
+  /**
+   * Lists the cluster's problems and notifies of them. While the cluster rests this is done less
+   * often, because the listing is most of the work of an idle leader.
+   */
   async #checkCluster(facts: ClusterFacts): Promise<void> {
     const last = this.#lastLook;
     const look = { inputs: JSON.stringify([facts.view.version, facts.members]), at: this.#options.clock.monotonic() };
@@ -128,11 +140,12 @@ export class Notifier {
     this.#lastLook = look;
     // A message about failing messages could only arrive when it is no longer true.
     const problems = problemsOf(facts).filter(({ code }) => code !== 'notify-failing');
-    // A change may be as old as the rest. Counting from there, the rest delays no message.
+    // A change may date from the last look before the rest. Its age counts from that look, so that
+    // the rest delays no message.
     await this.#notify(problems, isResting ? last.at : look.at);
   }
 
-  /** Notifies of this manager's own problems. What it has sent is kept only in memory. */
+  /** Notifies of this manager's own problems. What was sent is kept only in memory. */
   async #notifyOfOwn(problems: readonly Problem[]): Promise<void> {
     const monotonic = this.#options.clock.monotonic();
     const notification = this.#decide(problems, this.#ownSent, { pending: this.#ownPending, monotonic });
@@ -142,22 +155,25 @@ export class Notifier {
     this.#ownSent = isDelivered ? notification.delivered : { ...this.#ownSent, missed: notification.undelivered };
   }
 
-  /** Notifies of the cluster's problems as of that time, and stores what it has sent. */
+  /** Notifies of the cluster's problems as of the time `monotonic`, and stores what was sent. */
   async #notify(problems: readonly Problem[], monotonic: number): Promise<void> {
     const { notices = {}, missed = {}, failures } = this.#options.store.view.cluster()?.notified ?? {};
     const notification = this.#decide(problems, { notices, missed }, { pending: this.#pending, monotonic });
     this.#pending = notification.pending;
     const hasMissed = Object.keys(notification.undelivered).length > Object.keys(missed).length;
     const lost = hasMissed ? { missed: notification.undelivered } : undefined;
-    // A problem may come and go between two tries.
+    // During the pause after a failure, missed problems are stored, because a problem may come and
+    // go between two tries.
     if (this.#isPaused) return lost && this.#store((last) => ({ ...last, ...lost }));
-    // After a failure only a message shows that the receiver works, and the ping waits for that.
+    // After a failure even an empty message is sent: only a message shows that the receiver works,
+    // and the pings wait for that.
     if (isEmpty(notification) && !failures?.notify)
       return notification.hasEased ? this.#record('notify', undefined, notification.delivered) : undefined;
     if (!(await this.#leads())) return;
     const failure = await this.#post(notification);
     if (failure !== undefined) return this.#record('notify', failure, lost);
-    // A leader that cannot store what it has told must not tell it again at every look.
+    // A leader that cannot store what it has sent pauses, so that it does not repeat the message at
+    // every look.
     await this.#record('notify', undefined, notification.delivered).catch(() => this.#wait(retry.maxMs));
   }
 
@@ -165,7 +181,8 @@ export class Notifier {
     const { store, clock } = this.#options;
     const { view } = store;
     if (clock.monotonic() < this.#pingAt || getReceiverUrl(view, 'notifyPing') === undefined) return;
-    // Its silence is then the only way left to tell of anything.
+    // No ping goes out while messages fail: the missing pings are then the only way left to raise
+    // an alarm.
     if (getReceiverUrl(view, 'notify') !== undefined && view.cluster()?.notified?.failures.notify) return;
     if (!(await this.#leads())) return;
     this.#pingAt = clock.monotonic() + pingMs - lookMs / 2;

@@ -1,6 +1,6 @@
 /**
- * The one message of a manager that gives up its state. It is no problem of the cluster: the new
- * leader knows nothing of it, and may have neither the receiver nor this version.
+ * The one message of a manager that gives up its state. The loss is not in the cluster's list of
+ * problems: the new leader knows nothing of it, and may have neither the receiver nor this version.
  */
 
 import { Backoff } from '../../lib/backoff.ts';
@@ -17,7 +17,7 @@ export interface LostState {
   /** The state that the manager gives up. */
   readonly view: ClusterView;
   readonly nodeId: string;
-  /** The backup file with that state. Undefined: it could not be written. */
+  /** The backup file with that state. Undefined: the file could not be written. */
   readonly file: string | undefined;
 }
 
@@ -31,7 +31,7 @@ export interface LostStatePorts {
 /** The last try comes after about twenty minutes. */
 const retry = { firstMs: 10_000, maxMs: 5 * 60_000, triesMax: 9 };
 
-/** Sends the message, with retries. It never rejects. */
+/** Sends the message, with retries. The promise never rejects. */
 export async function notifyOfLostState(
   { view, nodeId, file }: LostState,
   { internet, clock, log, ended }: LostStatePorts,

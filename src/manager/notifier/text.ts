@@ -9,8 +9,8 @@ import { makeWay } from '../../model/problem-text.ts';
 import type { Message } from './decide.ts';
 
 /**
- * Discord takes 2,000 characters, Slack and Mattermost more. ntfy takes 4,096 bytes of JSON, in
- * which each quote doubles.
+ * The size limit of a message. Discord takes 2,000 characters, Slack and Mattermost more. ntfy
+ * takes 4,096 bytes of JSON, in which each quote doubles.
  */
 const bytesMax = 1_900;
 const lineCharsMax = 400;
@@ -58,9 +58,9 @@ function formatWay({ text, steps, quotesTask }: Way): readonly string[] {
 }
 
 /**
- * Makes a line harmless in a chat. Slack and Mattermost call people by `<!channel>`, Discord and
- * Mattermost by `@everyone`, and they hide links in `<…>` or `[…](…)`. Their escapes differ, so
- * these get signs that only look alike.
+ * Makes a line harmless in a chat. Slack and Mattermost alert people by `<!channel>`, Discord and
+ * Mattermost by `@everyone`, and they hide links in `<…>` or `[…](…)`. The chats differ in their
+ * escapes, so those signs are replaced by signs that only look alike.
  */
 function sanitise(text: string): string {
   const safe = printable(text).replaceAll('@', '＠').replaceAll('<', '‹').replaceAll('>', '›').replaceAll('](', '] (');

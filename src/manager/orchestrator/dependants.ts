@@ -12,7 +12,10 @@ import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
 
-/** Creates the loop. It does nothing while no such task backs off. */
+/**
+ * Creates the loop that ends the back-off of dependants. The loop does nothing while no such task
+ * backs off.
+ */
 export function createDependantsLoop(options: OrchestratorOptions): LeaderLoop {
   const { store } = options;
   /** Ids of the tasks that back off, by service. */

@@ -102,7 +102,10 @@ export function followersLoop(options: OrchestratorOptions): LeaderLoop {
   return loop;
 }
 
-/** Asks the follower's next task to leave. It decides anew, since the store may have changed. */
+/**
+ * Asks the follower's next task to leave. The task is chosen anew, since the store may have
+ * changed.
+ */
 function evict(tx: Transaction, { id }: Service): void {
   const service = tx.get('service', id);
   const task = service && findTaskToEvict(tx, service);

@@ -10,8 +10,8 @@ import type { OrchestratorOptions } from './options.ts';
 export const outputsMax = 256;
 
 /**
- * The tasks that lose their output: the oldest of the services that have most. A large service in a
- * crash loop therefore does not displace the only failure of another one.
+ * Lists the tasks that lose their output: the oldest tasks of the services that have most. A large
+ * service in a crash loop therefore does not displace the only failure of another service.
  */
 function excessOutputs(tasks: readonly Task[]): readonly Task[] {
   const counts = new Map<string, number>();

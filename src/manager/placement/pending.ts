@@ -7,14 +7,17 @@ import { groupKey } from '../../scheduler/index.ts';
 
 interface Entry {
   readonly task: Task;
-  /** The scheduler found no node for it. */
+  /** Whether the scheduler has tried the task and found no node for it. */
   isTried: boolean;
 }
 
 export class PendingGroup {
   readonly #entries = new Map<string, Entry>();
   #untried = 0;
-  /** The number of handover tasks. Each may fit its predecessor's node when the others do not. */
+  /**
+   * The number of tasks in a handover. Such a task may fit its predecessor's node when the group's
+   * other tasks do not.
+   */
   #successors = 0;
   /** Ids of preassigned tasks, by node. */
   #byNode: Map<string, Set<string>> | undefined;
@@ -23,7 +26,7 @@ export class PendingGroup {
     return this.#entries.size;
   }
 
-  /** In the order in which they became pending. */
+  /** The group's tasks, in the order in which they became pending. */
   get tasks(): readonly Task[] {
     return Array.from(this.#entries.values(), ({ task }) => task);
   }
@@ -39,7 +42,7 @@ export class PendingGroup {
     return this.#untried === 0 && this.#successors === 0;
   }
 
-  /** The preassigned tasks to check again after resources were freed on these nodes. */
+  /** Lists the preassigned tasks to check again after resources were freed on these nodes. */
   concernedBy(freed: ReadonlySet<string>): readonly Task[] {
     const near = new Set([...freed].flatMap((nodeId) => [...(this.#byNode?.get(nodeId) ?? [])]));
     if (this.isTried) return [...near].flatMap((id) => this.#entries.get(id)?.task ?? []);
@@ -47,7 +50,7 @@ export class PendingGroup {
     return [...this.#entries.values()].filter(isOpen).map(({ task }) => task);
   }
 
-  /** True: it was not pending before. */
+  /** Adds or updates the task. Returns true if the task was not pending before. */
   put(task: Task): boolean {
     const old = this.#entries.get(task.id);
     if (old?.task.handover !== undefined) this.#successors -= 1;
@@ -92,7 +95,7 @@ export class PendingGroup {
 export class Pending {
   readonly #groups = new Map<string, PendingGroup>();
 
-  /** True: it was not pending before. */
+  /** Adds or updates the task. Returns true if the task was not pending before. */
   put(task: Task): boolean {
     const key = groupKey(task);
     let group = this.#groups.get(key);

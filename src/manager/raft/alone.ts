@@ -22,8 +22,8 @@ export interface AloneOptions {
   /** Default: the host's file system. */
   readonly fileSystem?: FileSystem;
   /**
-   * Tests shorten the election. A daemon must not: on a slow disk, its own vote would never be
-   * durable in time.
+   * Lets tests shorten the election. A daemon must not set it: on a slow disk, its own vote would
+   * never be durable in time.
    */
   readonly tickMs?: number;
   readonly clock: Clock;

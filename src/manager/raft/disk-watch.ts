@@ -1,35 +1,42 @@
 /**
- * Notices a write to the log that hangs. Heartbeats need no disk, so a leader would keep the lead,
- * while it can apply nothing. It therefore hands over, but only to managers whose disks are prompt:
- * among slow disks the lead would circle, or no election would end. It cannot win the lead back
- * while the write hangs, because a candidate first stores its own vote.
+ * Notices a write to the log that hangs. Heartbeats need no disk, so a leader with such a write
+ * would keep the lead although it can apply nothing. The leader therefore hands over, but only to
+ * managers whose disks are prompt: among slow disks the lead would circle, or no election would
+ * end. The old leader cannot win the lead back while the write hangs, because a candidate first
+ * stores its own vote.
  */
 import type { LogStore, RaftNode } from 'raft-ts';
 import type { Clock } from '../../lib/clock.ts';
 
 export interface DiskWatchOptions {
   readonly clock: Clock;
-  /** Undefined while the member does not run. */
+  /** Returns the Raft node, or undefined while the member does not run. */
   readonly node: () => Pick<RaftNode<unknown>, 'status' | 'transferLeadership'> | undefined;
-  /** `hangs` has changed. */
+  /** Called when `hangs` has changed. */
   readonly onChange: () => void;
 }
 
-/** Ages are counted in checks, so that a pause of the whole process is not blamed on the disk. */
+/**
+ * The time between two checks. The age of a write is counted in checks, so that a pause of the
+ * whole process is not blamed on the disk.
+ */
 const checkMs = 250;
 export const hangMs = 3_000;
-/** An election needs two writes within one timeout. */
+/**
+ * A disk is prompt if a write takes no longer than this. An election needs two writes within one
+ * timeout.
+ */
 const promptMs = 500;
 
 interface Write {
-  /** Of its last entry. */
+  /** The index of the write's last entry. */
   readonly index: number | undefined;
   ageMs: number;
 }
 
 export class DiskWatch {
   readonly #options: DiskWatchOptions;
-  /** Oldest first. */
+  /** The writes under way, oldest first. */
   readonly #writes = new Set<Write>();
   #isChecking = false;
   #hangs = false;

@@ -18,7 +18,7 @@ export function fromRaft(error: unknown): unknown {
   return error;
 }
 
-/** Like `fromRaft`, for a leadership transfer. */
+/** Converts the error of a leadership transfer, as `fromRaft` does for other errors. */
 export function fromTransfer(error: unknown): unknown {
   if (!(error instanceof ProposalDropped) || error.reason !== 'not-member') return fromRaft(error);
   return new ClusterError('unavailable', 'no other manager can take over the leadership', { cause: error });

@@ -29,13 +29,13 @@ export interface MembershipGuardOptions {
   /** When this member's group began, see `Group`. Answers from older groups are ignored. */
   readonly recoveredAt: number;
   /**
-   * Called once when the id is no longer in use. The node can join again under a new one. The group
-   * that says so began at `recoveredAt`, and may be a later one.
+   * Called once when this member's Raft id is no longer in use. The node can join again under a new
+   * id. The group that has said so began at `recoveredAt`, and may be a later group.
    */
   readonly obsolete: (recoveredAt: number) => void;
 }
 
-/** Longer than an election takes. */
+/** How long a member is without a leader before it asks. This is longer than an election takes. */
 const silenceMs = 3_000;
 const againMs = 3_000;
 const redirectsMax = 2;
@@ -88,8 +88,9 @@ export class MembershipGuard {
   }
 
   /**
-   * Also true until the local log lists this member as a voter. One that was removed before that
-   * may never receive the entry, and keeps its last leader, since only voters time out.
+   * Whether this member has reason to doubt its membership: it knows no leader, or the local log
+   * does not list it as a voter yet. A member that was removed before it became a voter may never
+   * receive the entry of its removal, and keeps its last leader, since only voters time out.
    */
   #isUncertain(): boolean {
     const { raft } = this.#options;

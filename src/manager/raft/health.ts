@@ -15,18 +15,24 @@ import { isIn } from './members.ts';
 
 export interface HealthOptions {
   readonly raftId: number;
-  /** Of log and snapshots. */
+  /** The directory of the log and the snapshots. */
   readonly directory: string;
   readonly nameOf: (raftId: number) => string;
-  /** Undefined while the member does not run. */
+  /** Returns the Raft node, or undefined while the member does not run. */
   readonly node: () => Pick<RaftNode<unknown>, 'status' | 'transferLeadership' | 'isReachable'> | undefined;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** A leader repeats an append that this member refuses with every heartbeat. */
+/**
+ * How long a proof of disagreement counts. While the disagreement lasts the proof recurs, because
+ * with every heartbeat a leader repeats the append that this member refuses.
+ */
 const proofLastsMs = 10_000;
-/** A hostile member may send impossible messages all the time. */
+/**
+ * The least time between two log lines about one sender. A hostile member may send impossible
+ * messages all the time.
+ */
 const reportEveryMs = 60_000;
 
 export class Health implements ManagerHealth {
@@ -48,7 +54,7 @@ export class Health implements ManagerHealth {
     this.#entries = new LostEntries({ status: () => node()?.status(), onChange });
   }
 
-  /** The ports for the Raft node to use. */
+  /** Wraps the Raft node's ports, so that hanging writes and lost entries are noticed. */
   watch<P extends { readonly log: LogStore; readonly transport: Transport }>(ports: P): P {
     return { ...ports, log: this.#disk.watch(ports.log), transport: this.#entries.watch(ports.transport) };
   }
@@ -75,7 +81,10 @@ export class Health implements ManagerHealth {
     return status !== undefined && status.role !== 'leader' && status.commit > status.applied;
   }
 
-  /** Names the disk, where one is the reason why a change took too long. */
+  /**
+   * Replaces a `deadline` error by one that names the disk, if a disk is the reason why a change
+   * took too long.
+   */
   explain(error: unknown): unknown {
     const reason = isKind(error, 'deadline') ? this.problem() || this.#slowFollowers() : '';
     if (reason === '') return error;
@@ -96,7 +105,7 @@ export class Health implements ManagerHealth {
     return `manager ${this.#options.nameOf(slow.id)} answers, but does not store changes in time: "tscluster info" there says whether its disk hangs.`;
   }
 
-  /** Raft has dropped a message that no correct member sends. */
+  /** Notes that Raft has dropped a message that no correct member sends. */
   impossible({ type, from }: Message, reason: string): void {
     const { raftId, nameOf, clock, log } = this.#options;
     this.#expireLater();
@@ -112,7 +121,10 @@ export class Health implements ManagerHealth {
     this.#cancelExpiry();
   }
 
-  /** Another member's log stays wrong until it is removed, also when the proof does not recur. */
+  /**
+   * Clears the dissenter once the proof has expired. If the dissenter is another member, it stays
+   * until that member is removed, because its log stays wrong even when the proof does not recur.
+   */
   #expireLater(): void {
     const { raftId, clock, node } = this.#options;
     this.#cancelExpiry();

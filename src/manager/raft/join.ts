@@ -15,7 +15,7 @@ export interface JoinOptions {
   readonly known: readonly string[];
   /** This node's address for the others. */
   readonly addr: string;
-  /** The latest group that this node knows of, see `Group`. It joins no earlier one. */
+  /** The latest group that this node knows of, see `Group`. The node joins no earlier group. */
   readonly recoveredAt: number;
   /** Called before every try. Throws when the node need not join any more. */
   readonly check: () => void;

@@ -1,13 +1,14 @@
 /**
- * The entries beyond the commit index when the log was opened. That index lags on disk, so after a
- * power cut the last acknowledged write is among them, and only a quorum gets it into the store.
+ * Keeps the entries that lay beyond the commit index when the log was opened. The commit index on
+ * disk lags, so after a power cut the last acknowledged write is among these entries, and only a
+ * quorum gets that write into the store.
  */
 import { type Entry, EntryKind, type LogStore, type OpenedLog } from 'raft-ts';
 import type { ClusterView } from '../../model/view.ts';
 import { MemoryStore } from '../store/store.ts';
 
 export class LogTail {
-  /** For the member, in place of the given one. */
+  /** The log that the member has to use in place of the given one. */
   readonly log: LogStore;
   readonly #store: MemoryStore;
   #entries: readonly Entry[] = [];
@@ -20,13 +21,16 @@ export class LogTail {
       compact: (upTo) => log.compact(upTo),
       close: () => log.close(),
     };
-    // A leader has decided about them.
+    // Once the store has reached the entries, a leader has decided about them.
     store.subscribe(({ version }) => {
       if (version >= (this.#entries[0]?.index ?? 0)) this.#entries = [];
     });
   }
 
-  /** The state if all of them are committed. The store itself does not change. */
+  /**
+   * Returns the state as it would be if all kept entries were committed. The store itself does not
+   * change.
+   */
   async presumedView(): Promise<ClusterView> {
     const entries = this.#entries;
     if (entries.length === 0) return this.#store.view;

@@ -1,21 +1,22 @@
 /**
  * Notices that this member has lost entries which it acknowledged, as when its disk was put back to
- * a snapshot. It may have forgotten votes as well. So it no longer hears the leaders that count on
- * what it lost, wins no election, and votes only for a log that has what it lost. That ends when it
- * joins again under a new id (`guard.ts`), or when a later leader has repaired its log.
+ * a snapshot. The member may have forgotten votes as well. So it no longer hears the leaders that
+ * count on the lost entries, wins no election, and votes only for a log that has those entries.
+ * These limits end when the member joins again under a new id (`guard.ts`), or when a later leader
+ * has repaired its log.
  */
 import type { EntryId, Message, Status, Transport } from 'raft-ts';
 
 export interface LostEntriesOptions {
-  /** Undefined while the member does not run. */
+  /** Returns the Raft node's status, or undefined while the member does not run. */
   readonly status: () => Status | undefined;
-  /** `isLost` has changed. */
+  /** Called when `isLost` has changed. */
   readonly onChange: () => void;
 }
 
 export class LostEntries {
   readonly #options: LostEntriesOptions;
-  /** The term of the leader that proved the loss, and the last index that it counts on. */
+  /** The term of the leader that proved the loss, and the last index that this leader counts on. */
   #lost: EntryId | undefined;
 
   constructor(options: LostEntriesOptions) {
@@ -43,7 +44,10 @@ export class LostEntries {
     };
   }
 
-  /** A heartbeat commits only what this member has acknowledged to its sender, in its term. */
+  /**
+   * Checks a heartbeat for proof of lost entries. A heartbeat commits only entries that this member
+   * has acknowledged to the sender, in the sender's term.
+   */
   #examine({ term, commit }: Message & { readonly type: 'heartbeat' }): void {
     const own = this.#options.status();
     if (own === undefined || term < own.term) return;

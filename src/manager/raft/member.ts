@@ -34,9 +34,12 @@ import { Removal } from './removal.ts';
 import type { ApplyResult } from './store-machine.ts';
 import { StoreMachine } from './store-machine.ts';
 
-/** `storage.ts` and `rpc` have the real ones, the simulator has its own. */
+/**
+ * The member's disk, network and clock. `storage.ts` and `rpc` have the real ports, and the
+ * simulator has its own.
+ */
 export interface RaftPorts {
-  /** Of log and snapshots, for messages. */
+  /** The directory of the log and the snapshots, which messages name. */
   readonly directory?: string;
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
@@ -50,27 +53,30 @@ export interface RaftMemberOptions {
    * manager.
    */
   readonly self: Member;
-  /** The member becomes its proposer. */
+  /** The store, whose proposer the member becomes. */
   readonly store: MemoryStore;
   readonly ports: RaftPorts;
   readonly clock: Clock;
   readonly log: Log;
   /** Starts a group of one, unless the log has entries. */
   readonly bootstrap: boolean;
-  /** Makes this member the only one. Its whole log counts as committed. */
+  /** Makes this member the only member of the group. Its whole log counts as committed. */
   readonly forceNewCluster?: boolean;
-  /** The members that the leader named when this node joined. Those in the log replace them. */
+  /**
+   * The members that the leader named when this node joined. The members in the log replace them.
+   */
   readonly members?: readonly Member[];
   readonly tickMs?: number;
   readonly electionTicks?: number;
   readonly snapshotEveryEntries?: number;
-  /** Entries before a snapshot that stay for members that lag a little. */
+  /** How many entries before a snapshot are kept for members that lag a little. */
   readonly keepEntries?: number;
 }
 
 /**
- * A heartbeat every 180 ms. A follower starts an election after 1.0 to 1.9 s of silence, which is
- * more than five heartbeats, and more than the 600 ms between those of earlier versions.
+ * A heartbeat goes out every 180 ms. A follower starts an election after 1.0 to 1.9 s of silence,
+ * which is more than five heartbeats, and more than the 600 ms between the heartbeats of earlier
+ * versions.
  */
 const timing = { tickMs: 60, heartbeatTicks: 3, electionTicks: 16 };
 const proposalLimitMs = 5_000;
@@ -198,12 +204,12 @@ export class RaftMember implements Proposer, Consensus {
     return this.#removal.onRemoved(handle);
   }
 
-  /** By the last membership entry that this node has applied. */
+  /** Whether this node is a member, according to the last membership entry that it has applied. */
   isMember(): boolean {
     return isIn(this.#members.conf, this.#options.self.raftId);
   }
 
-  /** By the same entry as `isMember`. */
+  /** Whether this node is a voter, according to the last membership entry that it has applied. */
   isVoter(): boolean {
     return this.#members.conf.voters.includes(this.#options.self.raftId);
   }
@@ -229,7 +235,10 @@ export class RaftMember implements Proposer, Consensus {
     }));
   }
 
-  /** Takes the leader's list: a member can only catch up with a leader whose address it knows. */
+  /**
+   * Learns the addresses in the leader's list of members: a member can only catch up with a leader
+   * whose address it knows.
+   */
   learnAddresses(members: readonly Member[]): void {
     this.#members.announce(members);
     this.#node?.setPeers(this.#members.peers(this.#options.self.raftId));
@@ -248,7 +257,9 @@ export class RaftMember implements Proposer, Consensus {
     return this.#changes.remove(nodeId);
   }
 
-  /** Transfers to the reachable voter with the longest log. Errors: `unavailable`. */
+  /**
+   * Transfers the leadership to the reachable voter with the longest log. Errors: `unavailable`.
+   */
   async transferLeadership(): Promise<void> {
     const node = this.#running();
     await node.transferLeadership().catch((error: unknown) => Promise.reject(fromTransfer(error)));
@@ -299,8 +310,8 @@ export class RaftMember implements Proposer, Consensus {
   #stateChanged(state: NodeState): void {
     const hasLed = this.#state.role === 'leader' && state.role === 'leader' && state.term !== this.#state.term;
     if (hasLed) {
-      // Lost and won again in one turn. Another node may have led in between, so the handlers must
-      // know.
+      // The leadership was lost and won again in one turn. Another node may have led in between, so
+      // the handlers must hear of the loss.
       this.#state = { role: 'follower', term: state.term, leader: 0 };
       this.#notify();
     }
@@ -330,8 +341,8 @@ export class RaftMember implements Proposer, Consensus {
 }
 
 /**
- * The leader knows every member's reachability. Followers know the leader's, and infer the rest
- * from node status.
+ * Returns a member's reachability. The leader knows that of every member. A follower knows only the
+ * leader's, and infers the rest from the status of the nodes.
  */
 function reachabilityOf(
   { raftId, nodeId }: Member,

@@ -1,7 +1,7 @@
 /**
- * The members of the Raft group. Raft has numbers for them, the cluster has node ids and addresses.
- * Every node gets both from the context of the membership entry that added the member, and from the
- * header of snapshots.
+ * The members of the Raft group. Raft knows them by numbers, and the cluster by node ids and
+ * addresses. Every node learns a member's node id and address from the context of the membership
+ * entry that added the member, and from the header of snapshots.
  */
 import type { ConfState, NodeId } from 'raft-ts';
 import { emptyConf } from 'raft-ts';
@@ -38,7 +38,7 @@ export class Members {
     return this.list().find((member) => member.nodeId === nodeId);
   }
 
-  /** The addresses of all others, for the transport. */
+  /** Returns the addresses of all other members, for the transport. */
   peers(self: NodeId): ReadonlyMap<NodeId, string> {
     const all = [...this.#announced, ...this.list()];
     return new Map(all.flatMap(({ raftId, addr }) => (raftId === self ? [] : [[raftId, addr] as const])));
@@ -49,7 +49,7 @@ export class Members {
     this.#announced = members.filter(({ raftId }) => !this.#byRaftId.has(raftId));
   }
 
-  /** A membership entry was applied. */
+  /** Updates the members after a membership entry was applied. */
   configured(conf: ConfState, context: Uint8Array | undefined): void {
     const added = context === undefined ? undefined : decodeContext(context);
     this.#conf = conf;
@@ -63,7 +63,7 @@ export class Members {
     this.#set(members);
   }
 
-  /** Sorted by Raft id, so that every member shows the same list. */
+  /** Replaces the members, and sorts them by Raft id, so that every member shows the same list. */
   #set(members: readonly Member[]): void {
     const sorted = [...members].sort((a, b) => a.raftId - b.raftId);
     this.#byRaftId = new Map(sorted.map((member) => [member.raftId, member]));
@@ -80,7 +80,10 @@ export function encodeContext(member: Member): Uint8Array {
   return Buffer.from(JSON.stringify(member), 'utf8');
 }
 
-/** Undefined for a context that is not valid. Every member then ignores it. */
+/**
+ * Reads the member in an entry's context. An invalid context gives undefined, so that every member
+ * ignores it.
+ */
 function decodeContext(context: Uint8Array): Member | undefined {
   try {
     return asMember(JSON.parse(Buffer.from(context).toString('utf8')));

@@ -19,7 +19,7 @@ interface MembershipChangesOptions {
   readonly store: MemoryStore;
   readonly clock: Clock;
   readonly log: Log;
-  /** Throws `unavailable` when the member does not run. */
+  /** Returns the Raft node. Throws `unavailable` when the member does not run. */
   readonly node: () => Pick<RaftNode<unknown>, 'changeMembers' | 'isReachable' | 'waitCaughtUp'>;
   readonly isLeader: () => boolean;
   readonly signal: AbortSignal;
@@ -68,7 +68,7 @@ export class MembershipChanges {
     );
   }
 
-  /** Does nothing for a node that is not a member. */
+  /** Removes the node from the group. Does nothing for a node that is not a member. */
   remove(nodeId: string): Promise<void> {
     return this.#run(async () => {
       this.#assertLeader();
@@ -86,7 +86,8 @@ export class MembershipChanges {
   }
 
   /**
-   * Retries until the node is no longer a learner or leadership is lost. The next leader continues.
+   * Makes a learner a voter once it has caught up. Retries until the node is no longer a learner or
+   * the leadership is lost; the next leader then continues.
    */
   async #promote(raftId: number): Promise<void> {
     const { clock, log, members, node, isLeader, signal } = this.#options;
@@ -127,7 +128,10 @@ export class MembershipChanges {
     await this.#change({ transition: 'auto', ops: [{ op: 'remove', id: member.raftId }] });
   }
 
-  /** The store's cluster object has the next id, so no leader assigns an id twice. */
+  /**
+   * Takes the next Raft id. The counter is in the store's cluster object, so no leader assigns an
+   * id twice.
+   */
   async #newRaftId(): Promise<number> {
     const { members, store } = this.#options;
     const known = Math.max(...members.list().map((member) => member.raftId));
@@ -140,7 +144,10 @@ export class MembershipChanges {
     });
   }
 
-  /** Raft accepts one membership change at a time, so this waits for that of an earlier leader. */
+  /**
+   * Proposes a membership change. Raft accepts one such change at a time, so this waits for a
+   * pending change of an earlier leader.
+   */
   async #change(change: ConfChange): Promise<ConfState> {
     const { clock, node, signal } = this.#options;
     for (let attempt = 1; ; attempt++) {

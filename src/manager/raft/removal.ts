@@ -14,7 +14,7 @@ export class Removal {
     return this.#handlers.add(handle);
   }
 
-  /** Call after each applied configuration change. */
+  /** Notes whether this node is still a member. Call it after each applied configuration change. */
   update(isMember: boolean): void {
     const isRemovedNow = this.#wasMember && !isMember;
     this.#wasMember = isMember;

@@ -20,7 +20,7 @@ export interface RaftStorage {
 export interface RaftStorageOptions {
   readonly directory: string;
   readonly random: Random;
-  /** The first one seals. The others only open old files. */
+  /** The first key seals. The other keys only open old files. */
   readonly dataKeys: readonly DataKey[];
   readonly fileSystem?: FileSystem;
 }
@@ -48,8 +48,8 @@ export function openRaftStorage({ directory, random, dataKeys, ...rest }: RaftSt
 }
 
 /**
- * Snapshots being received. After a change of the key, the log must not refer to one that began
- * before.
+ * Tracks the snapshots that are being received. After a change of the key, the log must not refer
+ * to a snapshot whose transfer began before the change.
  */
 class Incoming {
   readonly #files: SnapshotStore;
@@ -60,7 +60,7 @@ class Incoming {
     this.#files = files;
   }
 
-  /** Waits for the transfers in progress, and keeps later ones from resuming partial files. */
+  /** Waits for the transfers in progress, and keeps later transfers from resuming partial files. */
   async renew(): Promise<void> {
     this.#changed = true;
     await Promise.all(this.#sinks);

@@ -14,7 +14,10 @@ import type { LeaderLoop, Store } from '../store/port.ts';
 export interface Membership {
   readonly selfNodeId: string;
   members(): readonly { readonly nodeId: string }[];
-  /** Errors: `failed_precondition` when the quorum would be lost. */
+  /**
+   * Removes the node from the Raft group. Errors: `failed_precondition` when the quorum would be
+   * lost.
+   */
   remove(nodeId: string): Promise<void>;
   /** Transfers leadership. The new leader continues with the work. */
   handOver(): Promise<void>;
@@ -49,8 +52,8 @@ class Roles extends CommitLoop {
   }
 
   /**
-   * A step that must wait does not delay the others, least of all a promotion that restores the
-   * quorum. The first error is thrown at the end.
+   * Takes all due steps, and throws the first error at the end. So a step that must wait does not
+   * delay the others, least of all a promotion that restores the quorum.
    */
   async #reconcile(): Promise<void> {
     const errors: unknown[] = [];
@@ -69,8 +72,8 @@ class Roles extends CommitLoop {
   }
 
   /**
-   * Promotions, then demotions, then members without a manager; this manager itself comes last. A
-   * step that returns false ends the run.
+   * Lists the steps in their order: promotions, then demotions, then the removal of Raft members
+   * that are no managers. This manager itself comes last. A step that returns false ends the run.
    */
   #steps(): readonly (() => Promise<boolean>)[] {
     const { store, membership } = this.#options;
@@ -87,7 +90,8 @@ class Roles extends CommitLoop {
   }
 
   /**
-   * Whether the node should be a Raft member. A node demoted while joining can be one by mistake.
+   * Whether the node should be a Raft member. A node that was demoted while it joined can be a
+   * member by mistake.
    */
   #belongs(nodeId: string): boolean {
     const node = this.#options.store.view.get('node', nodeId);
@@ -110,8 +114,8 @@ class Roles extends CommitLoop {
   }
 
   /**
-   * False: this manager would have to remove itself. It transfers leadership, and the next leader
-   * continues.
+   * Removes the node from the Raft group. If the node is this manager, it transfers the leadership
+   * instead and returns false, and the next leader continues.
    */
   async #takeOut(nodeId: string): Promise<boolean> {
     const { membership } = this.#options;

@@ -12,8 +12,8 @@ import type { Row, State } from './state.ts';
 import { uniqueKey } from './state.ts';
 
 /**
- * Applies a log entry to the state, and returns its events. Undefined: it was refused for a stale
- * version or a name in use, and nothing changed.
+ * Applies a log entry to the state, and returns its events. Undefined: the entry was refused for a
+ * stale version or a name in use, and nothing changed.
  */
 export function applyEntry(state: State, version: number, entry: DecodedEntry): readonly ChangeEvent[] | undefined {
   assert(version > state.version, `entry ${version} would apply after entry ${state.version}: replicas would differ`);
@@ -39,7 +39,10 @@ export function asDecoded(changes: readonly Change[]): readonly DecodedChange[] 
   });
 }
 
-/** `rows`: the current object for each of `changes`. */
+/**
+ * Whether every change finds the version that it expects. `rows` has the current object for each of
+ * `changes`.
+ */
 function versionsMatch(state: State, changes: readonly DecodedChange[], rows: readonly (Row | undefined)[]): boolean {
   const seen = new Map<TableName, Set<string>>();
   for (const [at, change] of changes.entries()) {
@@ -47,7 +50,7 @@ function versionsMatch(state: State, changes: readonly DecodedChange[], rows: re
     const version = rows[at]?.meta.version;
     if (action === 'create' ? version !== undefined : version !== expected) return false;
     if (change.action === 'create' && change.newest !== undefined) {
-      // The slot got another task since this one was decided on.
+      // The creation is refused if the slot has got another task since this task was decided on.
       if (state.newestAt(change.object as unknown as Task) !== change.newest) return false;
     }
     const ids = seen.get(table) ?? new Set();
@@ -98,7 +101,7 @@ function build(before: Row | undefined, change: Exclude<DecodedChange, { action:
       next = Object.fromEntries(Object.entries(next).filter(([key]) => !change.dropped.includes(key)));
     }
   } else {
-    // The decoder made this object for us alone: no copy.
+    // Nobody else has the object that the decoder made, so it needs no copy.
     next = change.object;
   }
   next['id'] = change.id;

@@ -10,7 +10,10 @@ import { SizeMeter } from './size.ts';
 import type { State } from './state.ts';
 import { OpenTransaction } from './transaction.ts';
 
-/** SwarmKit's numbers (manager/state/store/memory.go): small enough not to delay heartbeats. */
+/**
+ * The limits of one entry of a batch. They are SwarmKit's numbers (manager/state/store/memory.go):
+ * small enough not to delay heartbeats.
+ */
 export const batchChangesMax = 200;
 export const batchBytesMax = (entryBytesMax * 3) / 4;
 const entriesInFlightMax = 4;
@@ -22,7 +25,7 @@ export interface BatchPort {
   propose(changes: readonly Change[], now: number): Promise<{ readonly applied: boolean }>;
   /** Yields to the event loop. */
   pause(): Promise<void> | undefined;
-  /** One transaction by itself, with retries. */
+  /** Runs one transaction by itself, with retries. */
   transact(build: (tx: Transaction) => void): Promise<void>;
 }
 

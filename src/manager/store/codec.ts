@@ -52,8 +52,8 @@ export type DecodedChange =
 export type Document = Record<string, unknown>;
 
 /**
- * Fields that objects of a table share. Their value is always an object, so a number there is a
- * reference.
+ * The fields whose values the objects of a table share. Such a field always holds an object, so a
+ * number there is a reference to a shared value.
  */
 const sharedFields: Readonly<Partial<Record<TableName, readonly string[]>>> = {
   task: ['spec', 'serviceLabels', 'endpoint'],
@@ -73,7 +73,7 @@ export class SharedWriter {
     return this.#byText.size;
   }
 
-  /** A shallow copy of `document` with references in place of shared values. */
+  /** Returns a shallow copy of `document` with references in place of shared values. */
   replace(table: TableName, document: Document): Document {
     const copy = { ...document };
     for (const field of sharedFields[table] ?? []) {
@@ -110,8 +110,8 @@ export function resolveShared(table: TableName, document: Document, shared: read
 }
 
 /**
- * Equal shared values of different entries become one object. Bounded: the least recently used go
- * first.
+ * Turns equal shared values of different entries into one object. The cache is bounded: the least
+ * recently used values go first.
  */
 export class Interner {
   readonly #known = new Map<string, object>();
@@ -131,7 +131,8 @@ export class Interner {
   }
 
   #keep(text: string, value: object): void {
-    // A copy: the text may be a slice that would keep the whole entry or snapshot chunk in memory.
+    // The key is a copy, because the text may be a slice that would keep the whole entry or
+    // snapshot chunk in memory.
     this.#known.set(Buffer.from(text, 'utf8').toString('utf8'), value);
     this.#chars += text.length;
     for (const oldest of this.#known.keys()) {
@@ -155,7 +156,8 @@ export function encodeEntry(changes: readonly Change[], now: number, state: Stat
   const writer = new SharedWriter((text) => shared.push(text));
   const written = JSON.stringify(changes.map((change) => encodeChange(change, state, writer)));
   const header = JSON.stringify({ v: formatVersion, now, shared: shared.length, origin });
-  // Raft keeps thousands of entries. From Buffer's pool, each would keep up to 64 KiB alive.
+  // The bytes do not come from Buffer's pool: Raft keeps thousands of entries, and each would keep
+  // up to 64 KiB of the pool alive.
   const bytes = utf8.encode([header, ...shared, written].join('\n'));
   if (bytes.length > entryBytesMax) throw tooLarge();
   return bytes;
@@ -230,7 +232,10 @@ function revive(table: TableName, value: unknown, shared: readonly object[]): Do
   return value;
 }
 
-/** Stops a manager that was put back to a version that would misread the entries. */
+/**
+ * Throws if the cluster uses a kind that this version cannot read. That stops a manager which was
+ * put back to a version that would misread the entries.
+ */
 export function refuseUnknownKinds(table: TableName, { kinds }: Document): void {
   if (table !== 'cluster' || !Array.isArray(kinds)) return;
   for (const kind of kinds) if (!readableKinds().includes(kind)) throw tooNew(`the kind ${String(kind)}`);

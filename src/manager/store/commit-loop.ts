@@ -20,7 +20,10 @@ export interface Writer<T> {
    * delay that avoids an immediate second conflict.
    */
   readonly again?: (item: T) => void;
-  /** Called after each batch. `isKnown` is false when it failed: some of it may still commit. */
+  /**
+   * Called after each batch. `isKnown` is false when the batch has failed: some of its writes may
+   * still commit.
+   */
   readonly written?: (items: readonly T[], isKnown: boolean) => void;
 }
 
@@ -114,7 +117,7 @@ export class CommitLoop implements LeaderLoop {
     });
   }
 
-  /** Timers that mark their key and start a run. They end with the loop. */
+  /** Creates timers that mark their key and start a run. The timers end with the loop. */
   alarms(mark: (key: string) => void): Alarms {
     const alarms = new Alarms(this.#options.clock, (key) => {
       mark(key);
@@ -160,7 +163,7 @@ export class CommitLoop implements LeaderLoop {
     try {
       const { refused } = await this.#options.store.batch(items, write);
       isKnown = true;
-      // The store does not say which ones.
+      // The store does not say which items it has refused, so all are requeued.
       if (refused > 0 && again !== undefined) this.#retryLater(() => items.forEach((item) => again(item)));
     } finally {
       this.#isWriting = false;
@@ -180,7 +183,7 @@ export class CommitLoop implements LeaderLoop {
   #failed(error: unknown): void {
     if (this.#isStopped) return;
     const { log, doing } = this.#options;
-    // Any other error is a bug.
+    // An error that is no `ClusterError` is a bug.
     log[error instanceof ClusterError ? 'warn' : 'error'](doing, { error: messageOf(error) });
     this.#retryLater(() => void (this.#isNew = true));
   }

@@ -29,7 +29,10 @@ export async function settleStamps(store: Store, now: number, pace: Pace): Promi
   await settle('cluster', settledCluster);
 }
 
-/** A limit for each timestamp of `T`, so that one that is added to it cannot be forgotten here. */
+/**
+ * A limit for each timestamp of `T`. The type requires them all, so that a timestamp which is added
+ * to `T` cannot be forgotten here.
+ */
 type Limits<T> = Record<Extract<keyof T, `${string}At` | `${string}Since`>, number>;
 
 function settledTask(task: Task, now: number): Task {
@@ -47,7 +50,8 @@ function settledTask(task: Task, now: number): Task {
   const { renews, stopWait } = task;
   let settled = atMost(atMost(task, limits), { notBefore: now + delayMs });
   settled = withField(settled, 'renews', renews && atMost(renews, { since: now }));
-  // A wait that goes on ends by the other task's `stopAskedAt`.
+  // A wait that still goes on needs no limit here: its end follows from the other task's
+  // `stopAskedAt`.
   if (stopWait?.taskId === undefined)
     settled = withField(settled, 'stopWait', stopWait && atMost(stopWait, { until: now }));
   const restarts = task.restarts.some((at) => at > now) ? task.restarts.map((at) => Math.min(at, now)) : task.restarts;
@@ -92,7 +96,9 @@ function atMost<T extends object>(object: T, limits: { readonly [K in keyof T]?:
   return settled;
 }
 
-/** Returns the same object if it has this value already. */
+/**
+ * Returns the object with this value in the field, or the same object if it has the value already.
+ */
 function withField<T, K extends keyof T>(object: T, key: K, value: T[K] | undefined): T {
   return object[key] === value ? object : { ...object, [key]: value };
 }

@@ -3,8 +3,8 @@ import type { Change } from '../../model/view.ts';
 import type { Transaction } from './port.ts';
 
 /**
- * Notes the first use of a kind in the cluster object, in the same entry. From then on it keeps
- * older managers out. Returns whether it wrote. Errors: as `assertWritable`.
+ * Notes the first use of a kind in the cluster object, in the same entry as that use. From then on
+ * the note keeps older managers out. Returns whether it wrote. Errors: as `assertWritable`.
  */
 export function noteNewKinds(tx: Transaction, changes: readonly Change[]): boolean {
   const used = newKindsOf(changes);

@@ -1,10 +1,10 @@
 /**
  * Finds the transaction that would leave a service with a removed network, secret or config.
  *
- * A removal reads the services, and a service's write reads what it names, but they write no common
- * object. While both wait for their commit, neither sees the other and no version refuses one. The
- * leader checks this before it proposes: a check at apply time would make replicas of different
- * releases disagree.
+ * A removal reads the services, and a service's write reads the objects that it names, but the two
+ * write no common object. While both wait for their commit, neither sees the other, and no version
+ * check refuses either. The leader checks for this before it proposes: a check at apply time would
+ * make replicas of different releases disagree.
  */
 import { networksOf } from '../../model/networks/network.ts';
 import type { TableName } from '../../model/objects.ts';
@@ -20,7 +20,10 @@ export class PendingReferences {
   readonly #used = new Map<string, number>();
   #proposals = 0;
 
-  /** Whether these changes use what a pending proposal removes, or remove what one uses. */
+  /**
+   * Whether these changes use an object that a pending proposal removes, or remove an object that a
+   * pending proposal uses.
+   */
   conflictsWith(changes: readonly Change[]): boolean {
     return (
       changes.flatMap(listUsed).some((id) => this.#removed.has(id)) ||
@@ -37,8 +40,8 @@ export class PendingReferences {
   }
 
   /**
-   * Forgets a proposal whose entry is applied or refused, and all before it. One that has timed out
-   * stays until then, because it may still commit.
+   * Forgets a proposal whose entry is applied or refused, and all proposals before it. A proposal
+   * that has timed out stays until then, because it may still commit.
    */
   settle(proposal: number): void {
     for (const pending of [this.#used, this.#removed])

@@ -16,11 +16,14 @@ export type Draft<T extends TableName> = Omit<Tables[T], 'meta'>;
  * version it expects.
  */
 export interface Transaction extends ClusterView {
-  /** Wall time of the leader for this transaction, ms; the same in every stamp of it. */
+  /**
+   * The leader's wall time for this transaction, in ms. All timestamps of the transaction have this
+   * value.
+   */
   readonly now: number;
   create<T extends TableName>(table: T, draft: Draft<T>): void;
   update<T extends TableName>(table: T, draft: Draft<T>): void;
-  /** Does nothing when the object is gone. */
+  /** Removes the object. Does nothing when the object is gone. */
   remove(table: TableName, id: string): void;
 }
 
@@ -45,8 +48,8 @@ export interface Store {
    */
   transact<R>(build: (tx: Transaction) => R, origin?: Origin): Promise<R>;
   /**
-   * Like many transactions with one concern each: items are packed into entries of bounded size.
-   * Each item is built alone; an item that conflicts is retried alone. Resolves when all are
+   * Works like many transactions with one item each, but packs the items into entries of bounded
+   * size. Each item is built alone; an item that conflicts is retried alone. Resolves when all are
    * applied or refused, with how many were refused.
    */
   batch<I>(
@@ -55,11 +58,11 @@ export interface Store {
     origin?: Origin,
   ): Promise<{ refused: number }>;
   /**
-   * Called after each commit (and after a snapshot was restored, with the difference). Handlers
-   * must defer any real work.
+   * Calls `handle` after each commit, and with the difference after a snapshot was restored.
+   * Handlers must defer any real work.
    */
   subscribe(handle: (commit: CommitEvent) => void): () => void;
-  /** The whole state as it is now, for `restore` of another store. */
+  /** Encodes the whole state as it is now, for `restore` of another store. */
   snapshot(): AsyncIterable<Uint8Array>;
 }
 

@@ -4,8 +4,8 @@ import { tooLarge } from './codec.ts';
 import type { State } from './state.ts';
 
 /**
- * Roughly how many bytes changes add to one entry. A shared object counts once per meter, as it is
- * written once.
+ * Estimates how many bytes changes add to one entry. A shared object counts once per meter, because
+ * it is written once.
  */
 export class SizeMeter {
   readonly #seen = new Set<object>();
@@ -16,8 +16,8 @@ export class SizeMeter {
   }
 
   /**
-   * Throws, and counts nothing, when these changes alone are larger than `limit`. Fields unchanged
-   * from `state` do not count.
+   * Counts the changes. Throws, and counts nothing, when these changes alone are larger than
+   * `limit`. Fields unchanged from `state` do not count.
    */
   add(changes: readonly Change[], limit: number, state: State): void {
     let added = 0;
@@ -39,7 +39,10 @@ export class SizeMeter {
     return bytes;
   }
 
-  /** `isField`: the value is a top-level field. Only those can be shared. */
+  /**
+   * Estimates a value's size. `isField` says that the value is a top-level field; only such values
+   * can be shared.
+   */
   #sizeOf(value: unknown, isField = true): number {
     if (typeof value === 'string') return Buffer.byteLength(value) + 3;
     if (typeof value !== 'object' || value === null) return scalarBytes;

@@ -24,8 +24,8 @@ import { State } from './state.ts';
 const formatVersion = 1;
 const sliceBytes = 128 * 1024;
 /**
- * A single line: one object. Entries are bounded by 1.5 MiB, so nothing larger can have been
- * stored.
+ * The longest line, which holds one object. Entries are bounded by 1.5 MiB, so nothing larger can
+ * have been stored.
  */
 const lineCharsMax = 16 * 1024 * 1024;
 

@@ -40,7 +40,10 @@ export interface MemoryStoreOptions {
   readonly proposer?: Proposer | null;
   /** Wall time, ms; the leader's stamps come from here. */
   readonly now: () => number;
-  /** Gives each entry of a batch a turn of its own. Absent: they follow at once. */
+  /**
+   * Gives each entry of a batch its own turn of the event loop. Absent: the entries follow each
+   * other at once.
+   */
   readonly defer?: (run: () => void) => void;
 }
 
@@ -66,7 +69,7 @@ export class MemoryStore implements Store {
     return this.#state;
   }
 
-  /** Sets the proposer late, because it needs the store to be constructed. */
+  /** Sets the proposer after the construction, because the proposer needs the store first. */
   setProposer(proposer: Proposer): void {
     this.#proposer = proposer;
   }
@@ -95,7 +98,7 @@ export class MemoryStore implements Store {
     const changes = noteNewKinds(tx, built) ? tx.changes() : built;
     if (changes.length === 0 && origin?.record === undefined) return { applied: true, result };
     if (this.#pendingReferences.conflictsWith(changes)) {
-      // Once an empty entry is applied, the next attempt sees what became of all before it.
+      // Once an empty entry is applied, the next attempt sees what became of all earlier proposals.
       await this.#propose([], now);
       return { applied: false, result };
     }
@@ -130,14 +133,14 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * The entry that carries `changes`. Must be made in the same turn as the changes: updates are
-   * written as differences.
+   * Encodes `changes` as a log entry. Call it in the same turn in which the changes were made,
+   * because updates are written as differences.
    */
   encode(changes: readonly Change[], now: number, origin?: Origin): Uint8Array {
     return encodeEntry(changes, now, this.#state, origin);
   }
 
-  /** Applies one entry, committed at Raft index `version`. Throws when it cannot be read. */
+  /** Applies one entry, committed at Raft index `version`. Throws when the entry cannot be read. */
   apply(version: number, entry: Uint8Array | { readonly changes: readonly Change[]; readonly now: number }): boolean {
     const decoded: DecodedEntry =
       entry instanceof Uint8Array
@@ -160,7 +163,7 @@ export class MemoryStore implements Store {
    */
   async restore(chunks: AsyncIterable<Uint8Array>, last = Number.POSITIVE_INFINITY): Promise<Document> {
     const { state, extra } = await deserialise(chunks, this.#interner);
-    // The entries that follow could not apply.
+    // The entries after `last` could not apply to a state that is already further.
     if (state.version > last) throw malformed(`a snapshot of version ${state.version} that ends with entry ${last}`);
     const events = difference(this.#state, state);
     const isNewer = state.version > this.#state.version;
@@ -189,7 +192,10 @@ const noProposer: Proposer = {
   },
 };
 
-/** Entries become the same bytes as with Raft, but need no consensus. */
+/**
+ * Returns a proposer that applies entries at once. They become the same bytes as with Raft, but
+ * need no consensus.
+ */
 function localProposer(store: MemoryStore): Proposer {
   let last = 0;
   return {
@@ -201,7 +207,8 @@ function localProposer(store: MemoryStore): Proposer {
 }
 
 /**
- * Objects of the same version are equal: a version is the index of the one entry that wrote them.
+ * Lists the events that lead from one state to the other. Comparing versions is enough, because a
+ * version is the index of the one entry that wrote the object.
  */
 function difference(from: State, to: State): readonly ChangeEvent[] {
   return tableNames.flatMap((table) => tableDifference(table, from, to) as ChangeEvent[]);

@@ -37,7 +37,7 @@ export class OpenTransaction implements Transaction {
   readonly now: number;
   readonly #base: State;
   readonly #over = new State({ lazy: true });
-  /** Ids written in this transaction: what the overlay says about them hides the base. */
+  /** The ids written in this transaction. For these ids the overlay hides the base. */
   readonly #touched = perTable(() => new Set<string>());
   #journal: Undo[] = [];
   #size = 0;
@@ -79,8 +79,8 @@ export class OpenTransaction implements Transaction {
   }
 
   /**
-   * Everything written since the last mark, as net changes; used to size what one item of a batch
-   * adds.
+   * Returns everything written since the last mark, as net changes. A batch uses this to measure
+   * what one item adds.
    */
   written(): readonly Change[] {
     const [first, ...more] = this.#journal;
@@ -261,8 +261,8 @@ export class OpenTransaction implements Transaction {
   }
 
   /**
-   * A list, not a lazy sequence: callers write while they iterate. Replaced objects keep their
-   * position.
+   * Merges objects of the base with those of the overlay. Replaced objects keep their position. The
+   * result is a list and no lazy sequence, because callers write while they iterate.
    */
   #merge<T extends StoreObject>(table: TableName, base: Iterable<T>, over: Iterable<T>): readonly T[] {
     const touched = this.#touched[table];

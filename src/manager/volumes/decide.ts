@@ -28,19 +28,19 @@ export interface Outcome {
 
 /** What the mover does next for a move. Empty: wait. */
 export interface Decision {
-  /** To write, in one transaction. */
+  /** The move and the tasks to write, in one transaction. */
   readonly move?: Move;
   readonly tasks?: readonly Task[];
-  /** To ask to leave the source. */
+  /** The tasks to ask to leave the source. */
   readonly leaving?: readonly Task[];
-  /** The nodes have the work of this phase to do. */
+  /** Whether the nodes have the work of this phase to do. */
   readonly works?: boolean;
 }
 
 export function decideMove(view: ClusterView, move: Move, outcome: Outcome | undefined, now: number): Decision {
   const [source, target] = [view.get('node', move.from), view.get('node', move.to)];
   const giveUp = (error: string) => ({ move: giveUpMove(move, error) });
-  // The nodes may be further than a restored store.
+  // After a recovery, the nodes may be further than the restored store.
   if (move.isRecovered) return catchUp(view, move);
   if (move.phase === 'switched') {
     // No task has run on the target yet, so the source still has every byte.
@@ -53,7 +53,8 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
   if (move.phase === 'undoing') {
     // The source has to unmark its copy before a task can use it again.
     if (source !== undefined && outcome === undefined) return { works: isReady(source) };
-    // Until the source has reported that, the move would look like a forgotten one.
+    // Wait until the source has reported its copy as unmarked, or the move would look like a
+    // forgotten one.
     const isMarked = move.volumes.some((name) => findReported(source, name)?.mark?.moveId === move.id);
     return isMarked && outcome?.error === undefined ? {} : { move: { ...move, phase: 'failed' } };
   }
@@ -68,25 +69,27 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
 }
 
 /**
- * Finds the phase of a recovered move in the nodes' marks. Until they tell, it must not
- * be undone: tasks may have written to the target.
+ * Derives the phase of a recovered move from the nodes' marks. Until the marks show the phase, the
+ * move must not be undone: tasks may have written to the target.
  */
 function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision {
   const source = view.get('node', move.from);
   const places = new Set(move.volumes.map((name) => locateFiles(view, move, name)));
   if (source?.isUnreported === true || places.has('unknown')) return {};
-  // A task may have written to the target, or its verified copy is the only one.
+  // The target is needed if a task may have written to it, or if its verified copy is the only one.
   const needsTarget =
     places.has('target') || (move.phase === 'switched' && !move.volumes.some((name) => findReported(source, name)));
   if (needsTarget && !places.has('source') && !places.has('elsewhere')) return { move: { ...move, phase: 'switched' } };
   const isUndone = places.has('between') && !places.has('target') && !places.has('elsewhere');
-  // Otherwise each volume is left to the order of its copies, like those of a forgotten move.
+  // A move that is not undone fails, and each of its volumes is left to the ranking of its copies,
+  // as after a forgotten move.
   return { move: { ...move, phase: isUndone ? 'undoing' : 'failed', error: 'the cluster was recovered' } };
 }
 
 /**
- * Lists the moves towards this node that have left both copies marked: a restored store lacks them,
- * or the source's disk was away. No task has run on the target, so they are undone.
+ * Lists the moves towards this node that have left both copies marked, because a restored store
+ * lacks the move or the source's disk was away. No task has run on the target, so these moves are
+ * undone.
  */
 export function listForgottenMoves(view: ClusterView, target: Node): readonly Omit<Move, 'meta'>[] {
   const found = new Map<string, Omit<Move, 'meta'>>();
@@ -109,13 +112,14 @@ export function listForgottenMoves(view: ClusterView, target: Node): readonly Om
 }
 
 /**
- * Whether a task depends on this failed move. It stays on a node that it should leave for as long
- * as the store has the failure.
+ * Whether a task depends on the record of this failed move. The task stays on a node that it should
+ * leave for as long as the store has the failure.
  */
 export function keepsTask(view: ClusterView, { id, from, phase }: Move): boolean {
   if (phase !== 'failed') return false;
   const isDrained = view.get('node', from)?.spec.Availability === 'drain';
-  // The move may have stopped the task before it failed. The next one of the slot then waits.
+  // The move may have stopped the task before the move failed. The slot's next task is then
+  // pending.
   const isKeptBack = (task: Task) =>
     leavingSince(task) !== undefined && (isLive(task) || view.tasksOfSlot(task.serviceId, task.slot).some(isPending));
   return [...view.tasksOfNode(from)].some(

@@ -16,9 +16,15 @@ export interface HoldLoopOptions extends Pick<CommitLoopOptions, 'store' | 'cloc
 }
 
 const lookMs = { abandoned: 250, other: 5_000 };
-/** Any manager may run an import, and die. One that lives adopts the files within this time. */
+/**
+ * How long an import's hold may be idle. Any manager may run an import, and may die. An import that
+ * is alive adopts the files within this time.
+ */
 const importIdleMs = 45_000;
-/** For a node that is up, but does not answer. From then on, only its own lock guards the files. */
+/**
+ * How long a hold waits for a node that is up, but does not answer. After this time, only the
+ * node's own lock guards the files.
+ */
 const silenceLimitMs = 10 * 60_000;
 
 export class HoldLoop extends CommitLoop {
@@ -38,7 +44,10 @@ export class HoldLoop extends CommitLoop {
     this.#options = options;
   }
 
-  /** A node that does not answer must not keep this manager from resigning. */
+  /**
+   * Stops the loop without waiting for replies: a node that does not answer must not keep this
+   * manager from resigning.
+   */
   override stop(): Promise<void> {
     this.#stopped.abort();
     return super.stop();
@@ -46,7 +55,8 @@ export class HoldLoop extends CommitLoop {
 
   async #run(): Promise<void> {
     const { store, clock } = this.#options;
-    // The leader's own restore ends its hold, or abandons it.
+    // A restore's hold is watched only once it is abandoned: the leader's own restore ends its
+    // hold, or abandons it.
     const watched = () => listHolds(store.view).filter(({ by, isAbandoned }) => isAbandoned || by === 'import');
     await Promise.all(
       watched().map(async (hold) => {
@@ -63,7 +73,8 @@ export class HoldLoop extends CommitLoop {
   async #isOver({ id, volume, to, isAbandoned }: VolumeHold): Promise<boolean> {
     const { store, clock, ask } = this.#options;
     const state = store.view.get('node', to)?.status.state ?? 'down';
-    // Nobody adopts what it may have unpacked, and its own tasks wait for it in any case.
+    // Nobody adopts what a node that is down may have unpacked, and the node's own tasks wait for
+    // it in any case.
     if (state === 'down') return true;
     const request = { kind: 'listVolumes', withSizes: false, name: volume } as const;
     const reply = state === 'ready' ? abortable(ask(to, request), this.#stopped.signal) : undefined;
@@ -73,7 +84,7 @@ export class HoldLoop extends CommitLoop {
     const idleMs = clock.monotonic() - (this.#busyAt.get(id) ?? 0);
     // A node that does not answer may still be unpacking.
     if (volumes === undefined) return idleMs >= silenceLimitMs;
-    // A living import needs time to begin, and to adopt its files.
+    // An import that is alive needs time to begin, and to adopt its files.
     return !isBusy && (isAbandoned === true || idleMs >= importIdleMs);
   }
 }

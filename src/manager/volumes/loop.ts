@@ -23,18 +23,26 @@ export interface MoverOptions extends Omit<PhaseRunnerOptions, 'view'> {
   readonly ask: (nodeId: string, request: NodeRequest) => Promise<unknown>;
 }
 
-/** Moves that copy while their tasks run. More would only share the leader's network. */
+/**
+ * The most moves that copy while their tasks run. More moves would only share the leader's network.
+ */
 const copyingMax = 2;
-/** Whether an idle volume can move depends on other tasks, and on the time since a failure. */
+/**
+ * How often the moves that no task asks for are planned again. Whether an idle volume can move
+ * depends on other tasks, and on the time since a failure.
+ */
 const replanMs = 10_000;
 const progressMs = 2_000;
-/** Ended moves stay for their clients, and to space the attempts. */
+/**
+ * How long an ended move stays in the store, so that clients can read its end and further attempts
+ * keep their distance.
+ */
 const keptMs = 3_600_000;
 const keptMax = 200;
 
 export class Mover extends CommitLoop {
   readonly #options: MoverOptions;
-  /** By move. */
+  /** The runners of the present phases, by the id of the move. */
   readonly #runners = new Map<string, PhaseRunner>();
   /** Ids of the tasks that wait for a move. */
   readonly #waitingTasks = new Set<string>();
@@ -42,7 +50,7 @@ export class Mover extends CommitLoop {
   readonly #cleaned = new Set<string>();
   /** Ids of the nodes that are drained and have claims, or have a partial copy. */
   readonly #nodesToPlan = new Set<string>();
-  /** When their volumes are looked at next, by the monotonic clock. */
+  /** When the volumes of `#nodesToPlan` are looked at next, by the monotonic clock. */
   #replanAt = 0;
   #isBusy = false;
 
@@ -74,7 +82,7 @@ export class Mover extends CommitLoop {
     for (const { table, before, after } of events) {
       if (table === 'task' && after !== undefined && awaitsMove(after)) this.#waitingTasks.add(after.id);
       if (table === 'move' || (table === 'node' && this.#options.store.view.count('move') > 0)) this.#isBusy = true;
-      // It may be the source of a forgotten move, whose target has reported before.
+      // The node may be the source of a forgotten move, whose target has reported before.
       if (table === 'node' && before?.isUnreported === true) this.#replanAt = 0;
       if (table === 'node' && after !== undefined && mayNeedUnaskedMove(after)) {
         this.#nodesToPlan.add(after.id);
@@ -183,7 +191,10 @@ export class Mover extends CommitLoop {
     }
   }
 
-  /** Frees the target's disk while the source has the data. `volume prune` does the rest. */
+  /**
+   * Asks the target of a failed move to delete what it has received, but only while the source has
+   * the data. `volume prune` removes what is left.
+   */
   #clean({ id, volumes, from, to }: Move): void {
     const { store, ask } = this.#options;
     const [source, target] = [store.view.get('node', from), store.view.get('node', to)];

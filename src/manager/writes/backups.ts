@@ -1,5 +1,5 @@
 /**
- * Every change of the records of backups (`model/backups/backup.ts`). Each belongs into one
+ * Every change of the records of backups (`model/backups/backup.ts`). Each function belongs in one
  * transaction.
  */
 
@@ -45,7 +45,7 @@ export function noteUnlessDeleted(tx: Transaction, saved: SavedClaim): void {
 
 /**
  * Records that the copy has a backup. If the copy is lost, its owners then wait for a restore,
- * unless each has a failover delay.
+ * unless each owner has a failover delay.
  */
 function noteSaved(tx: Transaction, { volume, lineage, generation, slots }: SavedClaim): void {
   const saved = { volume, lineage, generation, slots };
@@ -64,8 +64,8 @@ export function noteNewest(tx: Transaction, volume: string, newest: (lineage: st
 }
 
 /**
- * Forgets the backup of a copy that a user has deleted, or without a node those of the whole
- * volume. Call it before the claim ends.
+ * Forgets the backup of a copy that a user has deleted. Without `node`, forgets the backups of the
+ * whole volume. Call it before the claim ends.
  */
 export function forgetBackup(tx: Transaction, volume: string, node?: Node): void {
   const meant = node && findBackupRecord(tx, { volume, node });
@@ -76,14 +76,16 @@ export function forgetBackup(tx: Transaction, volume: string, node?: Node): void
 export function adoptRestored(tx: Transaction, saved: SavedClaim, node: Node): void {
   const { volume, lineage, slots } = saved;
   const present = findPresentCopy(tx, saved);
-  // A claim that still exists has today's slots. Otherwise the backup's slots get a new one.
+  // A claim that still exists has the current slots, and is transferred. Otherwise the backup's
+  // slots get a new claim.
   if (present?.claim !== undefined) transferClaim(tx, present, node, 'bound');
   else {
     const stamp = drawStamp(tx, getCopy(tx, node, volume), lineage);
     putClaim(tx, node.id, volume, { volume, state: 'bound', slots, stamp });
   }
   forgetLostClaims(tx, (lost) => lost.volume === volume && lost.stamp?.lineage === lineage);
-  // With the new generation, the copy of a host that returns never passes for these files.
+  // The record gets the new generation, so that the copy of a host that returns never passes for
+  // these files.
   const { claim } = getCopy(tx, tx.get('node', node.id) ?? node, volume);
   if (claim?.stamp !== undefined) noteSaved(tx, { volume, ...claim.stamp, slots: claim.slots });
 }

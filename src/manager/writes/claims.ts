@@ -1,6 +1,4 @@
-/**
- * Every change of a claim (`model/volumes/claim.ts`). Each function belongs into one transaction.
- */
+/** Every change of a claim (`model/volumes/claim.ts`). Each function belongs in one transaction. */
 
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { sameSpec } from '../../model/equal.ts';
@@ -57,9 +55,9 @@ function reread(tx: Transaction, { node, volume }: Pick<VolumeCopy, 'node' | 'vo
 }
 
 /**
- * Draws the next generation for the copy. That writes the cluster, so of two transactions that give
- * one volume different nodes, one is repeated. A recovery has set the counter back, so it goes on
- * from the time of that.
+ * Draws the next generation for the copy. The counter is in the cluster object, so of two
+ * transactions that give one volume different nodes, one is repeated. A recovery sets the counter
+ * back, so the counter then continues from the time of the recovery.
  */
 export function drawStamp(tx: Transaction, copy: VolumeCopy, inherited?: string): GenerationStamp {
   const cluster = tx.cluster();
@@ -74,8 +72,8 @@ export function drawStamp(tx: Transaction, copy: VolumeCopy, inherited?: string)
 }
 
 /**
- * Returns the lineage that the files have or, for the name's first copy, the main one. Undefined:
- * another copy has taken it.
+ * Returns the lineage that the copy's files have or, for the volume's first copy, the main lineage.
+ * Undefined: another copy has taken that lineage.
  */
 function findFreeLineage(tx: Transaction, copy: VolumeCopy): string | undefined {
   const main = getMainLineage(tx);
@@ -90,8 +88,8 @@ function findFreeLineage(tx: Transaction, copy: VolumeCopy): string | undefined 
 }
 
 /**
- * Records that the slot uses this copy from now on, and no other. `state` is for a claim that
- * begins here.
+ * Records that the slot uses this copy from now on, and no other copy. `state` applies only if the
+ * copy has no claim yet.
  */
 export function recordSlot(
   tx: Transaction,
@@ -107,7 +105,7 @@ export function recordSlot(
   // A lineage goes on where its last slot goes, so that the copy which stays behind ranks lower.
   const ended = left ?? lost?.stamp?.lineage;
   const isFree = !listCopies(tx, volume).some((other) => other.claim?.stamp?.lineage === ended);
-  // A copy keeps the lineage that it has, unless it can get the main one.
+  // A copy keeps the lineage that it has, unless it can get the main lineage.
   const inherited = isFree && (claim.stamp === undefined || ended === getMainLineage(tx)) ? ended : undefined;
   // Only an owner needs a generation, and joining a claim does not change its files.
   const isStamped = consumer.own.includes(volume) && (copy.claim === undefined || inherited !== undefined);
@@ -120,7 +118,10 @@ export function recordSlot(
   if (lost !== undefined) forgetLostClaims(tx, (one) => one.volume === volume && one.slots.includes(consumer.slot));
 }
 
-/** Takes the slot out of the volume's other claims. Returns the lineage of one that ends by it. */
+/**
+ * Takes the slot out of the volume's other claims. If one of those claims ends as a result, returns
+ * its lineage.
+ */
 function leaveOtherClaims(
   tx: Transaction,
   consumer: VolumeConsumer,
@@ -133,7 +134,7 @@ function leaveOtherClaims(
     const { claim } = other;
     if (other.node.id === node.id || claim === undefined || !claim.slots.some(leaves)) continue;
     const rest = { ...claim, slots: claim.slots.filter((slot) => !leaves(slot)) };
-    // The slots of removed services do not keep the claim from the last owner.
+    // The slots of removed services do not keep a claim alive once its last owner leaves.
     const ends = consumer.own.includes(volume)
       ? listConsumers(tx, { ...other, claim: rest }).length === 0
       : rest.slots.length === 0;
@@ -143,7 +144,9 @@ function leaveOtherClaims(
   return ended;
 }
 
-/** Merges two lists of slots. Beyond the limit, the oldest that own no volume are forgotten. */
+/**
+ * Merges two lists of slots. Beyond the limit, the oldest slots that own no volume are forgotten.
+ */
 function mergeSlots(tx: Transaction, slots: readonly string[], added: readonly string[]): readonly string[] {
   const all = [...new Set([...slots, ...added])];
   if (all.length <= claimSlotsMax) return all;
@@ -155,8 +158,8 @@ function mergeSlots(tx: Transaction, slots: readonly string[], added: readonly s
 }
 
 /**
- * Gives the copy's claim to another node, with all its slots, and stops the owners that run on the
- * old one. `stamp` is by default the next generation.
+ * Gives the copy's claim, with all its slots, to another node, and asks the owners that run on the
+ * old node to leave. `stamp` is by default the next generation.
  */
 export function transferClaim(
   tx: Transaction,
@@ -192,8 +195,8 @@ export function pointHistoryAt(tx: Transaction, { task: { serviceId, slot } }: V
 }
 
 /**
- * Binds the claims of a task whose container starts, since its folders then exist. Nodes of earlier
- * releases say it no sooner.
+ * Binds the claims of a task whose container starts, since the folders of its volumes then exist.
+ * Nodes of earlier releases report those folders no sooner.
  */
 export function bindClaims(tx: Transaction, task: Task): void {
   const { state } = task.status;
@@ -205,7 +208,8 @@ export function bindClaims(tx: Transaction, task: Task): void {
 }
 
 /**
- * Stores a node's report with all that follows from it, so that no loop sees one without the other.
+ * Stores a node's report of its volumes together with the changes of claims that follow from it, so
+ * that no loop sees one without the other.
  */
 export function applyReport(tx: Transaction, nodeId: string, volumes: readonly ReportedVolume[]): void {
   const node = tx.get('node', nodeId);
@@ -233,19 +237,23 @@ function deriveClaimStates({ claims = [] }: Node, volumes: readonly ReportedVolu
     // A report that has reached its limit is cut off, so it does not prove that a folder is gone.
     if (reported === undefined)
       return claim.state === 'bound' && volumes.length < reportedVolumesMax ? { ...claim, state: 'missing' } : claim;
-    // A folder with an earlier stamp may be one that was just deleted.
+    // A folder with an earlier stamp than the claim's may be a folder that was just deleted.
     const isMade = claim.state === 'missing' || getLatestGeneration(reported.stamp) >= getLatestGeneration(claim.stamp);
     return isMade ? { ...claim, state: 'bound' } : claim;
   });
 }
 
-/** Gives each claim to the latest unmarked copy of its lineage, if that is known (rule 6). */
+/**
+ * Gives each claim to the latest unmarked copy of its lineage, if that copy is known (rule 6 of
+ * `model/volumes/claim.ts`).
+ */
 export function followLatestCopy(tx: Transaction, volume: string): void {
   const move = findActiveMove(tx, volume);
-  // The end of a move decides between its two copies.
+  // While a move is under way, its end decides between its two copies.
   if (move !== undefined && !move.isRecovered) return;
   const copies = listCopies(tx, volume);
-  // A recovered move may wait for a dead node, although a third one has gone on long since.
+  // The two nodes of a recovered move are left out, but other nodes count: the move may wait for a
+  // dead node, although a third node's copy has long been in use.
   const usable = copies.filter(
     ({ node, reported }) => !node.isUnreported && !reported?.mark && node.id !== move?.from && node.id !== move?.to,
   );
@@ -257,7 +265,7 @@ export function followLatestCopy(tx: Transaction, volume: string): void {
       .flatMap(({ node, reported }) => (reported?.stamp?.lineage === known.lineage ? { node, reported } : []));
     const [latest, rival] = listLatest(disks);
     if (latest?.reported.stamp === undefined || rival !== undefined) continue;
-    // The claim's own disk may be ahead of it, too.
+    // The disk of the claim's own node may be ahead of the claim, too.
     if (compareCopies(latest, latest.node === copy.node ? { claim: copy.claim } : copy) !== 'later') continue;
     const { lineage, generation } = latest.reported.stamp;
     transferClaim(tx, copy, latest.node, 'bound', { lineage, generation });
@@ -265,8 +273,8 @@ export function followLatestCopy(tx: Transaction, volume: string): void {
 }
 
 /**
- * Gives the claim the next generation, in the same place. It does not after a recovery, while that
- * might outrank later files.
+ * Gives the claim the next generation, on the same node. Does nothing while, after a recovery, the
+ * new generation might outrank later files.
  */
 export function renewClaim(tx: Transaction, where: Pick<VolumeCopy, 'node' | 'volume'>): void {
   const copy = reread(tx, where);
@@ -279,7 +287,10 @@ export function mayRenew(view: ClusterView, copy: VolumeCopy): boolean {
   return findDefect(view, copy) === undefined && view.unreportedNodes().length === 0;
 }
 
-/** Keeps the node's claims as lost ones (rule 7). Call it before the node is removed. */
+/**
+ * Keeps the node's claims as lost claims (rule 7 of `model/volumes/claim.ts`). Call it before the
+ * node is removed.
+ */
 export function loseClaims(tx: Transaction, node: Node): void {
   const cluster = tx.cluster();
   const lost = (node.claims ?? []).filter(({ state }) => state === 'bound' || state === 'missing');

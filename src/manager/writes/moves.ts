@@ -1,4 +1,4 @@
-/** The changes of the store at the ends of a move, and after a recovery. */
+/** The changes of the store at the beginning and the end of a move, and after a recovery. */
 
 import type { Node } from '../../model/objects.ts';
 import type { Move } from '../../model/volumes/move.ts';
@@ -25,11 +25,12 @@ function touchNodes(tx: Transaction, { from, to }: Pick<Move, 'from' | 'to'>): v
 }
 
 /**
- * Gives the claims to the copies that a move leaves current, with a higher generation than the
- * others. Call it in the transaction that ends the move.
+ * Gives the claims to the copies that a move leaves current, with a higher generation than that of
+ * the other copies. Call it in the transaction that ends the move.
  */
 export function updateClaimsAfterMove(tx: Transaction, { phase, volumes, from, to }: Move): void {
-  // A report that is stored at the same time still sees the move, and leaves the claims to its end.
+  // The nodes are written so that a report which is stored at the same time conflicts: that report
+  // still sees the move, and leaves the claims to the move's end.
   touchNodes(tx, { from, to });
   for (const volume of volumes) {
     const [source, target] = [tx.get('node', from), tx.get('node', to)];
@@ -51,8 +52,8 @@ export async function awaitReports(store: Store): Promise<void> {
   for (const { id } of [...store.view.list('node'), ...listActiveMoves(store.view)]) {
     await store.transact((tx) => {
       const [node, move] = [tx.get('node', id), tx.get('move', id)];
-      // A node that has never connected is like one that joined later, and would never count as
-      // down.
+      // A node that has never connected is not marked: it is like a node that joined later, and
+      // would never count as down.
       if (node !== undefined && node.status.state !== 'unknown') tx.update('node', markUnreported(node));
       if (move !== undefined) tx.update('move', { ...move, isRecovered: true });
     });

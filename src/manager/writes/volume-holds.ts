@@ -1,5 +1,5 @@
 /**
- * Every change of a hold (`model/volumes/volume-hold.ts`). Each function belongs into one
+ * Every change of a hold (`model/volumes/volume-hold.ts`). Each function belongs in one
  * transaction.
  */
 
@@ -20,13 +20,14 @@ export function beginHold(tx: Transaction, hold: VolumeHold): void {
   if (holds.length >= volumeHoldsMax)
     throw new ClusterError('conflict', `${volumeHoldsMax} imports are under way: try again after them`);
   putHolds(tx, [...holds, hold]);
-  // A move writes its nodes too, so one that begins at the same moment conflicts with this.
+  // The nodes are written unchanged. A move writes its nodes too, so a move that begins at the same
+  // moment conflicts with this transaction.
   for (const node of listHeldNodeIds(hold).flatMap((id) => tx.get('node', id) ?? [])) tx.update('node', node);
 }
 
 /**
- * Marks the holds of operations that have ended without knowing what the node has done.
- * `manager/volumes/holds.ts` finds that out, and ends them.
+ * Marks as abandoned the holds of operations that have ended without knowing what the node has
+ * done. `manager/volumes/holds.ts` finds that out, and ends the holds.
  */
 export function abandonHolds(tx: Transaction, isMeant: (hold: VolumeHold) => boolean): void {
   const holds = listHolds(tx);
