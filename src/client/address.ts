@@ -10,7 +10,7 @@ export type Address =
       readonly host: string;
       readonly port: number;
       readonly base: string;
-      /** Undefined: no encryption. */
+      /** The files for TLS. Undefined means no encryption. */
       readonly tls?: TlsFiles | undefined;
     };
 
@@ -18,14 +18,14 @@ export interface SshAddress {
   readonly kind: 'ssh';
   /** `host` or `user@host`. */
   readonly login: string;
-  /** Undefined: ssh's configuration decides. */
+  /** If undefined, ssh's configuration decides the port. */
   readonly port: number | undefined;
-  /** Of the socket on that host. */
+  /** The path of the daemon's socket on that host. */
   readonly path: string;
   readonly onLoginOutput?: Endpoint['onLoginOutput'];
-  /** Set where logins run side by side. Resolves when this one may ask the user something. */
+  /** Set where logins run side by side. Resolves when this login may ask the user something. */
   readonly awaitTurn?: () => Promise<void>;
-  /** Hears how far such a login has come. */
+  /** Is told how far a login that runs beside others has come. */
   readonly onLoginStage?: (stage: LoginStage) => void;
 }
 
@@ -45,7 +45,9 @@ export interface Endpoint {
   readonly tls?: TlsFiles;
   /** Gets a sentence when the first answer takes long, or another manager is used. */
   readonly onNotice?: ((text: string) => void) | undefined;
-  /** With a single address, hears whether each request has reached it. */
+  /**
+   * If there is only one address, is told after each request whether the request has reached it.
+   */
   readonly onContact?: ((isReached: boolean) => void) | undefined;
   /** Gets what ssh prints while it logs in, such as an address at which to sign in. */
   readonly onLoginOutput?: ((text: string) => void) | undefined;
@@ -53,7 +55,10 @@ export interface Endpoint {
 
 export const defaultHost = `unix://${defaultSocket}`;
 
-/** Splits only before a scheme, because the path of a socket may contain commas. */
+/**
+ * Splits a list of addresses. Only a comma before a scheme separates, because the path of a socket
+ * may contain commas.
+ */
 export function splitAddresses(text: string): readonly string[] {
   return [...new Set(text.split(/,\s*(?=[a-z]+:\/\/)/).map((one) => one.replace(/^\s+|[\s,]+$/g, '')))];
 }
@@ -84,7 +89,10 @@ export function parseAddress(text: string): Address {
   return { kind: 'tcp', host: match[1].replace(/^\[|\]$/g, ''), port, base };
 }
 
-/** Accepts nothing that ssh could read as a flag, or the remote shell as more than a word. */
+/**
+ * Parses an `ssh://` address. Accepts nothing that ssh could read as a flag, or that the remote
+ * shell could read as more than one word.
+ */
 function parseSsh(text: string): SshAddress {
   const pattern = /^ssh:\/\/((?:\w[\w.@-]*@)?(?:\w[\w.-]*|\[[0-9a-fA-F:]+\]))(?::([1-9]\d*))?(?:\/|(\/[\w./-]+))?$/;
   const [, login, port, path = defaultSocket] = pattern.exec(text) ?? [];

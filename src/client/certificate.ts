@@ -1,5 +1,6 @@
 /**
- * TLS ends a connection with a bad certificate before the daemon can say why, so the client does.
+ * Explains a bad certificate. TLS ends such a connection before the daemon can say why, so the
+ * client has to.
  */
 import { messageOf } from '../lib/errors.ts';
 import { minuteText } from '../lib/text.ts';
@@ -30,7 +31,8 @@ export function blameCertificate(address: Address, cause: unknown, now: number):
       `this access certificate is of another root, as after "tscluster ca --rotate", or of another cluster: ${messageOf(cause)}`,
       false,
     );
-  // TLS has read it already. Most commands need no crypto, so it is loaded here.
+  // TLS has parsed the certificate already, so it is well-formed. Most commands need no crypto, so
+  // that module is loaded only here.
   const { validTo } = new (process.getBuiltinModule('node:crypto').X509Certificate)(address.tls.cert);
   const end = new Date(validTo);
   // The daemon also ends open connections at that moment, so the request may have arrived.

@@ -26,7 +26,7 @@ export class ConfigsClient {
     await this.#http.json('POST', `/configs/${enc(id)}/update`, { query: { version }, body });
   }
 
-  /** Like `update`, and gives the services that use it the new version. */
+  /** Updates the config like `update`, and gives the services that use it the new version. */
   roll(id: string, version: number, body: ConfigSpec): Promise<ApiFileUpdate> {
     return this.#http.json('POST', `/configs/${enc(id)}/update`, { query: { version, roll: true }, body });
   }

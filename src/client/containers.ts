@@ -53,7 +53,9 @@ export class ContainersClient {
     return this.#http.json('GET', `/containers/${enc(container)}/top`, { query: { ps_args: format } });
   }
 
-  /** One sample, without `precpu_stats`. Undefined: the container has just ended. */
+  /**
+   * Reads one sample, without `precpu_stats`. Returns undefined if the container has just ended.
+   */
   async stats(container: string): Promise<ApiStats | undefined> {
     const query = { stream: false, 'one-shot': true };
     const stats = await this.#http.json<ApiStats | { readonly message?: string }>(
@@ -66,23 +68,26 @@ export class ContainersClient {
     return undefined;
   }
 
-  /** A file or folder of a container, as a tar archive. */
+  /** Reads a file or folder of a container, as a tar archive. */
   archive(container: string, path: string): AsyncGenerator<Buffer> {
     return this.#http.stream('GET', `/v${apiVersion}/containers/${enc(container)}/archive`, { query: { path } });
   }
 
-  /** Unpacks an archive into a folder of a container. `copyUIDGID`: for the container's user. */
+  /**
+   * Unpacks an archive into a folder of a container. With `copyUIDGID`, the files belong to the
+   * container's user.
+   */
   async putArchive(container: string, path: string, upload: Readable, copyUIDGID = false): Promise<void> {
     const query = { path, copyUIDGID, noOverwriteDirNonDir: true };
     await this.#http.json('PUT', `/containers/${enc(container)}/archive`, { query, upload });
   }
 
-  /** Errors: `not_found`. */
+  /** Whether a path in the container is a directory. Errors: `not_found`. */
   async isDirectory(container: string, path: string): Promise<boolean> {
     return (await this.#pathStat(container, path)).mode >= goDirectory;
   }
 
-  /** Where a link leads, or else the path itself. Errors: `not_found`. */
+  /** Returns where a link leads, or else the path itself. Errors: `not_found`. */
   async followLink(container: string, path: string): Promise<string> {
     const { linkTarget } = await this.#pathStat(container, path);
     return linkTarget === '' ? path : posix.resolve(posix.dirname(path), linkTarget);
@@ -102,7 +107,7 @@ export class ContainersClient {
     return JSON.parse(text) as { readonly mode: number; readonly linkTarget: string };
   }
 
-  /** A connection to a port of a container. */
+  /** Opens a connection to a port of a container. */
   forward(container: string, port: number): Promise<Socket> {
     return this.#http.hijack(`/tscluster/containers/${enc(container)}/forward?port=${port}`, {});
   }

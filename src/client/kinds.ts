@@ -10,7 +10,7 @@ export function knownKinds(http: Transport): Promise<string[]> {
 
 /**
  * Returns all kinds that the daemon knows.
- * Errors: `failed_precondition` if it would ignore this one.
+ * Errors: `failed_precondition` if the daemon would ignore `kind`.
  */
 export async function requireKind(http: Transport, kind: string): Promise<string[]> {
   const kinds = await knownKinds(http);

@@ -13,12 +13,12 @@ export class NetworksClient {
     return list(this.#http, '/networks', filters);
   }
 
-  /** Includes the networks `host` and `none`, which services can use. */
+  /** Finds a network that services can use, including the networks `host` and `none`. */
   find(id: string): Promise<ApiNetwork> {
     return this.#http.json('GET', `/networks/${enc(id)}`, { query: { scope: 'swarm' } });
   }
 
-  /** With `verbose` the services and nodes that are on it. */
+  /** Reads a network, and with `verbose` also the services and nodes that are on it. */
   inspect(id: string, options: { readonly verbose: boolean }): Promise<ApiNetwork> {
     return this.#http.json('GET', `/networks/${enc(id)}`, { query: { verbose: options.verbose ? true : undefined } });
   }

@@ -23,7 +23,7 @@ export class NodesClient {
     await this.#http.json('POST', `/nodes/${enc(id)}/update`, { query: { version }, body: spec });
   }
 
-  /** What an update would do, or without `spec` the removal. */
+  /** Forecasts what an update of the node would do, or without `spec` what its removal would do. */
   dryRun(id: string, spec?: NodeSpec): Promise<NodeForecast> {
     const change = spec === undefined ? { query: { remove: 1 } } : { body: spec };
     return this.#http.json('POST', `/tscluster/nodes/${enc(id)}/dry-run`, change);

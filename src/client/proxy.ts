@@ -1,4 +1,7 @@
-/** Lets the TLS connections to a daemon go through `HTTPS_PROXY` where no direct one succeeds. */
+/**
+ * Lets the TLS connections to a daemon go through `HTTPS_PROXY` where no direct connection
+ * succeeds.
+ */
 import type { Agent, ClientRequestArgs } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -13,7 +16,10 @@ import { type Address, formatAddress } from './address.ts';
 import { blameCertificate } from './certificate.ts';
 import { ConnectionError } from './errors.ts';
 
-/** Many who have the variable for the Internet reach their cluster directly, so that goes first. */
+/**
+ * The head start of the direct attempt. Many users have the variable for the Internet, but reach
+ * their cluster directly.
+ */
 const headStartMs = 1_000;
 const limitMs = 30_000;
 
@@ -50,12 +56,17 @@ function findWay(address: Address): Way | undefined {
   }
 }
 
-/** Opens the connections to one daemon. Each is a race of the direct attempt and the proxy's. */
+/**
+ * Opens the connections to one daemon. Each connection is a race between a direct attempt and an
+ * attempt through the proxy.
+ */
 class Dialer {
   readonly #address: Address;
   readonly #way: Way;
   readonly #closed: AbortSignal;
-  /** After the proxy has won, the next connection need not lose that second again. */
+  /**
+   * After the proxy has won, the next connection need not wait for the direct attempt's head start.
+   */
   #hasProxyWon = false;
 
   constructor(address: Address, way: Way, closed: AbortSignal) {

@@ -17,7 +17,7 @@ export async function list<T>(
   return (await http.json<T[] | null>('GET', path, call)) ?? [];
 }
 
-/** Docker's own client sends `{"name":{"web":true}}`. */
+/** Encodes filters as Docker's own client does: `{"name":{"web":true}}`. */
 export function filterText(filters: Filters = {}): string | undefined {
   const keys = Object.entries(filters).map(
     ([key, values]) => [key, Object.fromEntries(values.map((value) => [value, true]))] as const,

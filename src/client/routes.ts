@@ -5,7 +5,7 @@ interface RequestFilter {
   readonly host?: string | undefined;
   readonly status?: string | undefined;
   readonly after?: string | undefined;
-  /** These two are in seconds since the epoch. */
+  /** `since` and `until` are in seconds since the epoch. */
   readonly since?: string;
   readonly until?: string;
   readonly slowerThanMs?: number | undefined;
@@ -18,17 +18,19 @@ export class RoutesClient {
     this.#http = http;
   }
 
-  /** With `answers` the manager asks every proxy node. */
+  /** Lists the routes. With `answers`, the manager asks every proxy node. */
   list({ answers = false } = {}): Promise<ApiRoutes> {
     return this.#http.json('GET', '/tscluster/routes', { query: { answers: String(answers) } });
   }
 
-  /** The newest matching requests of all proxies. `after`: the `Cursor` of the last answer. */
+  /**
+   * Reads the newest matching requests of all proxies. `after` is the `Cursor` of the last answer.
+   */
   logs({ host = '', status = '', after = '', ...search }: RequestFilter = {}): Promise<ApiRouteLog> {
     return this.#http.json('GET', '/tscluster/routes/logs', { query: { host, status, after, ...search } });
   }
 
-  /** The root behind `tls: internal`, in PEM. */
+  /** Reads the root certificate behind `tls: internal`, in PEM. */
   async ca(): Promise<string> {
     return (await this.#http.json<{ Certificate: string }>('GET', '/tscluster/routes/ca')).Certificate;
   }

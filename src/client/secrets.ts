@@ -25,12 +25,15 @@ export class SecretsClient {
     await this.#http.json('POST', `/secrets/${enc(id)}/update`, { query: { version }, body });
   }
 
-  /** Like `update`, and gives the services that use it the new version. */
+  /** Updates the secret like `update`, and gives the services that use it the new version. */
   roll(id: string, version: number, body: NewSecret): Promise<ApiFileUpdate> {
     return this.#http.json('POST', `/secrets/${enc(id)}/update`, { query: { version, roll: true }, body });
   }
 
-  /** Makes an earlier version the current one, if `replaces` still is. No service changes. */
+  /**
+   * Makes an earlier version of a secret the current version, if `replaces` is still current. No
+   * service changes.
+   */
   async restore(id: string, replaces: string): Promise<void> {
     await this.#http.json('POST', `/tscluster/secrets/${enc(id)}/restore`, { query: { replaces } });
   }

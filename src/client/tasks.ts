@@ -19,7 +19,10 @@ export class TasksClient {
     return this.#http.json('GET', `/tasks/${enc(id)}`);
   }
 
-  /** `task`: `SERVICE.SLOT`, or an id. */
+  /**
+   * Moves a task to another copy of its volume, or starts it without its data. `task` is
+   * `SERVICE.SLOT`, or an id.
+   */
   move(
     task: string,
     to: { node: string | undefined; withoutData: true | undefined },
@@ -29,7 +32,10 @@ export class TasksClient {
     });
   }
 
-  /** No `services`: all. `Number` is that of the run that began, if one did. */
+  /**
+   * Rebalances `services`, or all services if the list is empty. `Number` is the number of the run
+   * that began, if one did.
+   */
   rebalance(
     services: readonly string[],
     { dryRun = false } = {},
@@ -39,7 +45,7 @@ export class TasksClient {
     });
   }
 
-  /** The last run. */
+  /** Reads the last run of a rebalancing. */
   rebalancing(): Promise<Rebalancing> {
     return this.#http.json('GET', '/tscluster/rebalance');
   }

@@ -26,11 +26,17 @@ export const apiVersion = '1.50';
 const bodyBytesMax = 256 * 1024 * 1024;
 /** How long a request may wait for data. Streams have no limit. */
 const idleLimitMs = 120_000;
-/** Longer than restic may take to list a large repository. */
+/** The limit for a call with `isSlow`: longer than restic may take to list a large repository. */
 const slowLimitMs = 2 * 3_600_000;
-/** The daemon closes an unused connection after 72 s, and a request at that moment would fail. */
+/**
+ * How long the client keeps an unused connection. The daemon closes such a connection after 72 s,
+ * and a request at that moment would fail.
+ */
 const unusedLimitMs = 30_000;
-/** A ping tells a silent daemon from a request that takes long, before the user is told. */
+/**
+ * After `pingMs` without an answer the client pings, and after `noticeMs` more it tells the user.
+ * The ping tells a silent daemon from a request that merely takes long.
+ */
 const silence = { pingMs: 2_000, noticeMs: 1_000 };
 
 export type Method = 'GET' | 'POST' | 'PUT' | 'DELETE' | 'HEAD';
@@ -65,16 +71,20 @@ export abstract class Transport {
   /** Where requests go at present. */
   abstract readonly address: Address;
 
-  /** The whole answer as text; throws DaemonError for any status of 400 and above. */
+  /**
+   * Sends a request, and returns the whole answer as text. Throws DaemonError for any status of 400
+   * and above.
+   */
   abstract send(method: Method, path: string, call?: Call): Promise<Answer>;
 
-  /** Like `send`, but it leaves the body unread, and has no time limit. */
+  /** Sends a request like `send`, but leaves the answer's body unread, and has no time limit. */
   abstract open(method: Method, path: string, call: Call): Promise<IncomingMessage>;
 
   abstract close(): void;
 
   /**
-   * The answer as a stream of chunks, for logs and events. Ends quietly when `call.signal` fires.
+   * Yields the answer as a stream of chunks, for logs and events. Ends quietly when `call.signal`
+   * fires.
    */
   async *stream(method: Method, path: string, call: Call = {}): AsyncGenerator<Buffer> {
     const response = await this.open(method, refuseEmptyName(path), call);
@@ -93,13 +103,13 @@ export abstract class Transport {
     passWarnings(response, call);
   }
 
-  /** An endpoint of the versioned API. Its answer is JSON, or empty. */
+  /** Calls an endpoint of the versioned API, whose answer is JSON or empty. */
   async json<T>(method: Method, path: string, call: Call = {}): Promise<T> {
     const { text } = await this.send(method, `/v${apiVersion}${refuseEmptyName(path)}`, call);
     return JSON.parse(text.trim() === '' ? '{}' : text) as T;
   }
 
-  /** The headers of an answer. */
+  /** Sends a HEAD request, and returns the headers of the answer. */
   async head(path: string, call: Call): Promise<IncomingHttpHeaders> {
     return (await this.send('HEAD', `/v${apiVersion}${refuseEmptyName(path)}`, call)).headers;
   }
@@ -114,7 +124,8 @@ export abstract class Transport {
 }
 
 /**
- * Returns the path, unless an empty name has left a gap in it: it would lead to another endpoint.
+ * Returns the path, but throws if an empty name has left a gap in it: such a path would lead to
+ * another endpoint.
  */
 function refuseEmptyName(path: string): string {
   if (!/^[^?]*\/(\/|$)/.test(path)) return path;
@@ -127,12 +138,15 @@ export class DaemonTransport extends Transport {
   readonly address: Address;
   readonly #http: Pick<typeof http, 'Agent' | 'request'>;
   readonly #agent: Agent;
-  /** A stream may never end, so no request may have to wait for its connection. */
+  /**
+   * The agent for streams. A stream may never end, so no other request must have to wait for its
+   * connection.
+   */
   readonly #streamAgent: Agent;
   readonly #user: string | undefined;
   readonly #closed = new AbortController();
   readonly #observer: Observer;
-  /** Set by the first request. */
+  /** Cancels the notice about a silent daemon. The first request sets it. */
   #cancelNotice: Cancel | undefined;
   #proxyOffer: Promise<void> | undefined;
 
@@ -142,7 +156,7 @@ export class DaemonTransport extends Transport {
     this.address = address;
     this.#user = address.kind === 'tcp' ? undefined : localUser();
     const tls = address.kind === 'tcp' ? address.tls : undefined;
-    // Loading TLS takes a tenth of the time of a command, and most need none.
+    // Loading TLS takes a tenth of the time of a command, and most commands need no TLS.
     this.#http = tls === undefined ? http : process.getBuiltinModule('node:https');
     // By default, each address of a name gets 250 ms, which is too little for a distant manager.
     const patience = { autoSelectFamilyAttemptTimeout: 2_500 };
@@ -179,7 +193,7 @@ export class DaemonTransport extends Transport {
       if ((response.statusCode ?? 500) < 400) return response;
       throw daemonError(response, await readAll(response, this.address), path);
     } catch (error) {
-      // A bad certificate is no fault of this address, and another would refuse it too.
+      // A bad certificate is no fault of this address, and another address would refuse it too.
       if (error instanceof ConnectionError) this.#observer.onContact?.(error instanceof CertificateError);
       throw error;
     } finally {
@@ -326,7 +340,10 @@ function notRunning(address: Address, cause: unknown): ConnectionError {
   return new ConnectionError(message, { sent: false, cause });
 }
 
-/** Without the hosts' package, the default socket usually means a laptop that lacks an address. */
+/**
+ * Advises on an address at which no daemon answers. On a machine without the hosts' package, the
+ * default socket usually means a laptop whose user has named no address.
+ */
 export function adviceWithoutDaemon(address: Address): string {
   if (address.kind === 'tcp') return 'Check that the host and its daemon run, and that this port is open.';
   if (!isPackaged && address.kind === 'unix' && address.path === defaultSocket)
@@ -344,7 +361,7 @@ function brokenConnection(address: Address, cause: unknown): ConnectionError {
   );
 }
 
-/** For events: the person behind `sudo`, where there is one. */
+/** Finds the user's name for events: the person behind `sudo`, where there is one. */
 function localUser(): string | undefined {
   return ['SUDO_USER', 'USER', 'LOGNAME'].map((name) => process.env[name]).find((user) => userPattern.test(user ?? ''));
 }

@@ -40,7 +40,10 @@ function changesIn({ Type, Actor: { Attributes = {} } = {} }: ApiEvent): readonl
   return (Type === 'task' ? taskChanges(Attributes) : changes(Attributes)).filter(Boolean);
 }
 
-/** The managers wrote something into an object that its event does not name. */
+/**
+ * Whether the event only tells that the managers have written something into an object, without
+ * naming what.
+ */
 export function isBookkeeping(event: ApiEvent): boolean {
   const { by = '', bookkeeping } = event.Actor?.Attributes ?? {};
   if (bookkeeping !== undefined) return true;

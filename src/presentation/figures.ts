@@ -6,10 +6,13 @@ import type { ClusterUsage, UsageRates } from '../model/messages/usage.ts';
 import type { Level } from './health.ts';
 import type { Amount } from './state.ts';
 
-/** Usage that is older than this is not shown as the present one. */
+/** Usage that is older than this is not shown as the present usage. */
 export const presentUsageMs = 60_000;
 
-/** Returns the last sample, unless it is old. `now` stands in for an older manager's time. */
+/**
+ * Returns the last sample, unless it is old. `now` is used if the manager is too old to send its
+ * own time.
+ */
 export function findPresentSample(
   usage: Pick<ClusterUsage, 'history' | 'at'>,
   now: number,
@@ -18,17 +21,17 @@ export function findPresentSample(
   return last !== undefined && (usage.at ?? now) - last.at <= presentUsageMs ? last : undefined;
 }
 
-/** Two busy processors are a share of 2. */
+/** Formats a share as a percentage. Two busy processors are a share of 2. */
 export function percent(share: number): string {
   return `${(share * 100).toFixed(2)}%`;
 }
 
-/** For what only some tasks have: a CPU limit, and throttling. */
+/** Formats a share that only some tasks have, such as a CPU limit or throttling. */
 export function optionalPercent(share: number | undefined): string {
   return share === undefined ? '--' : percent(share);
 }
 
-/** `12.34MiB`. */
+/** Formats a size in binary units: `12.34MiB`. */
 export function binarySize(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
@@ -56,11 +59,14 @@ export function gauge(used: number, total: number, text: string): Gauge {
   return { share, text, isFull, level: isFull ? 'critical' : share >= 0.8 ? 'warning' : 'ok' };
 }
 
-/** What is not reported is absent. A disk is full when its node warns of it. */
+/**
+ * Builds the gauges of a node. A resource that is not reported has no gauge. A disk counts as full
+ * when its node warns of it.
+ */
 export function gaugesOf({ cores, memoryBytes }: Amount, rates: UsageRates | undefined): Gauges {
   if (rates === undefined) return {};
   const cpu = gauge(rates.cpus, cores, `${rates.cpus.toFixed(2)} / ${coresText(cores)}`);
-  // Tasks share a full CPU and go on, so it is no trouble.
+  // Tasks share a full CPU and go on, so a full CPU is no trouble.
   const CPU: Gauge = { ...cpu, level: cpu.isFull ? 'busy' : 'ok' };
   const Memory = gauge(rates.memoryBytes, memoryBytes, `${binarySize(rates.memoryBytes)} / ${binarySize(memoryBytes)}`);
   if (rates.disk === undefined) return { CPU, Memory };
@@ -71,7 +77,7 @@ export function gaugesOf({ cores, memoryBytes }: Amount, rates: UsageRates | und
   return { CPU, Memory, Disk: { ...disk, level, isFull: level === 'critical' } };
 }
 
-/** `CPU, Disk`: what is full. */
+/** Lists the resources that are full: `CPU, Disk`. */
 export function fullText(gauges: Gauges): string {
   return resources.filter((name) => gauges[name]?.isFull).join(', ');
 }

@@ -1,4 +1,6 @@
-/** The state of the cluster and its parts in a few words. Only a problem makes one bad. Pure. */
+/**
+ * The state of the cluster and its parts in a few words. Only a problem makes a state bad. Pure.
+ */
 
 import { asSentence, capitalize, plural } from '../lib/text.ts';
 import type { Problem } from '../model/problem.ts';
@@ -14,20 +16,23 @@ export interface Status {
   readonly text: string;
 }
 
-/** The worst has the highest. */
+/** The rank of each level. The worst level has the highest rank. */
 export const severity: Readonly<Record<Level, number>> = { idle: 0, ok: 1, busy: 2, warning: 3, critical: 4 };
 
 export function isTrouble({ level }: Pick<Status, 'level'>): boolean {
   return severity[level] >= severity.warning;
 }
 
-/** The rest keeps its order, so that rows do not jump with every update. */
+/**
+ * Sorts the rows with trouble first. The other rows keep their order, so that they do not jump with
+ * every update.
+ */
 export function troubleFirst<T>(rows: readonly T[], statusOf: (row: T) => Pick<Status, 'level'>): T[] {
   const rank = (row: T) => Math.max(severity.busy, severity[statusOf(row).level]);
   return rows.toSorted((a, b) => rank(b) - rank(a));
 }
 
-/** `update-paused` → `Update paused`. */
+/** Turns a problem into a status: the code `update-paused` becomes `Update paused`. */
 export function problemStatus({ level, code }: Problem): Status {
   return { level: level === 'advice' ? 'idle' : level, text: capitalize(code.replaceAll('-', ' ')) };
 }
@@ -50,7 +55,10 @@ export function serviceStatus(service: ServiceRow): Status {
   return { level: 'ok', text: update?.state === 'rollback_completed' ? 'Rolled back' : 'Running' };
 }
 
-/** `2/3`. For a job without a schedule it counts completions. */
+/**
+ * Formats the running and desired tasks: `2/3`. For a job without a schedule, the first number
+ * counts completions.
+ */
 export function replicasText({ mode, running, desired, done, schedule }: ServiceRow): string {
   return `${mode === 'job' && !schedule ? done : running}/${desired}`;
 }
@@ -67,7 +75,10 @@ export function countStackTasks(services: readonly ServiceRow[]): Pick<ServiceRo
   return total;
 }
 
-/** `tasks`: those of the node. `problems`: those of the cluster. */
+/**
+ * Returns the status of a node. `tasks` are the node's tasks, and `problems` are the cluster's
+ * problems.
+ */
 export function nodeStatus(
   { id, state, availability, manager }: NodeRow,
   tasks: readonly TaskRow[],
@@ -127,7 +138,7 @@ export function health(state: ClusterState, { withAdvice = true } = {}): Status 
   };
 }
 
-/** How many more managers may fail before the cluster accepts no changes. */
+/** Says how many more managers may fail before the cluster accepts no changes. */
 export function quorumText({ nodes }: ClusterState): string {
   const managers = [...nodes.values()].filter(({ votes }) => votes);
   if (managers.length === 1) return 'One manager: if it fails, tasks keep running but nothing can change.';

@@ -1,4 +1,4 @@
-/** One row for each image, for people. The API lists one for each name and node. Pure. */
+/** One row for each image, for people. The API lists a row for each name and node. Pure. */
 import type { ApiService, ApiTask } from '../client/index.ts';
 import { compareStrings } from '../lib/compare.ts';
 import { groupBy } from '../lib/group-by.ts';
@@ -10,16 +10,18 @@ export interface ImageRow extends Pick<ImageOnNode, 'digest' | 'storedAt' | 'siz
   readonly repository: string;
   /** The tags that mean this image now. */
   readonly tags: readonly string[];
-  /** The tags that it had, and that have moved on or were removed. */
+  /** The tags that the image had, and that have moved on or were removed. */
   readonly lostTags: readonly string[];
   readonly nodeCount: number;
-  /** The services with a task that runs it. */
+  /** The services with a task that runs the image. */
   readonly runBy: readonly { readonly id: string; readonly name: string }[];
-  /** The copy that reached the cluster first, which stands for all. */
+  /** The copy that reached the cluster first, which stands for all copies. */
   readonly first: ImageOnNode;
 }
 
-/** Merges the copies of each image of a repository. The newest of a repository comes first. */
+/**
+ * Merges the copies of each image of a repository. The newest image of a repository comes first.
+ */
 export function listImageRows(
   images: readonly ImageOnNode[],
   tasks: readonly ApiTask[],

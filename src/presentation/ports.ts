@@ -5,7 +5,7 @@ export function portText(port: PortConfig): string {
   return `${hostText(port.HostIP)}:${port.PublishedPort ?? 0}->${port.TargetPort}/${port.Protocol ?? 'tcp'}`;
 }
 
-/** The host address of a port. `*`: all addresses. */
+/** Formats the host address of a port. `*` means all addresses. */
 export function hostText(address = ''): string {
   if (address === '') return '*';
   return address.includes(':') ? `[${address}]` : address;

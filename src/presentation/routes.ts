@@ -7,14 +7,17 @@ export function certificateText({ TLS, Certificate, Pending, Problem }: ApiRoute
   return `${Issuer}, ${Date.parse(ExpiresAt) > now ? 'until' : 'expired on'} ${ExpiresAt.slice(0, 10)}`;
 }
 
-/** `2xx=310 5xx=2`. */
+/** Formats the counts of a route's answers: `2xx=310 5xx=2`. */
 export function answersText({ Answers }: ApiRoute): string {
   return Object.entries(Answers ?? {})
     .flatMap(([name, count]) => (count === 0 ? [] : `${name}=${count}`))
     .join(' ');
 }
 
-/** The routes of a host share the problem of its certificate. */
+/**
+ * Lists the problems of routes, each only once: the routes of a host share the problem of its
+ * certificate.
+ */
 export function routeWarnings(routes: readonly ApiRoute[]): readonly string[] {
   return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
 }

@@ -4,7 +4,7 @@ import { minuteText } from '../lib/text.ts';
 import type { ApiRun, ApiSchedule } from '../model/messages/schedule.ts';
 import { formatDuration, humanDuration } from '../model/values/duration.ts';
 
-/** `next in 5 hours, last succeeded`. */
+/** Describes a job's schedule: `next in 5 hours, last succeeded`. */
 export function scheduleText({ Next, Runs: [last] }: ApiSchedule, now: number): string {
   const next = Next === undefined ? 'suspended' : `next in ${humanDuration(Date.parse(Next) - now).toLowerCase()}`;
   if (last === undefined) return `${next}, no run yet`;

@@ -7,12 +7,12 @@ import type { Amount, ClusterState, TaskRow } from './state.ts';
 
 export const collator = new Intl.Collator('en', { numeric: true });
 
-/** `n2` comes before `n10`. */
+/** Sorts rows by name, with numbers by value: `n2` comes before `n10`. */
 export function sortedByName<T extends { readonly name: string }>(rows: Iterable<T>): T[] {
   return [...rows].sort((a, b) => collator.compare(a.name, b.name));
 }
 
-/** `web.3`, or `web.HOSTNAME` for a global service. */
+/** Names a task: `web.3`, or `web.HOSTNAME` for a global service. */
 export function taskName({ services, nodes }: ClusterState, { serviceId, slot, nodeId }: TaskRow): string {
   return `${services.get(serviceId)?.name ?? serviceId}.${slot ?? nodes.get(nodeId)?.name ?? nodeId}`;
 }
@@ -25,12 +25,12 @@ export function hasFailed({ state }: TaskRow): boolean {
   return state === 'failed' || state === 'rejected';
 }
 
-/** The managers have asked it to stop, and it has not ended yet. */
+/** Whether the managers have asked the task to stop, and it has not ended yet. */
 export function isStopping(task: TaskRow): boolean {
   return !hasEnded(task) && !isWanted({ desired: stateOf(task.desired) ?? TaskState.running });
 }
 
-/** The sum of the reservations of the tasks that a node has now. */
+/** Sums the reservations of the tasks that a node has now. */
 export function allocated(tasks: Iterable<TaskRow>): Amount {
   const sum = { cores: 0, memoryBytes: 0 };
   for (const task of tasks) {
@@ -58,8 +58,8 @@ export function completedSlots(tasks: ClusterState['tasks'], serviceId: string):
 }
 
 /**
- * The tasks that have not ended, and the last failure of each slot that has not run since. A slot
- * in which only an older task goes on, as after a rollback, has left its failure behind.
+ * Lists the tasks that have not ended, and the last failure of each slot that has not run since. A
+ * slot in which only an older task goes on, as after a rollback, has left its failure behind.
  */
 export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
@@ -79,12 +79,15 @@ export function followsFailure(tasks: ClusterState['tasks'], task: TaskRow): boo
   return currentTasks(slot).some(hasFailed);
 }
 
-/** Running tasks by slot. In an outage, thousands of tasks ask about the same state. */
+/**
+ * Caches the running tasks by slot. In an outage, `isReplaced` is called for thousands of tasks of
+ * the same state.
+ */
 const runningBySlot = new WeakMap<ClusterState['tasks'], ReadonlyMap<string, readonly TaskRow[]>>();
 
 /**
- * Says whether a newer task runs in its slot. The desired state does not tell, because a task on a
- * dead node stays wanted in case the node returns.
+ * Whether a newer task runs in this task's slot. The desired state does not tell, because a task on
+ * a dead node stays wanted in case the node returns.
  */
 export function isReplaced(tasks: ClusterState['tasks'], task: TaskRow): boolean {
   if (!runningBySlot.has(tasks)) {
@@ -95,7 +98,7 @@ export function isReplaced(tasks: ClusterState['tasks'], task: TaskRow): boolean
   return slot.some(({ createdAt }) => createdAt > task.createdAt);
 }
 
-/** Why a task is still on a node that drains. */
+/** Says why a task is still on a node that drains. */
 export function drainBlocker({ tasks, nodes }: ClusterState, task: TaskRow): string {
   if (nodes.get(task.nodeId)?.state === 'down') return 'The node is down and cannot confirm that it has stopped.';
   if (isStopping(task)) return 'Its container is stopping.';

@@ -21,7 +21,7 @@ export interface NodeRow {
   readonly availability: string;
   /** `leader`, `reachable`, `unreachable` or `unknown`. Empty for a worker. */
   readonly manager: string;
-  /** It counts for the quorum. */
+  /** The node counts for the quorum. */
   readonly votes: boolean;
   readonly address: string;
   readonly platform: string;
@@ -38,7 +38,7 @@ export interface ServiceRow {
   /** Empty outside a stack. */
   readonly stack: string;
   readonly mode: 'replicated' | 'global' | 'job';
-  /** Without its digest. */
+  /** The image's name, without its digest. */
   readonly image: string;
   readonly running: number;
   /** For a job: the completions that it needs in all. */
@@ -49,12 +49,12 @@ export interface ServiceRow {
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
   readonly stopped?: true;
-  /** It is a migration whose release was taken back. */
+  /** The service is a migration whose release was taken back. */
   readonly isSetAside?: true;
   readonly schedule?: ApiSchedule;
-  /** Of each task, in cores. */
+  /** The CPU limit of each task, in cores. */
   readonly cpuLimit?: number;
-  /** The worst first. */
+  /** The service's problems, the worst first. */
   readonly problems: readonly Problem[];
   /** The last rolling update. `state` is Docker's: `updating`, `paused`, `rollback_started`, … */
   readonly update?: { readonly state: string; readonly message: string; readonly at: number };
@@ -63,22 +63,22 @@ export interface ServiceRow {
 export interface TaskRow {
   readonly id: string;
   readonly serviceId: string;
-  /** Empty until it has a node. */
+  /** Empty until the task has a node. */
   readonly nodeId: string;
   /** Absent for a global service. */
   readonly slot?: number;
-  /** Without its digest. */
+  /** The image's name, without its digest. */
   readonly image: string;
   readonly state: string;
   readonly desired: string;
-  /** It has failed its health check, and has yet to end. */
+  /** The task has failed its health check, and has yet to end. */
   readonly isUnhealthy?: true;
-  /** Why it failed, or what it waits for. */
+  /** Why the task failed, or what it waits for. */
   readonly error: string;
   readonly createdAt: number;
-  /** When it reached its state. */
+  /** When the task reached its state. */
   readonly since: number;
-  /** Absent: it reserves nothing. */
+  /** Absent if the task reserves nothing. */
   readonly reserved?: Amount;
   /** In cores. */
   readonly cpuLimit?: number;
@@ -89,7 +89,7 @@ export interface ClusterState {
   readonly loaded: boolean;
   /** Why the rows may be out of date. Empty: they are live. */
   readonly error: string;
-  /** Those of the cluster and its nodes. Each service has its own. */
+  /** The problems of the cluster and its nodes. Each service's row has its own problems. */
   readonly problems: readonly Problem[];
   readonly nodes: ReadonlyMap<string, NodeRow>;
   readonly services: ReadonlyMap<string, ServiceRow>;

@@ -7,7 +7,7 @@ const words: Readonly<Record<string, string>> = {
   rollback_completed: 'rolled back',
 };
 
-/** Empty unless the service's last update went wrong. */
+/** Says what went wrong with the service's last update. Returns an empty string if nothing did. */
 export function updateText({ UpdateStatus, ServiceStatus }: ApiService): string {
   const { Held, IsSetAside } = ServiceStatus ?? {};
   if (IsSetAside) return 'taken back';
@@ -15,7 +15,7 @@ export function updateText({ UpdateStatus, ServiceStatus }: ApiService): string 
   return words[UpdateStatus?.State ?? ''] ?? '';
 }
 
-/** `1 paused, 2 rolled back`. */
+/** Counts the updates that went wrong: `1 paused, 2 rolled back`. */
 export function updatesText(services: readonly ApiService[]): string {
   const texts = services.map(updateText).filter(Boolean).sort();
   return [...new Set(texts)].map((text) => `${texts.filter((other) => other === text).length} ${text}`).join(', ');
@@ -25,7 +25,9 @@ export function outcomeText({ IsRollback, StillRuns, Outcome = '' }: ApiRevision
   return `${IsRollback ? 'rollback, ' : ''}${Outcome}${StillRuns ? ', still runs' : ''}`;
 }
 
-/** Shortens the hash, and keeps `-dirty`. Empty: the commit is not known. */
+/**
+ * Shortens a commit's hash, and keeps `-dirty`. Returns an empty string if the commit is not known.
+ */
 export function shortenCommit(commit = ''): string {
   return commit.replace(/^(\w{8})\w+/, '$1');
 }

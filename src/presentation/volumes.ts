@@ -1,4 +1,7 @@
-/** The words for a volume on a node. Undefined: no node has it yet. */
+/**
+ * The words for a copy of a volume on a node. An undefined copy means that no node has the volume
+ * yet.
+ */
 
 import { humanSize } from '../lib/text.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
@@ -12,7 +15,7 @@ export function formatConsumers(copy: ApiVolumeOnNode | undefined): string {
   return copy?.NodeDown ? '(node is down)' : (copy?.UsedBy ?? []).join(', ');
 }
 
-/** The slots whose next task uses this folder. */
+/** Names the slots whose next task uses this copy. */
 export function claimText(copy: ApiVolumeOnNode | undefined): string {
   if (copy?.Claim === undefined) return '';
   const { State, Slots } = copy.Claim;

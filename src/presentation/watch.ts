@@ -19,15 +19,22 @@ export type ClusterSource = Pick<Client, 'changes' | 'problems'> & {
 };
 
 const batchMs = 250;
-/** Ids travel in a URL. With more of them, the whole lists are read. */
+/**
+ * The most ids that one request names, since ids travel in a URL. With more, the whole lists are
+ * read.
+ */
 const idsMax = 200;
-/** No event reports an election, a lost quorum, or a problem that comes or goes with time. */
+/**
+ * How often the managers and the problems are read. No event reports an election, a lost quorum, or
+ * a problem that comes or goes with time.
+ */
 const managerCheckMs = 5_000;
 const answerMs = 20_000;
 
 /**
- * Yields a state after each change, at most four a second, until `signal` aborts. It never throws:
- * a failure is the `error` of a state with the last known rows, and it connects again.
+ * Yields a state after each change, at most four a second, until `signal` aborts. Never throws: a
+ * failure becomes the `error` of a state with the last known rows, and the watch then connects
+ * again.
  */
 export async function* watchCluster(
   source: ClusterSource,
@@ -183,13 +190,16 @@ async function readStale(source: ClusterSource, state: ClusterState, stale: Stal
   };
 }
 
-/** Returns the list that `state` has if it is the same. */
+/**
+ * Picks the problems that are not about a service. Returns the list of `state` itself if nothing
+ * has changed.
+ */
 function clusterProblems(state: ClusterState, all: readonly Problem[]): readonly Problem[] {
   const problems = all.filter(({ subject }) => subject.kind !== 'service');
   return JSON.stringify(problems) === JSON.stringify(state.problems) ? state.problems : problems;
 }
 
-/** The ids of the services whose rows have other problems than these. */
+/** Lists the ids of the services whose rows have other problems than those in `all`. */
 function changedServices({ services }: ClusterState, all: readonly Problem[]): readonly string[] {
   const byId = groupBy(all, ({ subject }) => subject.id);
   const changed = [...services.values()].filter(
@@ -198,7 +208,10 @@ function changedServices({ services }: ClusterState, all: readonly Problem[]): r
   return changed.slice(0, idsMax).map(({ id }) => id);
 }
 
-/** Includes demoted nodes, which leave the Raft group some time after their role has changed. */
+/**
+ * Reads the managers, including demoted nodes, which leave the Raft group some time after their
+ * role has changed.
+ */
 async function readManagers(source: ClusterSource, { nodes }: ClusterState): Promise<ApiNode[]> {
   const managers = await source.nodes.list({ role: ['manager'] });
   const demoted = [...nodes.values()].filter(

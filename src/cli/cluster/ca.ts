@@ -45,8 +45,8 @@ export function define(command: Command, ctx: Context): void {
 }
 
 /**
- * Standard output has only the certificate, for scripts. Further information is printed to a
- * terminal only.
+ * Prints the root certificate. Standard output gets only the certificate, for scripts. Further
+ * information is printed only on a terminal.
  */
 async function show(ctx: Context, options: Options): Promise<void> {
   for (const [key, flag] of Object.entries(onlyWithRotate)) {
@@ -75,7 +75,10 @@ async function print(ctx: Context, client: Client): Promise<void> {
     );
 }
 
-/** The earliest certificate expiry. An imminent one means that a node failed to renew. */
+/**
+ * Says which node's certificate expires first, and when. An imminent expiry means that the node
+ * failed to renew.
+ */
 function firstEnd(nodes: readonly ApiNode[]): string {
   const ends = nodes.flatMap(({ Description, TsCluster }) =>
     TsCluster?.Certificate === undefined ? [] : [{ end: TsCluster.Certificate.ValidTo, host: Description?.Hostname }],
@@ -125,7 +128,10 @@ async function rotate(ctx: Context, options: Options): Promise<void> {
   if (!quiet) await print(ctx, client);
 }
 
-/** First every node gets a certificate of the desired root; only then the old root is dropped. */
+/**
+ * Describes the progress of a root rotation. First every node gets a certificate of the desired
+ * root, and only then do the nodes drop the old root.
+ */
 export function progressOf({ TLSInfo = {}, RootRotationInProgress }: ApiSwarm, nodes: readonly ApiNode[]) {
   const own = nodes.map(({ Description }) => Description.TLSInfo);
   const renewed = own.filter(

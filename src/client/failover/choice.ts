@@ -17,17 +17,19 @@ export interface AddressStatus {
   readonly clusterId?: string | undefined;
   readonly nodeId?: string;
   readonly error?: unknown;
-  /** When it last answered, counted like `Situation.elapsedMs`. */
+  /** When the address last answered, counted like `Situation.elapsedMs`. */
   readonly answeredMs?: number;
 }
 
 export interface Situation {
   readonly statuses: readonly AddressStatus[];
-  /** The address that the client uses. Undefined: it has not used any yet. */
+  /**
+   * The index of the address that the client uses. Undefined if the client has not used any yet.
+   */
   readonly current: number | undefined;
   /** The cluster that the client has used. */
   readonly clusterId: string | undefined;
-  /** Without the time that the user has needed. */
+  /** How long the search has taken, without the time that the user has needed. */
   readonly elapsedMs: number;
 }
 
@@ -35,11 +37,17 @@ export type Step =
   | { readonly action: 'wait' | 'ask-all' | 'give-up' | 'refuse-clusters' }
   | { readonly action: 'use' | 'prompt'; readonly index: number };
 
-/** After so much silence of the preferred address, the others are asked, and may be used. */
+/**
+ * When the preferred address has been silent for `askMs`, the others are asked. After `leaveMs`,
+ * they may be used.
+ */
 const patience = { first: { askMs: 1_000, leaveMs: 1_500 }, current: { askMs: 2_000, leaveMs: 3_000 } };
-/** How long a good answer waits for further ones, which may show a second cluster. */
+/** How long a good answer waits for further answers, which may show a second cluster. */
 const comparisonMs = { preferred: 200, other: 500 };
-/** How long a poor answer waits for a good one, at least. */
+/**
+ * How long, at least, the client waits for a manager with quorum before it settles for a daemon
+ * without.
+ */
 const waitForQuorumMs = 3_000;
 /** How long a login that has reached this stage keeps further hosts from troubling the user. */
 const stageMs = { greeted: 20_000, 'logged-in': 2_500 };
@@ -47,7 +55,7 @@ const silenceLimitMs = 30_000;
 /** sshd's default `LoginGraceTime`. */
 const loginLimitMs = 120_000;
 
-/** Tells whether an address may still answer without a turn at the terminal. */
+/** Whether an address may still answer without a turn at the terminal. */
 export function isAwaited({ state }: AddressStatus): boolean {
   return state === 'silent' || state === 'greeted' || state === 'logged-in';
 }
@@ -88,13 +96,19 @@ export function chooseStep(situation: Situation): Step {
   return { action: statuses.some((status) => mayStillAnswer(status, elapsedMs)) ? 'wait' : 'give-up' };
 }
 
-/** Uses an address once the silent ones have had `waitMs` longer than it took. */
+/**
+ * Uses an address, but first lets the silent addresses have `waitMs` more time than that address
+ * took to answer.
+ */
 function useAfter({ statuses, elapsedMs }: Situation, index: number, waitMs: number): Step {
   const isEarly = elapsedMs < (statuses[index]?.answeredMs ?? 0) + waitMs;
   return isEarly && statuses.some(isAwaited) ? { action: 'wait' } : { action: 'use', index };
 }
 
-/** A rehearsal counts only at the first address, because no other would be used. */
+/**
+ * Counts the clusters that the addresses lead to. A rehearsal counts only at the first address,
+ * because a rehearsal at another address would never be used.
+ */
 function countClusters({ statuses, clusterId }: Situation): number {
   const counted = statuses.filter(({ state }, index) => state !== 'rehearsal' || index === 0);
   return new Set([clusterId, ...counted.map((one) => one.clusterId)].filter((id) => id !== undefined)).size;

@@ -7,20 +7,23 @@ import type { AddressStatus } from './choice.ts';
 import { describeStatus, examine } from './examine.ts';
 import { Search } from './search.ts';
 
-/** How long a manager is used without asking again how it is. */
+/** How long a manager is used before its status is checked again. */
 export const trustMs = 1_000;
 
 export interface Chosen {
   readonly address: Address;
   readonly status: AddressStatus;
-  /** Aborts when the client has moved on. */
+  /** Aborts when the client has moved on to another manager. */
   readonly left: AbortSignal;
 }
 
 export class Managers {
   readonly addresses: readonly Address[];
   readonly #onNotice: Endpoint['onNotice'];
-  /** For the questions of a search, which must not queue behind the client's calls. */
+  /**
+   * Separate connections for the questions of a search, which must not queue behind the client's
+   * calls.
+   */
   readonly #probes = new Map<Address, DaemonTransport>();
   readonly #closed = new AbortController();
   #leaving = new AbortController();

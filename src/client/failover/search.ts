@@ -24,7 +24,10 @@ export class Search {
   readonly #statuses: AddressStatus[];
   readonly #changed = new Signal();
   readonly #ended = new AbortController();
-  /** Counted in ticks, so that a laptop's sleep does not look like a manager's silence. */
+  /**
+   * The time of the search, counted in ticks, so that a laptop's sleep does not look like a
+   * manager's silence.
+   */
   #elapsedMs = 0;
   #cancelTick: Cancel = () => {};
 
@@ -66,7 +69,9 @@ export class Search {
     await this.#changed.until(() => this.statusOf(index).state === 'with-user', this.#ended.signal);
   }
 
-  /** Notes the progress of a login. Only its end takes it from the user. */
+  /**
+   * Notes the progress of a login. A login that is with the user stays so until it has logged in.
+   */
   noteStage(index: number, stage: LoginStage): void {
     const earlier = stage === 'greeted' ? ['silent'] : ['silent', 'greeted', 'needs-user', 'with-user'];
     if (earlier.includes(this.statusOf(index).state)) this.#note(index, { state: stage, answeredMs: this.#elapsedMs });

@@ -1,6 +1,6 @@
 /**
- * Sends each call to the chosen one of several managers. When that one fails, it repeats a read on
- * the next, and a write only if none of it was sent.
+ * Sends each call to the manager that the client has chosen. When that manager fails, a read is
+ * repeated on the next manager, and a write only if none of it was sent.
  */
 import type { IncomingMessage } from 'node:http';
 import { abortable } from '../../lib/abortable.ts';
@@ -12,7 +12,10 @@ import { ConnectionError } from '../errors.ts';
 import { type Answer, type Call, DaemonTransport, type Method, Transport } from '../transport.ts';
 import { type Chosen, type Managers, trustMs } from './managers.ts';
 
-/** A manager that was left may only be slow. It answers a write within this time. */
+/**
+ * How long a write still waits for its answer after the client has moved on to another manager. The
+ * earlier manager may only be slow, and then answers within this time.
+ */
 const lastAnswerMs = 15_000;
 
 export class FailoverTransport extends Transport {
@@ -61,7 +64,8 @@ export class FailoverTransport extends Transport {
         this.#managers.doubt();
         const isUnsent = error instanceof ConnectionError && !error.sent && call.upload === undefined;
         if (!isRead && !isUnsent) throw explainWrite(error);
-        // The search that settled for a poor manager has just found no better one.
+        // If the search has just settled for a manager that is not ready, a new search would find
+        // no better manager.
         const wasLastResort = chosen.status.state !== 'ready' && !chosen.left.aborted;
         if (wasLastResort || attempts === this.#managers.addresses.length) throw error;
         const failed = chosen.address;
@@ -92,7 +96,7 @@ export class FailoverTransport extends Transport {
 
   /**
    * Keeps checking the manager of an open call, because a dead host closes no connection. Calls
-   * `end` when the client has used another for `graceMs`.
+   * `end` when the client has used another manager for `graceMs`.
    */
   #watch({ left }: Chosen, graceMs: number, end: () => void): Cancel {
     const over = new AbortController();

@@ -14,7 +14,7 @@ export interface ArchiveFile {
   readonly digest: string;
   readonly size: number;
   readonly compression: 'gzip' | 'zstd' | undefined;
-  /** Works while the archive is open. */
+  /** Reads the file, which works only while the archive is open. */
   read(): AsyncIterable<Buffer>;
 }
 
@@ -24,7 +24,7 @@ const entriesMax = 100_000;
 const nameCharsMax = 1024;
 const chunkBytes = 1024 * 1024;
 
-/** A file without a name, so that it goes however this process ends. */
+/** Creates a file without a name, so that it disappears however this process ends. */
 export async function scratchFile(): Promise<FileHandle> {
   // `/tmp` is often in memory.
   const folder = !process.env['TMPDIR'] && existsSync('/var/tmp') ? '/var/tmp' : tmpdir();
@@ -36,7 +36,10 @@ export async function scratchFile(): Promise<FileHandle> {
   return file;
 }
 
-/** A plain archive that can be read twice. The caller closes it. Errors: `invalid`. */
+/**
+ * Opens an archive as an uncompressed file that can be read twice. The caller closes the file.
+ * Errors: `invalid`.
+ */
 export async function openArchive(source: string | AsyncIterable<Uint8Array>): Promise<FileHandle> {
   const file = await (typeof source === 'string' ? openPath(source) : spooled(source));
   if ((await compressionAt(file, 0)) !== 'gzip') return file;
@@ -71,7 +74,10 @@ async function spooled(chunks: AsyncIterable<Uint8Array>): Promise<FileHandle> {
   }
 }
 
-/** By path. A link stands for its target, if that is a file of the archive. Errors: `invalid`. */
+/**
+ * Lists the files of an archive by path. A link stands for its target, if that is a file of the
+ * archive. Errors: `invalid`.
+ */
 export async function listFiles(archive: FileHandle): Promise<ArchiveFiles> {
   const files = new Map<string, ArchiveFile>();
   const links = new Map<string, string>();

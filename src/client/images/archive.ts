@@ -1,6 +1,6 @@
 /**
- * The images in an archive of `docker save`, podman, buildah, skopeo or ctr. It lists them in
- * Docker's `manifest.json`, in the `index.json` of an OCI layout, or in both.
+ * The images in an archive of `docker save`, podman, buildah, skopeo or ctr. An archive lists them
+ * in Docker's `manifest.json`, in the `index.json` of an OCI layout, or in both.
  */
 import { createHash } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
@@ -21,7 +21,7 @@ import { type ArchiveFile, type ArchiveFiles, listFiles, refused } from './archi
 /** A manifest and what it lists: a config and layers, or the manifests of an index. */
 export interface LocalImage extends Descriptor {
   readonly body: Buffer;
-  /** None: it cannot run, like an attestation. */
+  /** Empty for an image that cannot run, such as an attestation. */
   readonly platforms: readonly ImagePlatform[];
   readonly config?: ArchiveFile;
   readonly layers: readonly ArchiveFile[];
@@ -35,7 +35,10 @@ export interface ArchivedImage {
 
 const oci = 'application/vnd.oci.image';
 
-/** One for each name, and at least one. All content is verified. Errors: `invalid`. */
+/**
+ * Reads the images of an archive: one for each name, and at least one. All content is verified.
+ * Errors: `invalid`.
+ */
 export async function readImages(archive: FileHandle): Promise<readonly ArchivedImage[]> {
   const files = await listFiles(archive);
   for (const [path, { digest }] of files) {
@@ -43,7 +46,8 @@ export async function readImages(archive: FileHandle): Promise<readonly Archived
     if (hex !== undefined && digest !== `sha256:${hex}`) throw damaged(path);
   }
   const index = files.has('index.json') ? await parsed(files, 'index.json', indexEntries) : [];
-  // Docker 25 wrote wrong manifests. Its own list is right, but has only one platform of an index.
+  // Docker 25 wrote wrong manifests. Its own list, `manifest.json`, is right, but has only one
+  // platform of an index.
   const usesList =
     files.has('manifest.json') && !index.some(({ mediaType }) => indexTypes.includes(mediaType as never));
   const found = await (usesList ? listedImages(files) : layoutImages(files, index));
@@ -52,12 +56,12 @@ export async function readImages(archive: FileHandle): Promise<readonly Archived
   return [...new Set(images.map(({ name }) => name))].flatMap((name) => {
     const same = new Map(images.filter((one) => one.name === name).map(({ image }) => [image.digest, image]));
     if (name === undefined) return [...same.values()].map((image): ArchivedImage => ({ name, image }));
-    // podman and buildah put this before a name that has no registry.
+    // podman and buildah put `localhost/` before a name that has no registry.
     return [{ name: name.replace(/^localhost\//, ''), image: joinPlatforms([...same.values()]) }];
   });
 }
 
-/** An index of the images, or the only one. */
+/** Joins the images of several platforms into an index. A single image is returned as it is. */
 export function joinPlatforms(images: readonly LocalImage[]): LocalImage {
   if (images.length === 1 && images[0] !== undefined) return images[0];
   const children = images
@@ -100,7 +104,7 @@ function indexEntries(body: Buffer): readonly NamedEntry[] {
   return (index?.kind === 'index' ? index.entries : []).map((entry, at) => {
     const notes = manifests?.[at]?.annotations ?? {};
     const name = String(notes['io.containerd.image.name'] ?? notes['org.opencontainers.image.ref.name'] ?? '');
-    // The second may be only a tag.
+    // The second annotation may be only a tag.
     return { ...entry, name: /[/:]/.test(name) ? name : undefined };
   });
 }
@@ -111,7 +115,9 @@ async function layoutImages(files: ArchiveFiles, index: readonly NamedEntry[]): 
   return images;
 }
 
-/** Manifests keep their bytes, and so their digests. */
+/**
+ * Reads an image or an index of an OCI layout. Manifests keep their bytes, and so their digests.
+ */
 async function layoutImage(files: ArchiveFiles, entry: Descriptor): Promise<LocalImage> {
   const { manifest, ...own } = await manifestOf(files, entry);
   if (manifest.kind === 'image') {

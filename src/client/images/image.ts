@@ -6,7 +6,7 @@ import { registryOf } from '../../model/services/registry-auth.ts';
 import type { Platform, ServiceSpec } from '../../model/spec.ts';
 import type { Lookup } from './lookup.ts';
 
-/** `nginx` → `nginx:latest`; references with a tag or digest stay. */
+/** Adds the default tag: `nginx` becomes `nginx:latest`. References with a tag or digest stay. */
 export function withDefaultTag(image: string): string {
   if (image === '' || image.includes('@')) return image;
   const last = image.slice(image.lastIndexOf('/') + 1);
@@ -17,8 +17,8 @@ const digestPattern = /^sha256:[0-9a-f]{64}$/;
 
 /**
  * Pins the image to the digest that the lookup of its tag has found, and records its platforms. If
- * there is none, `warn` gets the reason. Then the service keeps its digest for the same tag. For
- * another tag, each node resolves it itself.
+ * there is no digest, `warn` gets the reason. A service that runs the same tag then keeps its
+ * digest. For another tag, each node resolves the tag itself.
  */
 export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string) => void): ServiceSpec {
   const { answer, service, login } = lookup;
@@ -40,7 +40,10 @@ export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string)
   return kept ?? spec;
 }
 
-/** Not an error: other nodes may have the image already, or reach its registry. */
+/**
+ * Says what follows from an image that is not pinned. That is no error: other nodes may have the
+ * image already, or reach its registry.
+ */
 function unpinnedText(error: unknown, mayHaveLogin: boolean): string {
   if (!isRefusal(error)) return 'Each node looks it up by itself, so nodes may run different versions.';
   return mayHaveLogin
@@ -53,7 +56,8 @@ function isRefusal(error: unknown): boolean {
 }
 
 /**
- * As in Docker, `arm` is not recorded: the nodes that run it call themselves `armv7l` or `aarch64`.
+ * Converts an image's platform for a service's placement. As in Docker, `arm` is not recorded,
+ * because the nodes that run it call themselves `armv7l` or `aarch64`.
  */
 export function placementPlatform(found: { readonly architecture?: string; readonly os?: string }): Platform {
   const architecture = found.architecture?.toLowerCase() === 'arm' ? '' : (found.architecture ?? '');

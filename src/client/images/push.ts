@@ -1,4 +1,4 @@
-/** Sends an image to a manager's `/v2/`, without the blobs that it has. */
+/** Sends an image to a manager's `/v2/`, without the blobs that the manager has already. */
 import { Readable } from 'node:stream';
 import { createGzip } from 'node:zlib';
 import { Semaphore } from '../../lib/semaphore.ts';
@@ -11,12 +11,15 @@ import type { ArchiveFile } from './archive-files.ts';
 export interface Pushed {
   readonly layers: number;
   readonly sentLayers: number;
-  /** The size of those, as stored. */
+  /** The size of the sent layers, as stored. */
   readonly sentBytes: number;
 }
 
 const uploadsMax = 3;
-/** A manager waits 20 s each time. */
+/**
+ * How often a manifest is sent while the manager asks the client to wait. The manager itself waits
+ * 20 s each time.
+ */
 const waitsMax = 30;
 
 export async function pushImage(
@@ -46,7 +49,10 @@ export async function pushImage(
   return { layers: layers.size, sentLayers: sizes.length, sentBytes: sizes.reduce((sum, size) => sum + size, 0) };
 }
 
-/** Returns those that it sent. The first failure ends the others. */
+/**
+ * Sends the blobs that the manager lacks, and returns them. The first failure ends the other
+ * uploads.
+ */
 async function sendMissing(http: Transport, base: string, blobs: readonly ArchiveFile[]): Promise<ArchiveFile[]> {
   const failed = new AbortController();
   const { signal } = failed;

@@ -9,17 +9,26 @@ import { realClock } from '../../lib/real.ts';
 import type { SshAddress } from '../address.ts';
 import { findGreetingFlags, greetingLines } from './greeting.ts';
 
-/** It includes the time that a person needs to sign in for a `ProxyCommand`. */
+/**
+ * The time limit for connecting. It includes the time that a person needs to sign in for a
+ * `ProxyCommand`.
+ */
 const connectLimitS = 120;
 const outputCharsMax = 2_000;
-/** A `ProxyCommand` of a shared connection keeps standard error open after ssh has ended. */
+/**
+ * How long to read standard error after ssh has ended. A `ProxyCommand` of a shared connection
+ * keeps that stream open.
+ */
 const lastWordsMs = 1_000;
 
 /** A script prints this line first. Whatever precedes it comes from the host's login. */
 export const readyLine = 'tscluster-ready';
 /** The script travels as the first line of input, because login shells differ in their quoting. */
 const remoteCommand = `sh -c 'read -r line && eval "$(printf %b "$line")"'`;
-/** The shell outlives a killed client and a closed terminal, and removes the folder. */
+/**
+ * The shell script that runs ssh. The shell outlives a killed client and a closed terminal, and
+ * then removes the login's folder.
+ */
 export const wrapper = `folder=$1; shift
 trap 'trap "" HUP INT TERM; [ -z "$folder" ] || rm -rf "$folder"' EXIT; trap : HUP INT PIPE TERM
 /bin/sh -c '[ -z "$1" ] || echo $$ >"$1/pid"; shift; exec ssh "$@"' sh "$folder" "$@"`;
@@ -32,12 +41,12 @@ export interface Ending {
 
 export interface Login {
   readonly input: Writable;
-  /** What follows {@link readyLine}. Undefined: ssh ended before that. */
+  /** The output after {@link readyLine}. Undefined if ssh ended before that line. */
   readonly output: Promise<Readable | undefined>;
   readonly ended: Promise<Ending>;
-  /** From now on it keeps no program alive. */
+  /** Stops the login from keeping this program alive. */
   unref(): void;
-  /** Ends it, also while ssh waits for a dead host. */
+  /** Ends the login, also while ssh waits for a dead host. */
   close(): void;
 }
 
@@ -115,7 +124,7 @@ function killSsh(folder: string): void {
     const pid = Number(readFileSync(join(folder, 'pid'), 'utf8'));
     if (pid > 0) process.kill(pid);
   } catch {
-    // It has ended. If it has yet to start, its closed input or its time limit ends it.
+    // ssh has ended. If it has yet to start, its closed input or its time limit ends it.
   }
 }
 

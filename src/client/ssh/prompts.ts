@@ -49,7 +49,8 @@ IFS= read -r answer && printf '%s\\n' "$answer"
 
 /**
  * Returns an environment in which the questions of ssh wait for {@link allowQuestions}, also those
- * of a `ProxyJump`. The connection stays meanwhile: sshd logs a closed one as a failed login.
+ * of a `ProxyJump`. The connection stays open meanwhile, because sshd logs a closed connection as a
+ * failed login.
  */
 export function holdQuestions(folder: string): NodeJS.ProcessEnv | undefined {
   const path = join(folder, 'askpass');

@@ -13,8 +13,8 @@ const windowBytes = 2 * 1024 * 1024;
 const sessionOptions = { settings: { initialWindowSize: windowBytes }, maxSessionMemory: 256 };
 
 /**
- * The host's end, for `node -e PROGRAM SOCKET`. The client brings it along, so the daemon may have
- * any version.
+ * The relay's end on the host, for `node -e PROGRAM SOCKET`. The client brings this program along,
+ * so the daemon may have any version.
  */
 export const relayProgram = `
 const server = require("http2").createServer(${JSON.stringify(sessionOptions)});
@@ -31,7 +31,10 @@ console.log("${readyLine}");
 server.emit("connection", require("stream").Duplex.from({ readable: process.stdin, writable: process.stdout }));
 `;
 
-/** Passes the connections of a local socket to the host's end. Returns a function that ends all. */
+/**
+ * Passes the connections of a local socket to the host's end. Returns a function that ends all
+ * connections.
+ */
 export async function serveRelay(path: string, readable: Readable, writable: Writable): Promise<() => void> {
   const server = createServer({ allowHalfOpen: true });
   await once(server.listen(path), 'listening');
@@ -41,7 +44,7 @@ export async function serveRelay(path: string, readable: Readable, writable: Wri
   const session = connect('http://localhost', { ...sessionOptions, createConnection: () => near });
   session.on('connect', () => session.destroyed || session.setLocalWindowSize(4 * windowBytes));
   session.on('close', () => writable.destroy());
-  // Each connection breaks, and reports that.
+  // Ignore these errors, because each connection breaks too, and reports that.
   for (const part of [session, far]) part.on('error', () => {});
   // A session does not read while it writes, so two of them can wait for each other. This end
   // therefore takes all that arrives, which the session's window limits.

@@ -25,8 +25,8 @@ interface Tunnel {
 const tunnels = new WeakMap<SshAddress, Tunnel>();
 
 /**
- * The local socket, which stays until every user's `closed` has fired. After a lost connection the
- * next call logs in again. Errors: ConnectionError.
+ * Returns the local socket that leads to the daemon. The socket stays until every user's `closed`
+ * has fired. After a lost connection, the next call logs in again. Errors: ConnectionError.
  */
 export function forwardedSocket(address: SshAddress, closed: AbortSignal): Promise<string> {
   closed.throwIfAborted();
@@ -86,7 +86,10 @@ function open(address: SshAddress): Tunnel {
   return tunnel;
 }
 
-/** Runs the relay on the Node.js of a package or of the host, with sudo only if that is needed. */
+/**
+ * Returns the script that runs the relay on the Node.js of a package or of the host, with sudo only
+ * if that is needed.
+ */
 function relayScript({ path }: SshAddress): string {
   return `socket=${shellWord(path)} sudo=
 fail() { echo "$1"; exit 1; }

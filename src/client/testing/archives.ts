@@ -21,7 +21,7 @@ export function configOf(layers: readonly string[], architecture = 'amd64', os =
   return JSON.stringify({ architecture, os, rootfs: { diff_ids: layers.map((one) => `sha256:${hexOf(one)}`) } });
 }
 
-/** As Docker 20.10 saves an image. */
+/** Builds the files of an image as Docker 20.10 saves it. */
 export function savedFiles(names: readonly string[] | null, layers: readonly string[], architecture?: string): Files {
   const config = configOf(layers, architecture);
   const files = Object.fromEntries(layers.map((layer, at) => [`id${at}/layer.tar`, layer]));

@@ -22,13 +22,16 @@ export interface SourceUse {
 export interface MountSource {
   /** Absolute, on this machine. */
   readonly path: string;
-  /** From the folder of the stack file, so it is the same in every checkout. */
+  /** The path from the folder of the stack file, which is the same in every checkout. */
   readonly relative: string;
-  /** A mount has it as a relative path. */
+  /** At least one mount writes the path as a relative path. */
   readonly isRelative: boolean;
-  /** Of the volume or the secret that it may become. */
+  /** The name of the volume or the secret that the path may become. */
   readonly name: string;
-  /** Messages are about the first, which is one that writes if there is any. */
+  /**
+   * The mounts of the path. Messages are about the first, which is a writable mount if there is
+   * any.
+   */
   readonly uses: readonly [SourceUse, ...SourceUse[]];
 }
 
@@ -83,15 +86,16 @@ export function sourcesOf(stack: string, loaded: LoadedStack): readonly MountSou
 }
 
 /**
- * `blog.data.3a6eb079`. It has no underscore, unlike every `STACK_KEY`. Data is found by this name,
- * so the rule must never change.
+ * Derives the name of a path's volume or secret, such as `blog.data.3a6eb079`. Unlike every
+ * `STACK_KEY`, the name has no underscore. Data is found by this name, so the rule must never
+ * change.
  */
 function nameOf(stack: string, path: string): string {
   const hash = createHash('sha256').update(`${stack}\0${path}`).digest('hex').slice(0, 8);
   return `${toFolderWords(stack)}.${toFolderWords(path)}.${hash}`;
 }
 
-/** Also true for the folder itself. */
+/** Whether `path` is inside `folder`, or is that folder itself. */
 export function contains(folder: string, path: string): boolean {
   const inner = relative(folder, path);
   return inner.split(sep)[0] !== '..' && !isAbsolute(inner);
