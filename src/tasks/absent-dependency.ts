@@ -1,6 +1,7 @@
 /**
- * A task that fails while a service that it depends on is down says nothing about its own service.
- * The leader records that with the task's end, so that the verdict on it never changes. Pure.
+ * Records that a task failed while a service that it depends on was down. Such a failure says
+ * nothing about the task's own service. The leader records this with the task's end, so that the
+ * verdict on the task never changes. Pure.
  */
 import { replicasOf } from '../model/defaults.ts';
 import type { Service, Task } from '../model/objects.ts';
@@ -17,14 +18,15 @@ import { isJob } from './slot.ts';
 import { isWanted } from './task.ts';
 
 /**
- * Whether the leader hears from the node now. The store calls a silent node ready for its whole
- * grace period, also after a power cut, and that is time enough to use up all attempts.
+ * Whether the leader hears from the node now. The node's stored state is not enough: the store
+ * calls a silent node ready for its whole grace period, also after a power cut, and a dependant can
+ * use up all its attempts in that time.
  */
 export type IsHeard = (nodeId: string) => boolean;
 
 /**
  * Adds `failedWithout` to a task that has just failed, if a dependency does not serve. An unhealthy
- * task has failed with its verdict, since its stop may outlast the outage.
+ * task counts as failed from its verdict on, since its stop may outlast the outage.
  */
 export function noteAbsentDependency(view: ClusterView, task: Task, isHeard?: IsHeard): Task {
   const hasFailed = task.status.state === TaskState.failed || task.status.unhealthy === true;
@@ -38,7 +40,8 @@ export function noteAbsentDependency(view: ClusterView, task: Task, isHeard?: Is
 }
 
 /**
- * Whether a dependency that the task awaits is back. One is enough: others may stay away for good.
+ * Whether a dependency that the task awaits is back. One dependency is enough, since others may
+ * stay away for good.
  */
 export function isDependencyBack({ awaitedServiceIds = [] }: Task, absentIds: readonly string[] = []): boolean {
   return awaitedServiceIds.some((id) => !absentIds.includes(id));

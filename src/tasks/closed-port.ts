@@ -35,7 +35,10 @@ export function mayBeStarting({ status: { listeners = [] } }: Task, closed: read
   return closed.length > 0 && !listeners.some(({ port }) => closed.includes(port));
 }
 
-/** Describes the port by one of these running tasks, if all refuse it and one listens elsewhere. */
+/**
+ * Describes why a port is closed, using one of these running tasks, if all of them refuse the port
+ * and one listens elsewhere.
+ */
 export function findClosedCause(port: number, running: readonly Task[]): string | undefined {
   if (!running.every(({ status }) => status.routed?.closed.includes(port))) return undefined;
   const telling = running.find(({ status }) => status.listeners !== undefined);

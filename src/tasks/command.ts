@@ -7,7 +7,10 @@ export interface CommandParts {
   readonly command: readonly string[];
 }
 
-/** Applies Docker's rules: a new entrypoint drops the image's command, and `[""]` is none. */
+/**
+ * Chooses the entrypoint and the command by Docker's rules: a new entrypoint drops the image's
+ * command, and `[""]` means no entrypoint.
+ */
 export function chooseCommand(container: ContainerSpec, image: CommandParts): CommandParts {
   const { Command: own = [], Args: args = [] } = container;
   const entrypoint = own.length > 0 || container.Labels?.[noEntrypointLabel] === 'true' ? own : image.entrypoint;

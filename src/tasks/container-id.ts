@@ -17,8 +17,8 @@ export function containerId(taskId: string): string {
 }
 
 /**
- * The first and the last task id whose container id begins with `prefix`. Undefined: the prefix is
- * invalid.
+ * Returns the first and the last task id whose container id begins with `prefix`, or undefined if
+ * the prefix is invalid.
  */
 export function taskIdRange(prefix: string): readonly [first: string, last: string] | undefined {
   if (!/^[0-9a-f]{1,33}0*$/.test(prefix)) return undefined;

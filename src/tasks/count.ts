@@ -15,7 +15,10 @@ export interface TaskCounts {
   readonly completed: number;
 }
 
-/** Only the current execution of a job counts. */
+/**
+ * Counts a service's running, desired and completed tasks. Of a job, only the current execution
+ * counts.
+ */
 export function countTasks(view: ClusterView, service: Service): TaskCounts {
   let running = 0;
   let completed = 0;
@@ -37,7 +40,7 @@ export function countTasks(view: ClusterView, service: Service): TaskCounts {
 }
 
 /**
- * Counts the tasks that still run although they have to stop. Where none is desired, those that are
+ * Counts the tasks that still run although they have to stop. If no task is desired, tasks that are
  * not healthy count too, because scripts take `0/0` to mean that nothing writes any more.
  */
 export function countStopping(view: ClusterView, service: Service, { desired }: TaskCounts): number {
@@ -50,13 +53,19 @@ export function countStopping(view: ClusterView, service: Service, { desired }: 
   return stopping;
 }
 
-/** For a global service this is the number of filled slots, since only eligible nodes have one. */
+/**
+ * Returns how many tasks the service should have. For a global service this is the number of filled
+ * slots, since only eligible nodes have a slot.
+ */
 function desiredTasks({ spec }: Service, filled: number): number {
   if (spec.Mode.Replicated !== undefined) return replicasOf(spec);
   return spec.Mode.ReplicatedJob === undefined ? filled : jobSizeOf(spec).maxConcurrent;
 }
 
-/** One task per slot: a task that is about to take over does not count beside the old one. */
+/**
+ * Whether the task is the one that fills its slot. A task that is about to take over does not count
+ * beside the old one.
+ */
 function fillsSlot(view: ClusterView, task: Task): boolean {
   if (!isWanted(task) || isLost(task, view.get('node', task.nodeId))) return false;
   const old = task.handover === undefined ? undefined : view.get('task', task.replaces ?? '');

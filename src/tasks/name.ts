@@ -14,7 +14,7 @@ export function taskName(task: Pick<Named, 'id' | 'serviceName' | 'slot' | 'pinn
   return `${task.serviceName}.${slotOf(task)}.${task.id}`;
 }
 
-/** As people read it: `web.3`, or `web.HOSTNAME` for a global service. */
+/** Returns the task's name as people read it: `web.3`, or `web.HOSTNAME` for a global service. */
 export function displayName(
   task: Pick<Named, 'serviceName' | 'slot' | 'pinned' | 'nodeId'>,
   node: Node | undefined,
@@ -22,7 +22,7 @@ export function displayName(
   return `${task.serviceName}.${task.pinned === true && node !== undefined ? hostnameOf(node) : slotOf(task)}`;
 }
 
-/** The reverse of `displayName` for a numbered slot. */
+/** Splits a slot's name such as `web.3`. This reverses `displayName` for a numbered slot. */
 export function parseSlot(slot: string): { readonly service: string; readonly number: number } {
   const at = slot.lastIndexOf('.');
   return { service: slot.slice(0, at), number: Number(slot.slice(at + 1)) };
@@ -38,13 +38,19 @@ export function getHostname(view: ClusterView, nodeId: string): string {
   return node === undefined ? nodeId : hostnameOf(node);
 }
 
-/** The task's error. It names the node that could not prepare the task, which may be the cause. */
+/**
+ * Returns the task's error. If a node could not prepare the task, the text names that node, which
+ * may be the cause.
+ */
 export function describeTaskError({ status: { state, err } }: Task, node: Node | undefined): string {
   const isUnprepared = state === TaskState.rejected || (state >= TaskState.assigned && state < TaskState.ready);
   return err !== '' && isUnprepared && node !== undefined ? `${err} (on node ${hostnameOf(node)})` : err;
 }
 
-/** For a printed command: the hostname, unless it would mean another node too, or needs quotes. */
+/**
+ * Returns how a printed command names a node: by its hostname, or by its id if the hostname would
+ * mean another node too, or needs quotes.
+ */
 export function nodeReference(view: ClusterView, node: Node): string {
   const name = hostnameOf(node);
   const named = view.nodesByHostname(name);
@@ -65,7 +71,7 @@ export function containerLabels(task: Named & { readonly spec: TaskSpec }): Labe
   };
 }
 
-/** The task's own service and slot, or those that a one-off stands in for. */
+/** Returns the task's own service and slot or, for a one-off, those that it takes the place of. */
 export function standsFor(task: Named): Original {
   const { serviceId, serviceName, serviceLabels } = task;
   return originOf(serviceLabels) ?? { serviceId, serviceName, serviceLabels, slot: slotOf(task) };

@@ -13,9 +13,12 @@ import { leavingSince } from './leave.ts';
 import { isLiveOn, isOnNode, isWanted, waitOf } from './task.ts';
 
 export interface Neighbour {
-  /** As the user wrote it. */
+  /** The constraint's value as the user wrote it. */
   readonly value: string;
-  /** In lower case. A service of a stack may leave out the stack's prefix. */
+  /**
+   * The names that the value may mean, in lower case. A service of a stack may leave out the
+   * stack's prefix.
+   */
   readonly names: readonly string[];
   readonly isBeside: boolean;
 }
@@ -28,7 +31,7 @@ export function neighboursOf({ Placement }: TaskSpec, labels: Labels): readonly 
   });
 }
 
-/** The names that its constraints may mean. */
+/** Lists the names of the services that the spec's `node.services` constraints may mean. */
 export function followedBy({ TaskTemplate, Labels: labels }: ServiceSpec): readonly string[] {
   return neighboursOf(TaskTemplate, labels).flatMap(({ names }) => names);
 }
@@ -41,15 +44,16 @@ export function hasNeighbours(view: ClusterView, spec: ServiceSpec, nodeId: stri
 }
 
 /**
- * Whether a follower has to act on where its services are. It does not while one of them restarts,
- * moves or is restored, nor if they follow each other in a circle, which would never come to rest.
+ * Whether a follower should act now on where the services that it follows are. It should not while
+ * one of them restarts, moves or is restored, nor if services follow each other in a circle, which
+ * would never come to rest.
  */
 export function mayFollow(view: ClusterView, service: Service): boolean {
   if (allFollowed(view, service).has(service.id)) return false;
   return namedBy(view, service).every(({ id }) => ![...view.tasksOfService(id)].some((task) => isUnderWay(view, task)));
 }
 
-/** By id: the services that it follows, also through others. */
+/** Returns the services that this service follows, also by way of others, by id. */
 export function allFollowed(view: ClusterView, service: Service): ReadonlyMap<string, Service> {
   const reached = new Map(namedBy(view, service).map((other) => [other.id, other]));
   for (const other of reached.values()) for (const next of namedBy(view, other)) reached.set(next.id, next);
@@ -78,7 +82,7 @@ function isUnderWay(view: ClusterView, task: Task): boolean {
   if (state > TaskState.running) return isWanted(task) && task.jobIteration === undefined;
   if (!isLiveOn(task, node)) return false;
   if (state === TaskState.running) return leavingSince(task) !== undefined;
-  // These waits end by themselves.
+  // The waits for a move or a writer end by themselves.
   const code = waitOf(task)?.code;
   return task.status.err === '' || code === 'move' || code === 'writer';
 }

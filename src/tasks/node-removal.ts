@@ -24,7 +24,10 @@ export function describeRemoval(view: ClusterView, node: Node): string {
   return `${first}remove it with "tscluster node rm ${reference}"`;
 }
 
-/** Returns the same commands as a way on. `effect` continues "remove it". */
+/**
+ * Offers the commands that remove the node, after a demotion if that is needed. `effect` continues
+ * the words "remove it".
+ */
 export function offerRemoval(view: ClusterView, node: Node, effect = ''): Way {
   const verbs = needsDemotion(node) ? ['demote', 'rm'] : ['rm'];
   const commands = verbs.map((verb) => `tscluster node ${verb} ${nodeReference(view, node)}`);

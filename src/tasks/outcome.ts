@@ -1,6 +1,6 @@
 /**
- * The one answer to "will it get another task?", for the orchestrator, for forecasts, for the list
- * of problems and, through the API, for every command that waits. Pure.
+ * Decides whether a slot or service will get another task. The orchestrator, forecasts, the list of
+ * problems and, through the API, every command that waits all use this one answer. Pure.
  */
 
 import type { Service, Task } from '../model/objects.ts';
@@ -16,14 +16,17 @@ import { isJob, slotsOf } from './slot.ts';
 import { endedByItself, isLive, isWanted } from './task.ts';
 import { isUpToDate } from './up-to-date.ts';
 
-/** `tasks`: those that belong to the slot, oldest first. `startVersion`: the service's. */
+/**
+ * Returns whether a slot is still open, has succeeded or has failed. `tasks` are the slot's tasks,
+ * oldest first. `startVersion` is the service's.
+ */
 export function slotOutcome(tasks: readonly Task[], startVersion?: number): ServiceOutcome {
   const last = tasks.at(-1);
   // The slot is new, or has a task that may still run.
   if (last === undefined || tasks.some((task) => isWanted(task) && !endedByItself(task))) return 'open';
   // The user has asked for another attempt.
   if (startsAfresh(last, startVersion)) return 'open';
-  // It lost its node. A global task returns with that node whatever the restart policy.
+  // The last task lost its node. A global task returns with that node whatever the restart policy.
   if (!endedByItself(last)) return mayMove(last) || last.pinned === true ? 'open' : 'failed';
   if (shouldRestart(last)) return 'open';
   // A task that was meant to keep running has used up its attempts, whatever its exit code.
@@ -31,14 +34,19 @@ export function slotOutcome(tasks: readonly Task[], startVersion?: number): Serv
   return isCompleted(last) && isMeantToEnd ? 'succeeded' : 'failed';
 }
 
-/** `service start` overrules the restart policy, but repeats no work that has come to its end. */
+/**
+ * Whether a `service start` since the slot's last task gives the slot a new task. A start overrules
+ * the restart policy, but repeats no work that has come to its end.
+ */
 export function startsAfresh(last: Task, startVersion = 0): boolean {
   if (last.specVersion >= startVersion) return false;
   if (last.jobIteration !== undefined) return !endedByItself(last);
   return !isCompleted(last) || shouldRestart(last);
 }
 
-/** Of its current spec. A service whose tasks keep running is `open`. */
+/**
+ * Returns the outcome of the service's current spec. A service whose tasks keep running is `open`.
+ */
 export function serviceOutcome(view: ClusterView, service: Service): ServiceOutcome {
   if (isStopped(service) || hasSchedule(service.spec.Labels)) return 'open';
   if (isJob(service) || isOneShot(service.spec)) return completionOf(view, service);
@@ -56,7 +64,8 @@ export function completionOf(view: ClusterView, service: Service): ServiceOutcom
 }
 
 /**
- * The last task of each slot that gets no further one of the current spec, and has not succeeded.
+ * Lists the last task of each slot that has not succeeded, and gets no further task of the current
+ * spec.
  */
 export function givenUpTasks(view: ClusterView, service: Service): readonly Task[] {
   if (!hasRestartLimit(service.spec)) return [];
@@ -72,7 +81,7 @@ export function hasRestartLimit({ TaskTemplate: { RestartPolicy: policy } }: Ser
 }
 
 interface SlotHistory {
-  /** Its tasks since the last one of another spec. */
+  /** The slot's tasks since its last task of another spec. */
   readonly current: readonly Task[];
   readonly earlier: readonly Task[];
 }

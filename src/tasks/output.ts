@@ -4,7 +4,7 @@ import type { ApiTaskOutput } from '../model/messages/explain.ts';
 import type { TaskOutput } from '../model/task.ts';
 
 export const outputLinesMax = 50;
-/** 16 KiB together. */
+/** The limits of the log and of the health check's output add up to 16 KiB. */
 export const logBytesMax = 12 * 1024;
 export const healthCheckBytesMax = 4 * 1024;
 
@@ -13,7 +13,9 @@ export function boundedOutput({ log, healthCheck }: TaskOutput): TaskOutput {
   return healthCheck === undefined ? own : { ...own, healthCheck: endOf(healthCheck, healthCheckBytesMax) };
 }
 
-/** Cuts a probe's output to what suits a problem's line, and a status that assignments carry. */
+/**
+ * Cuts a probe's output short enough for a problem's line, and for a status that assignments carry.
+ */
 export function boundCheckOutput(output: string): string {
   return endOf(output, 500);
 }
@@ -31,5 +33,5 @@ export function outputField(output: TaskOutput | undefined): { readonly Output?:
   return output === undefined ? {} : { Output: { Log: output.log, ...defined({ HealthCheck: output.healthCheck }) } };
 }
 
-/** A task that takes longer to start shows what its health check says. */
+/** If a task takes longer than this to start, users are shown what its health check says. */
 export const slowStartMs = 10_000;

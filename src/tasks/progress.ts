@@ -1,4 +1,7 @@
-/** How far a service is. Lists, waiting commands, `top` and the dashboard all ask here. Pure. */
+/**
+ * Computes how many of a service's slots are done. Lists, waiting commands, `top` and the dashboard
+ * all use this file. Pure.
+ */
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -18,7 +21,7 @@ export function serviceProgress(spec: ServiceSpec, { running, desired, completed
   return { done, total: isGlobal ? desired + finished : replicasOf(spec) };
 }
 
-/** It is no job, but a task that succeeds is not replaced. */
+/** Whether the service is no job, but does not replace a task that succeeds. */
 export function isOneShot(spec: ServiceSpec): boolean {
   const condition = spec.TaskTemplate.RestartPolicy?.Condition;
   return !isJobSpec(spec) && (condition === 'none' || condition === 'on-failure');

@@ -4,7 +4,10 @@ import { retriesDefault } from '../model/schedules/runs.ts';
 import { hasSchedule } from '../model/services/job.ts';
 import { TaskState } from '../model/task-state.ts';
 
-/** A run that was retried for ever would keep all later ones from starting. */
+/**
+ * Returns the task's restart policy. A scheduled job always gets a limit of attempts, because a run
+ * that was retried for ever would keep all later runs from starting.
+ */
 export function restartPolicyOf({ spec, serviceLabels }: Pick<Task, 'spec' | 'serviceLabels'>): EffectiveRestartPolicy {
   const policy = effectiveRestartPolicy(spec.RestartPolicy);
   if (policy.maxAttempts > 0 || !hasSchedule(serviceLabels)) return policy;
@@ -17,7 +20,7 @@ const crashGapMsMax = 10 * 60_000;
 
 /** Whether the slot of this wanted task keeps failing, however long each of its tasks runs. */
 export function keepsCrashing({ restarts, failures = 0, runningSince }: Task, now: number): boolean {
-  // The last task exited with 0, as a worker does that renews itself.
+  // Without `failures`, the last task exited with 0, as a worker does that renews itself.
   if (failures === 0 || restarts.length < crashLoopRestarts) return false;
   const recent = restarts.slice(-crashLoopRestarts);
   const gapMs = Math.max(...recent.map((at, nth) => at - (recent[nth - 1] ?? at)));

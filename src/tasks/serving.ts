@@ -1,6 +1,6 @@
 /**
  * Whether a task serves: it runs, is healthy, and no routed port that its slot had open refuses.
- * Whoever chooses between tasks asks here. Pure.
+ * All code that chooses between tasks uses this file. Pure.
  */
 import type { Node, Service, Task } from '../model/objects.ts';
 import { listRoutedPorts } from '../model/routes/routing.ts';
@@ -8,17 +8,23 @@ import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLiveOn } from './task.ts';
 
-/** Its work is over, by an unhealthy verdict or an exit, although its state may not say so yet. */
+/**
+ * Whether the task's work is over, by an unhealthy verdict or an exit, although its state may not
+ * say so yet.
+ */
 export function isEnding({ status }: Pick<Task, 'status'>): boolean {
   return status.unhealthy === true || status.exited === true;
 }
 
-/** By its node's last report. A node reports a task as running only once it is healthy. */
+/**
+ * Whether the task is healthy according to its node's last report. A node reports a task as running
+ * only once it is healthy.
+ */
 export function isHealthy(task: Pick<Task, 'status'>): boolean {
   return task.status.state === TaskState.running && task.status.halted !== true && !isEnding(task);
 }
 
-/** It is healthy and wanted, and its node is not lost. */
+/** Whether the task is healthy and wanted, and its node is not lost. */
 export function isHealthyOn(task: Task, node: Node | undefined): boolean {
   return isHealthy(task) && isLiveOn(task, node);
 }
@@ -27,12 +33,15 @@ export function isServing(task: Task, ports: readonly number[] = listSlotPorts(t
   return isHealthy(task) && listRefusedPorts(task, ports).length === 0;
 }
 
-/** It serves, is wanted, and its node is neither lost nor shutting down. */
+/** Whether the task serves and is wanted, and its node is neither lost nor shutting down. */
 export function isServingOn(task: Task, node: Node | undefined): boolean {
   return isLiveOn(task, node) && node?.description?.halting !== true && isServing(task);
 }
 
-/** A node lists no port as closed that has lost its route, or that it cannot check. */
+/**
+ * Lists those of the `ports` that the task refuses. A node never reports a port as closed if the
+ * port has lost its route, or if the node cannot check it.
+ */
 export function listRefusedPorts(task: Task, ports: readonly number[] = listSlotPorts(task)): readonly number[] {
   return (task.status.routed?.closed ?? []).filter((port) => ports.includes(port));
 }
@@ -51,7 +60,8 @@ function listSlotPorts({ expectedPorts = [], awaitedPorts = [], acceptedPorts = 
 
 /**
  * Lists the ports that a new task has to open before it serves. `kept`: the tasks of its slot. A
- * new slot goes by the others, or a bad release that also scales up would seem to serve there.
+ * new slot goes by the service's other slots, or a bad release that also scales up would seem to
+ * serve in the new slot.
  */
 export function listPortsToExpect(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
   return listRoutedPorts(service.spec).filter((port) => {

@@ -28,7 +28,7 @@ export function tasksInSlot(
   return [...view.tasksOfNode(slot)].filter((task) => task.serviceId === serviceId && task.pinned === true);
 }
 
-/** `SERVICE/#NUMBER` or `SERVICE/@NODE`. */
+/** Returns a slot's key: `SERVICE/#NUMBER` or `SERVICE/@NODE`. */
 export function slotKey(serviceId: string, slot: Slot): string {
   return typeof slot === 'number' ? `${serviceId}/#${slot}` : `${serviceId}/@${slot}`;
 }
@@ -49,7 +49,7 @@ export function isJob(service: Service): boolean {
 
 export interface SlotTasks<T = Task> {
   readonly slot: Slot;
-  /** Without those marked for removal, oldest first. */
+  /** The slot's tasks without those marked for removal, oldest first. */
   readonly tasks: readonly T[];
   /** The newest running task. */
   readonly running: T | undefined;
@@ -57,7 +57,7 @@ export interface SlotTasks<T = Task> {
   readonly nodeId: string;
 }
 
-/** The slots that have tasks, each with its tasks. `tasks`: oldest first. */
+/** Groups tasks by their slots. `tasks` must be oldest first. */
 export function slotsOf<T extends TaskFacts>(
   tasks: Iterable<T>,
   nodeOf: (id: string) => NodeFacts | undefined,

@@ -24,36 +24,37 @@ export interface NodeFacts {
   readonly status: { readonly state: string };
 }
 
-/** The managers want it to run or to complete, now or later. */
+/** Whether the managers want the task to run or to complete, now or later. */
 export function isWanted({ desired }: Pick<TaskFacts, 'desired'>): boolean {
   return desired <= TaskState.complete;
 }
 
-/** Wanted, and it has not ended. */
+/** Whether the task is wanted, and has not ended. */
 export function isLive(task: Pick<TaskFacts, 'desired' | 'status'>): boolean {
   return isWanted(task) && !isTerminal(task.status.state);
 }
 
-/** The task waits for the scheduler to choose a node or confirm its preassigned one. */
+/** Whether the task waits for the scheduler to choose a node or confirm its preassigned one. */
 export function isPending(task: Task): boolean {
   return isWanted(task) && task.status.state === TaskState.pending;
 }
 
 /**
- * Assigned and not terminal: the task may be running, and occupies resources, ports and addresses.
+ * Whether the task is assigned and has not ended. Such a task may be running, and occupies
+ * resources, ports and addresses.
  */
 export function isOnNode({ nodeId, status: { state } }: TaskFacts): boolean {
   return nodeId !== '' && state >= TaskState.assigned && !isTerminal(state);
 }
 
-/** Its node has started a container for it, which runs or has ended. */
+/** Whether the task's node has started a container for it, which runs or has ended. */
 export function hasContainer({ nodeId, status: { state } }: Task): boolean {
   return nodeId !== '' && state >= TaskState.starting && state !== TaskState.rejected;
 }
 
 /**
- * The task's node is down or removed, or has stopped the task for a shutdown and is not back yet.
- * Otherwise `unknown` and `disconnected` do not count.
+ * Whether the task's node is down or removed, or has stopped the task for a shutdown and is not
+ * back yet. Otherwise the node states `unknown` and `disconnected` do not count.
  */
 export function isLost({ nodeId, status }: Pick<TaskFacts, 'nodeId' | 'status'>, node: NodeFacts | undefined): boolean {
   if (nodeId === '') return false;
@@ -61,12 +62,14 @@ export function isLost({ nodeId, status }: Pick<TaskFacts, 'nodeId' | 'status'>,
   return state === 'down' || (state === 'disconnected' && status.halted === true);
 }
 
-/** `isOnNode` and not lost. Nothing waits for a lost task to stop. */
+/**
+ * Whether the task is on a node (`isOnNode`) and not lost. Nothing waits for a lost task to stop.
+ */
 export function mayRunOn(task: Task, node: Node | undefined): boolean {
   return isOnNode(task) && !isLost(task, node);
 }
 
-/** Live and not lost. */
+/** Whether the task is live and not lost. */
 export function isLiveOn(task: TaskFacts, node: NodeFacts | undefined): boolean {
   return isLive(task) && !isLost(task, node);
 }
@@ -75,28 +78,37 @@ export function isRunningOn(task: Task, node: Node | undefined): boolean {
   return task.status.state === TaskState.running && task.status.halted !== true && isLiveOn(task, node);
 }
 
-/** Its container exited or could not start. A task that was shut down, evicted or lost did not. */
+/**
+ * Whether the task's container exited or could not start. A task that was shut down, evicted or
+ * lost has not ended by itself.
+ */
 export function endedByItself({ status: { state }, leave }: Task): boolean {
   if (leave?.reason === 'eviction') return false;
   return state === TaskState.complete || state === TaskState.failed || state === TaskState.rejected;
 }
 
-/** Not marked for removal: it belongs to its slot, at least as history. */
+/** Whether the task is not marked for removal, and so belongs to its slot, at least as history. */
 export function isKept({ desired }: Pick<TaskFacts, 'desired'>): boolean {
   return desired < TaskState.remove;
 }
 
-/** The task is not active on a node, and was either stopped or belongs to a job. */
+/** Whether the task is not active on a node, and was either stopped or belongs to a job. */
 export function isHistory(task: Task): boolean {
   return task.desired > TaskState.running && !isOnNode(task);
 }
 
-/** A removed, terminal task. It is stored only until its address quarantine expires. */
+/**
+ * Whether the task is removed and has ended. Such a task is stored only until its address
+ * quarantine expires.
+ */
 export function isRemnant(task: Task): boolean {
   return !isKept(task) && isTerminal(task.status.state);
 }
 
-/** Undefined: it has a node, or has not been refused one. */
+/**
+ * Returns why the task gets no node. Returns undefined if the task has a node, or has not been
+ * refused one.
+ */
 export function waitOf(task: Task): WaitReason | undefined {
   const { state, err } = task.status;
   if (!isWanted(task) || state >= TaskState.assigned || err === '') return undefined;
@@ -110,7 +122,8 @@ export function awaitsMove(task: Task): boolean {
 }
 
 /**
- * It has to stop, also if the orchestrator has yet to notice that its service is gone or stopped.
+ * Whether the task has to stop, even if the orchestrator has yet to notice that its service is gone
+ * or stopped.
  */
 export function isDeparting(view: Pick<ClusterView, 'get'>, task: Task): boolean {
   const service = view.get('service', task.serviceId);
@@ -118,7 +131,10 @@ export function isDeparting(view: Pick<ClusterView, 'get'>, task: Task): boolean
   return service === undefined || isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
 }
 
-/** False only if the leader never let it start, or its node has said that it did not. */
+/**
+ * Whether the task's container may have started. The answer is false only if the leader never let
+ * the task start, or its node has said that it did not start.
+ */
 export function mayHaveStarted({ nodeId, status, runningSince, notBefore, handover, leave }: Task): boolean {
   const { state, container } = status;
   if (runningSince !== undefined || status.mayHaveRun === true) return true;

@@ -12,7 +12,10 @@ import { isLive } from './task.ts';
 
 type Nodes = Pick<ClusterView, 'get' | 'tasksOfNode'>;
 
-/** A task of a job is up to date in the execution that it was created for. */
+/**
+ * Whether the task is what its service asks for now. A task of a job is up to date during the
+ * execution that it was created for.
+ */
 export function isUpToDate(task: Task, service: Service, view: Nodes): boolean {
   if (service.jobStatus !== undefined) return task.jobIteration === service.jobStatus.iteration;
   // `service start` gives a slot that had failed another attempt.
@@ -21,19 +24,22 @@ export function isUpToDate(task: Task, service: Service, view: Nodes): boolean {
   return task.specVersion === service.specVersion || meetsSpec(task, service.spec, view);
 }
 
-/** The task may stay when `spec` becomes the spec of its service. */
+/** Whether the task may stay when `spec` becomes the spec of its service. */
 export function meetsSpec(task: Task, spec: ServiceSpec, view: Nodes): boolean {
   return matches(task, spec, view.get('node', task.nodeId)) && !exceedsLimit(task, spec, view);
 }
 
-/** The negation of `meetsSpec`, without the `MaxReplicas` check, which scans the node's tasks. */
+/**
+ * Whether an update has to replace the task. This is the negation of `meetsSpec` without the
+ * `MaxReplicas` check, which scans the node's tasks.
+ */
 export function isOutdated(task: Task, service: Service, node: Node | undefined): boolean {
   return task.specVersion !== service.specVersion && !matches(task, service.spec, node);
 }
 
 /**
- * A changed placement replaces only tasks on nodes that it rules out. A task without a node counts
- * as changed.
+ * Whether the task matches the spec. A changed placement outdates only the tasks on nodes that it
+ * rules out, and those without a node.
  */
 function matches(task: Task, spec: ServiceSpec, node: Node | undefined): boolean {
   const desired = spec.TaskTemplate;
@@ -41,7 +47,7 @@ function matches(task: Task, spec: ServiceSpec, node: Node | undefined): boolean
   if (!sameHostAccess(task.serviceLabels, spec.Labels)) return false;
   if (sameTaskSpec(task.spec, desired)) return true;
   if (node === undefined || !isSameExceptPlacement(task.spec, desired)) return false;
-  // The node alone does not tell whether a new constraint on its services holds.
+  // The node object alone does not tell whether a new `node.services` constraint holds.
   const known = serviceConstraints(task.spec.Placement).map(({ operator, value }) => operator + value);
   if (serviceConstraints(desired.Placement).some(({ operator, value }) => !known.includes(operator + value)))
     return false;
@@ -65,12 +71,12 @@ function isSameExceptPlacement(one: TaskSpec, other: TaskSpec): boolean {
   return sameTaskSpec(rest, otherRest);
 }
 
-/** The limit of replicas per node has changed since the task was created. */
+/** Whether the limit of replicas per node has changed since the task was created. */
 export function hasOtherLimit(task: Task, spec: ServiceSpec): boolean {
   return maxPerNode(task.spec) !== maxPerNode(spec.TaskTemplate);
 }
 
-/** 0 = no limit. */
+/** Returns the most replicas per node, or 0 for no limit. */
 export function maxPerNode({ Placement }: TaskSpec): number {
   return Placement?.MaxReplicas ?? 0;
 }

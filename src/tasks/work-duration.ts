@@ -7,13 +7,18 @@ import { isTerminal } from '../model/task-state.ts';
 import { workedSince } from './releases/awaited-ports.ts';
 import { endOf } from './restarts.ts';
 
-/** Measures from when it was running. The leader's times stand in for a node that gave none. */
+/**
+ * Measures how long the task has run. If its node gave no measurement, the leader's times are used.
+ */
 export function measureRunMs(task: Task, now: number): number {
   const until = isTerminal(task.status.state) ? endOf(task) : now;
   return task.status.ranMs ?? until - (task.runningSince ?? until);
 }
 
-/** Measures from when it served on the ports that its update awaits. 0: it never has. */
+/**
+ * Measures how long the task has served on the ports that its update awaits. Returns 0 if it never
+ * has.
+ */
 export function measureWorkMs(task: Task, now: number): number {
   const since = workedSince(task);
   // A task may start and end between two reports.

@@ -54,8 +54,8 @@ export function listClaimedCopies(view: ClusterView, node: Node): readonly Volum
 }
 
 /**
- * Whether the claim is a reservation whose task is gone. Nothing was written under it, so it ties
- * nobody to a node on which that task failed.
+ * Whether the claim is a reservation whose task is gone. Nothing was written under such a claim, so
+ * it must not tie a slot to the node on which that task failed.
  */
 export function hasLapsed(view: ClusterView, node: Node, { state, volume }: Claim): boolean {
   // A recovered store may be older than the binding, so the node has to report first.
@@ -63,7 +63,7 @@ export function hasLapsed(view: ClusterView, node: Node, { state, volume }: Clai
   return ![...view.tasksOfNode(node.id)].some((task) => mayRunOn(task, node) && usesAny(task, [volume]));
 }
 
-/** Lists the other copies of this one's lineage. */
+/** Lists the other copies of this copy's lineage. */
 export function listRelatives(view: ClusterView, copy: VolumeCopy): readonly VolumeCopy[] {
   const lineage = getStamp(copy)?.lineage;
   if (lineage === undefined) return [];
@@ -73,8 +73,8 @@ export function listRelatives(view: ClusterView, copy: VolumeCopy): readonly Vol
 }
 
 /**
- * Whether the node has files there that no move has left behind or still fills. The source of a
- * move is marked early, and keeps its files until the move is done or another copy is later.
+ * Whether the copy has files that no move has left behind or still fills. The source of a move is
+ * marked early, but counts as having files until the move is done or another copy is later.
  */
 export function hasFiles(view: ClusterView, copy: VolumeCopy): boolean {
   const mark = copy.reported?.mark;
@@ -126,12 +126,12 @@ export function rankCopies(view: ClusterView, copies: readonly VolumeCopy[]): re
 }
 
 /**
- * Finds the copy whose claim names the consumer. Replicas may have left several: an owner gets that
- * of its service's lowest slot, and a slot that still exists comes first.
+ * Finds the copy whose claim names the consumer. Replicas may have left several copies. An owner
+ * then gets the copy of its service's lowest slot, and slots that still exist come first.
  */
 export function findRecordedCopy(view: ClusterView, consumer: VolumeConsumer, volume: string): VolumeCopy | undefined {
   const copies = listCopies(view, volume);
-  // One of several replicas has only what its own slot has used.
+  // A replica that does not own the volume gets only the copy that its own slot has used.
   if (!consumer.own.includes(volume)) return copies.find(({ claim }) => claim?.slots.includes(consumer.slot));
   const [first] = copies
     .flatMap((copy) => (copy.claim?.slots ?? []).map((slot) => ({ copy, ...parseSlot(slot) })))
@@ -149,7 +149,10 @@ export function hasSlot(view: ClusterView, { task }: VolumeConsumer, number = ta
   return view.tasksOfSlot(task.serviceId, number).some(isKept);
 }
 
-/** Whether the consumer's service had this slot before, and it would outrank the consumer's. */
+/**
+ * Whether `slot` is a slot that the consumer's service no longer has, and whose lower number would
+ * outrank the consumer's slot.
+ */
 export function isFormerSlot(view: ClusterView, consumer: VolumeConsumer, slot: string): boolean {
   const { service, number } = parseSlot(slot);
   return service === consumer.spec.Name && number < consumer.task.slot && !hasSlot(view, consumer, number);
@@ -176,7 +179,7 @@ export function listRecordedConsumers(
 export function listOwners(view: ClusterView, copy: VolumeCopy): readonly VolumeConsumer[] {
   const { volume, node } = copy;
   const consumers = listConsumers(view, copy).filter(({ own }) => own.includes(volume));
-  // All slots of a service get the same answer, and it may have had thousands.
+  // Decide once per service: all its slots get the same answer, and it may have had thousands.
   const services = new Map(consumers.map((consumer) => [consumer.spec.Name, consumer]));
   for (const [name, consumer] of services)
     if (findRecordedCopy(view, consumer, volume)?.node.id !== node.id) services.delete(name);
@@ -184,8 +187,8 @@ export function listOwners(view: ClusterView, copy: VolumeCopy): readonly Volume
 }
 
 /**
- * Whether the copy's folder may be made anew: each owner has a failover delay. A copy whose
- * services have all been removed is needed, because they may be created again.
+ * Whether the copy's folder may be made anew, which is so if each owner has a failover delay. A
+ * copy whose services have all been removed is still needed, because they may be created again.
  */
 export function isDispensable(view: ClusterView, copy: VolumeCopy): boolean {
   const consumers = listConsumers(view, copy);
@@ -196,8 +199,8 @@ export function isDispensable(view: ClusterView, copy: VolumeCopy): boolean {
 }
 
 /**
- * Why no owner may start on a copy, although its node may be well. `marked`: it is an old or a
- * partial copy. `missing`: its folder has vanished. `superseded`: the disks know of a later copy
+ * Why no owner may start on a copy, although its node may be well. `marked`: the copy is an old or
+ * a partial one. `missing`: its folder has vanished. `superseded`: the disks know of a later copy
  * than the store does.
  */
 export type CopyDefect = 'marked' | 'missing' | 'superseded';
@@ -218,7 +221,10 @@ export function findDefect(view: ClusterView, copy: VolumeCopy): CopyDefect | un
   return later.length > 0 ? 'superseded' : undefined;
 }
 
-/** Whether a disk may be ahead of the claim. Generations after a recovery lie above its time. */
+/**
+ * Whether the claim is from before the last recovery, so that a disk may be ahead of it. All
+ * generations after a recovery are greater than the recovery's time in ms.
+ */
 function predatesRecovery(view: ClusterView, claim: Claim | undefined): boolean {
   return getLatestGeneration(claim?.stamp) <= (view.cluster()?.recoveredAt ?? 0);
 }

@@ -15,7 +15,7 @@ import type { VolumeConsumer } from './consumers.ts';
 import { getConsumer, isPinnedApart, isWritingOwner, listSharers, mayLiveOn } from './consumers.ts';
 import { findHomes } from './home.ts';
 import { findActiveMove } from './moves.ts';
-/** Says that a task waits for its home. `why` is what keeps it from there. */
+/** Says that a task waits for its home. `why` is what keeps the task from that node. */
 export function describeWait({ node, volume }: VolumeCopy, why: string): string {
   return `waiting for node ${hostnameOf(node)}, which has its volume "${volume}" (${why})`;
 }
@@ -28,7 +28,7 @@ export interface DataNote {
   readonly text: string;
 }
 
-/** Lists the service's slots that own a volume and have a task, each with its current one. */
+/** Lists the service's slots that own a volume and have a task, each with its current task. */
 export function listOwningSlots(view: ClusterView, service: Service): readonly VolumeConsumer[] {
   if (!ownsVolume(view, service.spec)) return [];
   return slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id)).flatMap(({ tasks }) => {
@@ -104,15 +104,15 @@ function describeOtherCopy(
 
 export interface SharedHost {
   readonly text: string;
-  /** Its move to one of the `free` nodes would part the slots. */
+  /** Moving this volume to one of the `free` nodes would separate the slots. */
   readonly volume: string;
   readonly free: readonly Node[];
 }
 
 /**
- * Warns of slots with a volume each that share a node: the members of a database are meant to
- * outlive one. `consumers` are the slots of one service. `targets` has, by slot, the node that a
- * plan moves it to.
+ * Warns of slots that have a volume each and share a node, because the members of a database are
+ * meant to outlive the loss of one node. `consumers` are the slots of one service. `targets` has,
+ * by slot, the node that a plan moves the slot to.
  */
 export function warnOfSharedHosts(
   view: ClusterView,
@@ -130,7 +130,7 @@ export function warnOfSharedHosts(
     const isFree = ({ id, status, spec }: Node) =>
       !byNode.has(id) && status.state === 'ready' && spec.Availability === 'active';
     const free = [...view.list('node')].filter((node) => last && isFree(node) && mayLiveOn(last, node));
-    // The cluster is too small for a node each, which its owner knows.
+    // The cluster is too small to give each slot its own node, which its owner knows.
     if (last === undefined || free.length === 0) return [];
     const names = listed(together.map(({ slot }) => slot));
     const verb = targets.size === 0 ? 'share' : 'will share';

@@ -1,4 +1,4 @@
-/** Tasks on a copy that was given up while its node could not be told. Pure. */
+/** Finds the tasks on a copy that was given up while its node could not be told. Pure. */
 
 import { listed } from '../lib/listed.ts';
 import { isExclusive } from '../model/lease.ts';
@@ -8,7 +8,7 @@ import { hostnameOf, parseSlot } from '../tasks/name.ts';
 import { listLastingVolumes } from '../tasks/volumes/volumes.ts';
 import { findReplacement, getCopy, type VolumeCopy } from './claims.ts';
 
-/** Whether the task mounts files whose place a copy on another node has taken. */
+/** Whether the task mounts a copy that a copy on another node has replaced. */
 export function usesReplacedCopy(view: ClusterView, task: Task): boolean {
   const node = view.get('node', task.nodeId);
   if (node === undefined) return false;
@@ -16,8 +16,9 @@ export function usesReplacedCopy(view: ClusterView, task: Task): boolean {
 }
 
 /**
- * Warns that tasks may still run on those copies whose node is down, since such a node may only be
- * cut off. It goes by the claims, because the store may have forgotten a task that the node has.
+ * Warns that tasks may still run on the given-up copies whose node is down, since such a node may
+ * only be cut off. The warning goes by the claims, because the store may have forgotten a task that
+ * the node has.
  */
 export function warnOfCutOffTasks(view: ClusterView, givenUp: readonly VolumeCopy[]): readonly string[] {
   // An exclusive task stops by itself when its lease ends.

@@ -37,9 +37,9 @@ export function findReported(node: Node | undefined, name: string): ReportedVolu
 }
 
 /**
- * Says how far the disks show that the move has taken the volume. `between`: the target still has
- * this move's mark, so no task has written there. `elsewhere`: the files have left both nodes.
- * Only marks count, since nodes of earlier releases keep no stamps.
+ * Says how far the move has taken the volume, judging by the disks. `between`: the target still has
+ * this move's mark, so no task has written there. `elsewhere`: the files have left both nodes. Only
+ * marks count, since nodes of earlier releases keep no stamps.
  */
 export function locateFiles(
   view: ClusterView,
@@ -54,7 +54,9 @@ export function locateFiles(
   return received?.mark?.moveId === id ? 'between' : 'elsewhere';
 }
 
-/** Finds the target of the move that has marked this copy as old, if it has not taken over. */
+/**
+ * Finds the target of the move that has marked this copy as old, if that target has not taken over.
+ */
 export function findWaitingTarget(
   view: ClusterView,
   { volume, node }: { readonly volume: string; readonly node: Node },
@@ -88,8 +90,8 @@ export function restartDeadlines(view: ClusterView, volumes: readonly string[], 
 }
 
 /**
- * Finds the last try to take the task's data from this node, if it failed. A new drain forgets
- * earlier failures.
+ * Finds the last attempt to move the task's data from this node, if that attempt failed. Failures
+ * from before the node's latest drain do not count.
  */
 export function findFailedMove(view: ClusterView, task: Task, nodeId: string): Move | undefined {
   const since = view.get('node', nodeId)?.drainedAt ?? 0;
@@ -147,7 +149,7 @@ export function toMoveDocument(view: ClusterView, move: Move): MoveDocument {
 /** An application may fail once or twice while the database that moved with it starts. */
 const startAttemptsMax = 3;
 
-/** Finds a slot that does not run again after the move. One that has failed comes first. */
+/** Finds a slot that does not run again after the move. A slot that has failed comes first. */
 function findUnstartedTask(view: ClusterView, move: Move): MoveDocument['Unstarted'] {
   const unstarted = move.slots.flatMap((slot) => {
     const { service, number } = parseSlot(slot);
@@ -158,14 +160,15 @@ function findUnstartedTask(view: ClusterView, move: Move): MoveDocument['Unstart
       return [];
     const failed = tasks.filter((task) => task.nodeId === move.to && endedByItself(task));
     const failure = failed.at(-1)?.status.err || 'it ends at once';
-    // No task will follow, which is the move's concern only if the last one failed on the target.
+    // No task will follow. That concerns the move only if the last task failed on the target.
     if (!isWanted(last)) return failed.includes(last) ? { Task: slot, Err: failure } : [];
     const wait = waitOf(last)?.code;
-    // Such a wait does not end by itself.
+    // A wait for the volume does not end by itself.
     if (wait === 'volume') return { Task: slot, Err: last.status.err };
-    // What it waits for, such as a failed migration, kept it back before the move.
+    // Whatever else the task waits for, such as a failed migration, kept it back before the move
+    // too.
     if (wait !== undefined && wait !== 'move') return [];
-    // It may still start, until it has used up its attempts.
+    // The slot may still start, until it has used up its attempts.
     return { Task: slot, Err: (last.failures ?? 0) >= startAttemptsMax ? failure : '' };
   });
   return unstarted.find(({ Err }) => Err !== '') ?? unstarted[0];

@@ -1,6 +1,7 @@
 /**
  * Operations: the moves, restores and imports under way on a volume. Commands, the scheduler and
- * the list of problems all ask here, so they agree on whether one will end by itself. Pure.
+ * the list of problems all use this file, so they agree on whether an operation will end by itself.
+ * Pure.
  */
 
 import { defined } from '../lib/defined.ts';
@@ -21,7 +22,10 @@ export interface VolumeOperation {
   readonly id: string;
   readonly volumes: readonly string[];
   readonly nodeIds: readonly string[];
-  /** Completes "the cluster is", and has the remedy if the operation waits for a dead node. */
+  /**
+   * Completes the words "the cluster is". Includes the remedy if the operation waits for a dead
+   * node.
+   */
   readonly text: string;
   /** The text of a move in parts. */
   readonly outline?: Outline;
@@ -29,7 +33,10 @@ export interface VolumeOperation {
   readonly move?: Move;
   /** The operation cannot go on until this node returns or is removed. */
   readonly deadNode?: Node;
-  /** No living node has files that it could still deliver, so others may take their place. */
+  /**
+   * No living node has files that the operation could still deliver, so other files may take their
+   * place.
+   */
   readonly givesWay: boolean;
 }
 
@@ -60,7 +67,7 @@ export function listBlockingOperations(
   return listOperations(view, volume).filter(({ id, givesWay }) => !givesWay && id !== ownHoldId);
 }
 
-/** Refuses a command if there is any such operation. Errors: `conflict`. */
+/** Refuses a command if the list has any operation. Errors: `conflict`. */
 export function refuseDuring([operation]: readonly VolumeOperation[]): void {
   if (operation === undefined) return;
   const advice = operation.deadNode === undefined ? '; try again when that has ended' : '';

@@ -1,7 +1,7 @@
 /**
- * The order of the copies of one lineage (rule 6 of `model/volumes/claim.ts`). Placement, backups,
- * restores, prunes and advice all ask here. It reads no record of a move, which a recovery may have
- * set back. Pure.
+ * Orders the copies of one lineage (rule 6 of `model/volumes/claim.ts`). Placement, backups,
+ * restores, prunes and advice all use this order. The order reads no record of a move, because a
+ * recovery may have set that record back. Pure.
  */
 
 import type { Claim } from '../model/volumes/claim.ts';
@@ -15,8 +15,8 @@ export interface CopyFacts {
 
 /**
  * Says whether `one` has later or earlier files than `other`. The generation decides, and then the
- * mark, because a move takes the stamp along and marks the copy that it leaves. `unknown` allows
- * nobody but a user to delete or replace either: a moved copy and a cloned disk look the same.
+ * mark, because a move takes the stamp along and marks the copy that it leaves. After `unknown`,
+ * only a user may delete or replace either copy: a moved copy and a cloned disk look the same.
  */
 export function compareCopies(one: CopyFacts, other: CopyFacts): 'later' | 'earlier' | 'unknown' {
   const lead = getGeneration(one) - getGeneration(other) || rankMark(one) - rankMark(other);
@@ -24,7 +24,9 @@ export function compareCopies(one: CopyFacts, other: CopyFacts): 'later' | 'earl
   return lead > 0 ? 'later' : 'earlier';
 }
 
-/** Lists the copies than which no other is later. Several: their order is unknown. */
+/**
+ * Lists the copies than which no other copy is later. If there are several, their order is unknown.
+ */
 export function listLatest<Copy extends CopyFacts>(copies: readonly Copy[]): readonly Copy[] {
   return copies.filter((copy) => !copies.some((other) => compareCopies(other, copy) === 'later'));
 }
@@ -34,7 +36,11 @@ export function isWhole({ reported }: CopyFacts): boolean {
   return reported !== undefined && (reported.mark?.state !== 'partial' || reported.mark.replaces !== undefined);
 }
 
-/** A user's choice draws a generation for the claim, so it wins before the disk has heard of it. */
+/**
+ * Returns the copy's generation, by its claim or its disk, whichever is higher. A user's choice
+ * gives the claim a new generation, so the chosen copy wins before its disk has heard of the
+ * choice.
+ */
 function getGeneration(copy: CopyFacts): number {
   const claimed = copy.claim?.stamp;
   const { stamp, mark } = copy.reported ?? {};

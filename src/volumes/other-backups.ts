@@ -1,6 +1,7 @@
 /**
- * What users hear of the backups that other clusters have made in the repository. No restore uses
- * those, so an owner who has founded a new cluster after a loss would think that all is gone. Pure.
+ * Tells users of the backups that other clusters have made in the repository. No restore uses those
+ * backups, so an owner who has founded a new cluster after a loss would otherwise think that all is
+ * gone. Pure.
  */
 
 import { listed } from '../lib/listed.ts';
@@ -43,7 +44,10 @@ function hasRecordedBackup(view: ClusterView): boolean {
   return [...view.list('backup')].some(({ folders }) => folders.some(({ last }) => last !== undefined));
 }
 
-/** Gives the commands that replace this cluster by the other one, after the ways that keep it. */
+/**
+ * Gives the ways that keep this cluster, and then the commands that replace it with the other
+ * cluster.
+ */
 function adviseOnRestore(view: ClusterView, clusterCount: number): string {
   const hosts = [...view.list('node')].map(hostnameOf).sort();
   const services = [...view.list('service')].map(({ spec }) => spec.Name).sort();

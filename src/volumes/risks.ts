@@ -93,7 +93,8 @@ function explainSplit(
   isShared: boolean,
 ): string | undefined {
   if (isGlobal({ spec })) return `${spec.Name} is global`;
-  // Alone, or beside the service that it follows, it gets what its owner asked for.
+  // A service that is the volume's only consumer, or that follows another service, gets what its
+  // owner asked for.
   if (!ownLabels.sticky.read(spec.Labels))
     return isShared && followedBy(spec).length === 0 ? `${spec.Name} has x-sticky: false` : undefined;
   if (!listOwnedVolumes(view, task, spec).includes(volume)) return `${spec.Name} has several replicas`;
@@ -111,7 +112,7 @@ function explainSeparation(
   const apart = isPinnedApart(view, consumer, writers)
     ? writers
     : writers.filter((other) => isPinnedApart(view, consumer, [other]));
-  // Those that share a copy already keep it, and wait.
+  // Writers that already share a copy keep it, and wait.
   const nodeOf = (one: VolumeConsumer) => findRecordedCopy(view, one, volume)?.node.id;
   const names = apart
     .filter((other) => nodeOf(consumer) === undefined || nodeOf(other) !== nodeOf(consumer))

@@ -1,6 +1,6 @@
 /**
- * A backup pauses one task at a time, so the volumes of a running stack are not of one moment.
- * Their order limits the harm, and a restore tells of it. Pure.
+ * A backup pauses one task at a time, so the volumes of a running stack are not of one moment. The
+ * order of saving limits the harm, and a restore warns of it. Pure.
  */
 
 import { compareStrings } from '../lib/compare.ts';
@@ -25,8 +25,9 @@ export interface SaveGroup {
 }
 
 /**
- * Lists the groups of all nodes stack by stack, so that little time lies between those of one
- * application. Databases come first: a file that no row names harms less than a missing one.
+ * Lists the groups of all nodes stack by stack, so that little time lies between the groups of one
+ * application. Databases come first: a file that no row names does less harm than a row whose file
+ * is missing.
  */
 export function orderGroupsToSave(view: ClusterView): readonly SaveGroup[] {
   const ranked = [...view.list('node')].flatMap((node) => {
@@ -43,7 +44,7 @@ export function orderGroupsToSave(view: ClusterView): readonly SaveGroup[] {
 
 /**
  * Notes the stacks that are stopped now, and returns a function that lists those which have stayed
- * so. What a run saves of such a stack in between is of one moment.
+ * so. What a run saves of such a stack between the two calls is of one moment.
  */
 export function watchStoppedStacks(view: ClusterView): () => readonly string[] {
   const before = readStoppedStacks(view);
@@ -109,7 +110,10 @@ function findStack(owners: readonly VolumeConsumer[]): string | undefined {
   return owners.flatMap(({ spec }) => spec.Labels[stackLabel] ?? [])[0];
 }
 
-/** A database is known by the folder that it writes, or by the name of its image. */
+/**
+ * Whether the consumer is a database, judging by the folder that it writes, or by the name of its
+ * image.
+ */
 function isDatabase({ spec }: VolumeConsumer): boolean {
   const name = imageIn(spec)
     .replace(/^.*\//, '')

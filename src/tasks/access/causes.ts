@@ -1,6 +1,7 @@
 /**
- * What closes a limited access for changes: anything with more rights that would run or read the
- * images, volumes, secrets and configs which that access writes. Pure.
+ * Finds why a limited access is closed, which means that it may change nothing. A cause is anything
+ * with more rights that would run or read the images, volumes, secrets and configs which that
+ * access writes. Pure.
  */
 import {
   isLimited,
@@ -33,7 +34,10 @@ export interface Cause {
   readonly needs: readonly Need[];
 }
 
-/** Lists the causes that stay until a user acts: these services, and the cluster's settings. */
+/**
+ * Lists the causes that stay until a user acts: those in the given services, and those in the
+ * cluster's settings.
+ */
 export function listLastingCauses(
   view: ClusterView,
   limit: Limit,
@@ -45,7 +49,10 @@ export function listLastingCauses(
   ];
 }
 
-/** Lists the lasting causes, or else those that end with an update. None: the access is open. */
+/**
+ * Lists the lasting causes, or else those that end with an update. An empty list means that the
+ * access is open.
+ */
 export function listCauses(view: ClusterView, limit: Limit, now: number): readonly Cause[] {
   const lasting = listLastingCauses(view, limit);
   if (lasting.length > 0) return lasting;
@@ -61,15 +68,17 @@ export function listLimited(view: ClusterView, now: number): readonly LimitedAcc
   return [...view.list('access')].filter(isLimited).filter((one) => stateOf(one, view.cluster(), now) === 'valid');
 }
 
-/** Finds the limited access whose own image a grant would let another one replace. */
+/**
+ * Finds the limited access that owns the image which this grant would let another access replace.
+ */
 export function findImageOwner(view: ClusterView, grant: string, now: number): LimitedAccess | undefined {
   const { kind, value } = splitGrant(grant);
   return kind === 'image' ? listLimited(view, now).find(({ limit }) => ownsRepository(limit, value)) : undefined;
 }
 
 /**
- * Lists every spec that an automatic rollback may install, or take parts from. Unlike
- * `findWayBack` it assumes the worst of each condition that can still change.
+ * Lists every spec that an automatic rollback may install, or take parts from. Unlike `findWayBack`
+ * this function assumes the worst of each condition that can still change.
  */
 export function listWaysBack(
   view: ClusterView,
@@ -90,8 +99,9 @@ export function listWaysBack(
 }
 
 /**
- * Returns what a task still has of its service. Routes and ingress ports follow the current spec,
- * and its log driver may be the cluster's default.
+ * Returns the parts of its service's spec that a task still has. Routes and ingress ports are left
+ * out because they follow the current spec, and the log driver because it may be the cluster's
+ * default.
  */
 export function toServiceSpec({ serviceName, serviceLabels, spec, endpoint }: Task): ServiceSpec {
   const { LogDriver: _, ...TaskTemplate } = spec;
@@ -100,7 +110,10 @@ export function toServiceSpec({ serviceName, serviceLabels, spec, endpoint }: Ta
   return { Name: serviceName, Labels: Object.fromEntries(kept), TaskTemplate, Mode: {}, EndpointSpec: { Ports } };
 }
 
-/** Lists each spec once. A replaced task on a dead node must not block deploys until it returns. */
+/**
+ * Lists the specs of the tasks that run or are stopping, each spec once. A replaced task on a dead
+ * node is left out, so that it does not block deploys until the node returns.
+ */
 function listRunningSpecs(view: ClusterView): readonly ServiceSpec[] {
   const isStopping = ({ status, nodeId }: Task) =>
     status.state <= TaskState.running && (view.get('node', nodeId)?.status.state ?? 'down') !== 'down';
@@ -108,7 +121,7 @@ function listRunningSpecs(view: ClusterView): readonly ServiceSpec[] {
   return [...new Map(tasks.map((task) => [`${task.serviceId} ${task.specVersion}`, task])).values()].map(toServiceSpec);
 }
 
-/** Lists what a service outside the stacks uses of them. */
+/** Lists what a service outside the limit's stacks uses of those stacks. */
 function listBorrowed(view: ClusterView, limit: Limit, spec: ServiceSpec): readonly Need[] {
   if (owns(limit, spec)) return [];
   const { Image, Mounts = [] } = spec.TaskTemplate.ContainerSpec;
@@ -126,8 +139,9 @@ function listBorrowed(view: ClusterView, limit: Limit, spec: ServiceSpec): reado
 }
 
 /**
- * Lists what the spec uses of other limited accesses that are still open. No grant allows that,
- * or a preview could stop the deploys of production by naming its image.
+ * Lists what the spec uses of other limited accesses that are still open. Such a use would close
+ * them, so no grant allows it. Otherwise a preview could stop the deploys of production by naming
+ * production's image.
  */
 export function listClosingNeeds(view: ClusterView, spec: ServiceSpec, now: number): readonly Need[] {
   return listLimited(view, now).flatMap(({ name, limit }) => {

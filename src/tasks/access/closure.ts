@@ -8,32 +8,35 @@ import { type Caller, findRemedy, formatRemedy, type Remedy } from './remedies.t
 
 const causesShownMax = 5;
 
-/** Errors: `permission_denied`. */
+/** Checks that the access is not closed for changes. Errors: `permission_denied`. */
 export function checkOpen(view: ClusterView, access: LimitedAccess, now: number): void {
   const [why] = explainClosure(view, access, now);
   if (why !== undefined) throw new ClusterError('permission_denied', why);
 }
 
-/** Returns one text, or none if the access is open. */
+/**
+ * Returns a list with one text that explains why the access is closed, or an empty list if it is
+ * open.
+ */
 export function explainClosure(view: ClusterView, access: LimitedAccess, now: number): readonly string[] {
   return describeCauses({ view, access, now }, listCauses(view, access.limit, now));
 }
 
-/** Tells a user with full access which others this spec closes. */
+/** Warns a user with full access of the limited accesses that this spec closes. */
 export function warnOfClosingSpec(view: ClusterView, spec: ServiceSpec, now: number): readonly string[] {
   return listLimited(view, now).flatMap((access) =>
     describeCauses({ view, access, now }, judgeSpec(view, access.limit, spec)),
   );
 }
 
-/** The same for the labels of the cluster. */
+/** Warns a user with full access of the limited accesses that these labels of the cluster close. */
 export function warnOfClosingSettings(view: ClusterView, labels: Labels, now: number): readonly string[] {
   return listLimited(view, now).flatMap((access) =>
     describeCauses({ view, access, now }, judgeSettings(view, access.limit, labels)),
   );
 }
 
-/** Names the causes, and offers grants only if these would end all of them. */
+/** Names the causes, and offers grants only if the grants would end all causes. */
 export function outlineCauses(
   caller: Caller,
   causes: readonly Cause[],

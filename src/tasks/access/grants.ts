@@ -8,12 +8,17 @@ import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listForeignSpecs } from './needs.ts';
 
-/** These hold keys, or the sockets of daemons, which a read-only mount does not protect. */
+/**
+ * The paths that give root even when mounted read-only, because they hold keys or the sockets of
+ * daemons.
+ */
 const rootIfRead: readonly string[] = [
   ...['/run', '/var/run', '/proc', '/dev', '/root', '/home/*/.ssh', '/etc/shadow', '/etc/ssh', '/etc/tscluster'],
   ...['/var/lib/tscluster', '/var/lib/containerd', '/var/lib/docker'],
 ];
-/** The host runs or obeys what is in these. */
+/**
+ * The paths that give root when mounted writable, because the host runs or obeys what is in them.
+ */
 const rootIfWritten: readonly string[] = '/etc /usr /bin /sbin /lib /lib64 /boot /sys /var/spool/cron'.split(' ');
 
 interface Granted {
@@ -85,7 +90,10 @@ export function reachesOtherStack(view: ClusterView, limit: Limit, grant: string
   }
 }
 
-/** Completes "it can …". It names only what the grant does, since the access itself reads it. */
+/**
+ * Says what a grant allows, in words that complete "it can …". The text names nothing that the
+ * grant itself does not name, since the limited access reads it too.
+ */
 export function describeGrant(view: ClusterView, limit: Limit, grant: string): string {
   const { kind, name, isReadOnly } = readGrant(grant);
   if (givesRoot(grant))

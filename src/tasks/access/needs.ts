@@ -38,15 +38,17 @@ import {
 } from './verdicts.ts';
 
 export interface Need {
-  /** For people. */
+  /** The need in words, for people. */
   readonly what: string;
-  /** The key of a stack file that asks for it. Empty: unknown. */
+  /** The key of a stack file that causes the need. Empty: unknown. */
   readonly key: string;
-  /** The grant that allows it. Without this or `stack`, only full access may. */
+  /**
+   * The grant that would meet the need. Without `grant` or `stack`, only full access can meet it.
+   */
   readonly grant?: string;
   /** The stack that the access would have to own. */
   readonly stack?: string;
-  /** A sentence that says how to do without it. */
+  /** A sentence that says how to avoid the need. */
   readonly instead?: string;
 }
 
@@ -56,7 +58,7 @@ export const ownImageAdvice =
 const freeGrants: readonly string[] = ['bind=/etc/localtime:ro', 'bind=/etc/timezone:ro'];
 
 const labelRows: Verdicts = new Map<string, Row>([
-  // The rule book refuses it from any client.
+  // The rule book already refuses this label from any client.
   [oneOffLabel, { verdict: 'free', key: '' }],
   ...Object.entries(labelVerdicts).map(([row, verdict]) => {
     const { name, stackKey = 'deploy' } = ownLabels[row as keyof typeof ownLabels];
@@ -92,7 +94,10 @@ export function needOwnership(limit: Limit, spec: Named): readonly Need[] {
 
 export type ObjectKind = 'network' | 'secret' | 'config';
 
-/** The same for what a stack file may give any `name`, or declare as external. */
+/**
+ * Returns the need to own a network, secret or config, or none if the access does. A stack file may
+ * give such an object any `name`, or declare it as external.
+ */
 export function needObjectOwnership(limit: Limit, kind: ObjectKind, spec: Named): readonly Need[] {
   const stack = spec.Labels[stackLabel];
   if (owns(limit, spec) || !hasStack(limit, stack)) return needOwnership(limit, spec);
@@ -101,7 +106,8 @@ export function needObjectOwnership(limit: Limit, kind: ObjectKind, spec: Named)
 }
 
 /**
- * Returns the need to push under this name, which then hides a registry's image from all stacks.
+ * Returns the need to push an image under this name. A pushed image hides a registry's image of
+ * that name from all stacks.
  */
 export function needImage(limit: Limit, name: string): readonly Need[] {
   const { repository } = shownImageName(name);
@@ -115,14 +121,20 @@ export function listObjectNeeds(limit: Limit, kind: ObjectKind, spec: Named): re
   ];
 }
 
-/** Lists what the service reaches, whoever owns it. References may be ids or, in a plan, names. */
+/**
+ * Lists the needs of a service's spec, whoever owns the service. References may be ids or, in a
+ * plan, names.
+ */
 export function listServiceNeeds(view: ClusterView, limit: Limit, spec: ServiceSpec): readonly Need[] {
   const { Mounts = [], Labels } = spec.TaskTemplate.ContainerSpec;
-  // Rebalancing leaves a followed service alone. A name without a stack means a sibling, too.
+  // Following another stack's service is a need, because rebalancing leaves a followed service
+  // alone. A followed service without a stack does not count, since its name also means a service
+  // of the follower's own stack.
   const followed = followedBy(spec)
     .flatMap((name) => view.serviceByName(name)?.spec ?? [])
     .filter((other) => other.Labels[stackLabel] !== undefined && !owns(limit, other));
-  // A dependant turns a job into a migration, and decides when a service stops.
+  // Depending on another stack's service is a need, because a dependant turns a job into a
+  // migration, and decides when a service stops.
   const dependencies = ownLabels.dependsOn.read(spec.Labels).filter(({ name }) => !ownsName(limit, name));
   return [
     ...listUnfree(serviceVerdicts, spec),
@@ -146,7 +158,7 @@ export function listForeignSpecs(view: ClusterView, limit: Limit): readonly Serv
   return Array.from(view.list('service'), ({ spec }) => spec).filter((spec) => !owns(limit, spec));
 }
 
-/** Returns the need for a port. No grant helps if another stack has it on all nodes. */
+/** Returns the need for a port. No grant helps if another stack publishes the port on all nodes. */
 function needPort(view: ClusterView, limit: Limit, port: PortConfig): readonly Need[] {
   const toGrant = ({ PublishedPort, Protocol }: PortConfig) =>
     `port=${PublishedPort || 'any'}${Protocol && Protocol !== 'tcp' ? `/${Protocol}` : ''}`;
@@ -169,13 +181,19 @@ function needDomain(view: ClusterView, limit: Limit, route: Route): readonly Nee
 }
 
 interface FileUse {
-  /** To serve a site with a wildcard's key is not to read that key. */
+  /**
+   * `route-secret` is a kind of its own, because a route that serves a site with a wildcard's key
+   * does not let its service read that key.
+   */
   readonly kind: 'secret' | 'config' | 'route-secret';
   readonly file: Named;
   readonly key: string;
 }
 
-/** Lists the secrets and configs of a spec that exist. No write may name any other. */
+/**
+ * Lists the existing secrets and configs that a spec names. The others do not matter, because no
+ * write may name them.
+ */
 export function listFiles(view: ClusterView, spec: ServiceSpec): readonly FileUse[] {
   const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
   const use = (kind: FileUse['kind'], key: string, found: { readonly spec: Named } | undefined) =>
@@ -202,12 +220,15 @@ function listNetworkNeeds(view: ClusterView, limit: Limit, { TaskTemplate }: Ser
   return [
     ...(targets.includes('host') ? [{ what: 'the network host', key: 'network_mode' }] : []),
     ...shared.flatMap(({ spec }) => needGrant(limit, `network=${spec.Name}`, 'networks')),
-    // It is a DNS name on all networks of the task.
+    // The hostname is a DNS name on all networks of the task.
     ...(Hostname && shared.length > 0 ? needGrant(limit, `hostname=${Hostname}`, 'hostname') : []),
   ];
 }
 
-/** A template can only add to the stack's prefix, and nodes refuse a volume's name with a slash. */
+/**
+ * Lists the needs of one mount. A volume whose name begins with the stack's prefix needs no grant:
+ * a template can only add to the prefix, and nodes refuse a volume's name with a slash.
+ */
 function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptions }: Mount): readonly Need[] {
   const { Labels = {}, NoCopy = false } = VolumeOptions ?? {};
   const labels = [
@@ -216,12 +237,13 @@ function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptio
   ];
   const hasPrefix = ownsName(limit, Source) || /^\{\{ *\.Service\.Name *\}\}/.test(Source);
   if (Source === '' || (Type === 'volume' && hasPrefix)) return labels;
-  // It would pass for the read-only grant of another path.
+  // A source with a colon would pass for the read-only grant of another path.
   if (Source.includes(':')) return [{ what: `the mount of ${Source}`, key: 'volumes' }];
-  // On any mount, these decide on the backups and the node of the whole volume.
+  // Even on a single mount, these labels decide on the backups and the node of the whole volume.
   const settings = Object.keys(pickSettings(Labels));
   if (settings.length > 0) return settings.map((name) => ({ what: `the label ${name} on ${Source}`, key: 'volumes' }));
-  // The image's files fill an empty volume, and the first mount gives it its labels.
+  // A read-only mount can still change a volume: the image's files fill an empty volume, and the
+  // first mount gives the volume its labels.
   const onlyReads = ReadOnly && (Type !== 'volume' || (NoCopy && Object.keys(Labels).length === 0));
   const needs = needGrant(limit, `${Type || 'bind'}=${Source}${onlyReads ? ':ro' : ''}`, 'volumes');
   const hint = ReadOnly && !onlyReads ? ' (":ro" is enough only with nocopy, and without labels)' : '';
@@ -232,7 +254,10 @@ function pickSettings(labels: Labels): Labels {
   return Object.fromEntries(Object.entries(labels).filter(([name]) => name.startsWith('tscluster.')));
 }
 
-/** Commands on another stack would find a container or a volume by this label. */
+/**
+ * Returns a need if the labels name another stack. Commands on that stack would find the container
+ * or volume by this label.
+ */
 function needStackLabel(limit: Limit, labels: Labels | undefined, key: string): readonly Need[] {
   const stack = labels?.[stackLabel];
   return stack === undefined || hasStack(limit, stack) ? [] : [{ what: `the label ${stackLabel}=${stack}`, key }];
@@ -245,7 +270,7 @@ function listUnfree(rows: Verdicts, value: unknown, path = ''): readonly Need[] 
   if (Array.isArray(value)) return value.flatMap((item) => listUnfree(rows, item, path));
   if (isRecord(value) && verdict === undefined)
     return Object.entries(value).flatMap(([name, item]) => listUnfree(rows, item, path ? `${path}.${name}` : name));
-  // The values of a map may be passwords.
+  // Show only the keys of a map, because its values may be passwords.
   const texts = isRecord(value) ? Object.keys(value) : [typeof value === 'string' ? value : JSON.stringify(value)];
   return texts
     .filter((text) => !(verdict instanceof RegExp && verdict.test(text)))

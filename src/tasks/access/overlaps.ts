@@ -1,4 +1,7 @@
-/** What the maker of a limited access should hear at once, and not from a later deploy. Pure. */
+/**
+ * Warnings that the creator of a limited access should get at once, and not from a later deploy.
+ * Pure.
+ */
 import { isGranted, type LimitedAccess, owns, ownsName, splitGrant } from '../../model/access.ts';
 import { clusterRoutes } from '../../model/routes/routing.ts';
 import { findImageOwner, listLimited } from './causes.ts';
@@ -6,7 +9,7 @@ import { explainClosure } from './closure.ts';
 import { describeGrant, givesRoot, reachesOtherStack } from './grants.ts';
 import { type Caller } from './remedies.ts';
 
-/** `added`: the grants that are new. */
+/** Lists the warnings about an access's limit. `added` has the grants that are new. */
 export function warnOfLimit(caller: Caller, added: readonly string[]): readonly string[] {
   const { view, access, now } = caller;
   const { name, limit } = access;
@@ -27,7 +30,7 @@ export function warnOfLimit(caller: Caller, added: readonly string[]): readonly 
 
 /** Says what a grant gives, if that is root or something of another stack. */
 function warnOfGrant({ view, access: { id, name, limit }, now }: Caller, grant: string): readonly string[] {
-  // The warning about sites says more.
+  // A domain gets no warning here, because the one about sites in `warnOfLimit` says more.
   if (splitGrant(grant).kind === 'domain') return [];
   const text = `with ${grant}, access "${name}" can ${describeGrant(view, limit, grant)}`;
   const owner = findImageOwner(view, grant, now);
@@ -35,7 +38,10 @@ function warnOfGrant({ view, access: { id, name, limit }, now }: Caller, grant: 
   return givesRoot(grant) || reachesOtherStack(view, limit, grant) ? [text] : [];
 }
 
-/** Warns of the grants that the guard will refuse, because their use would close the owner. */
+/**
+ * Warns of the grants of `user` that the guard will refuse, because using them would close the
+ * access `owner`.
+ */
 function warnOfLoans(user: LimitedAccess, owner: LimitedAccess): readonly string[] {
   if (user.limit.stacks.every((stack) => owner.limit.stacks.includes(stack))) return [];
   return user.limit.grants

@@ -1,4 +1,7 @@
-/** What the guard would refuse of a whole stack, so that a user hears of all at once. Pure. */
+/**
+ * Lists what the guard would refuse of a whole stack, so that a user learns of all refusals at
+ * once. Pure.
+ */
 import { groupBy } from '../../lib/group-by.ts';
 import { hasStack, type Named, owns } from '../../model/access.ts';
 import type { AccessRefusal } from '../../model/messages/api-access.ts';
@@ -18,7 +21,10 @@ import {
 } from './needs.ts';
 import { type Caller, describeRefusal } from './remedies.ts';
 
-/** `built`: the names of the services whose images the client is about to push. */
+/**
+ * Lists the refusals for all objects of a plan. `built` has the names of the services whose images
+ * the client is about to push.
+ */
 export function listRefusals(
   caller: Caller,
   plan: PlanRequest,
@@ -51,8 +57,9 @@ export function listRefusals(
 }
 
 /**
- * Lists what a deploy needs for an object of its file. One that full access has deployed for the
- * stack only has to be usable: a network is never written again, and the guard refuses new content.
+ * Lists what a deploy needs for an object of its file. An object that full access has already
+ * deployed for the stack only has to be usable: a network is never written again, and the guard
+ * refuses new content.
  */
 function listPlannedNeeds({ view, access: { limit } }: Caller, kind: ObjectKind, spec: Named): readonly Need[] {
   const stack = spec.Labels[stackLabel];

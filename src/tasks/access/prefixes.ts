@@ -1,4 +1,6 @@
-/** Finds what an access would own by its name, although it is of another stack. Pure. */
+/**
+ * Finds what an access would own because of its name, although it belongs to another stack. Pure.
+ */
 import { type Limit, ownsName, ownsRepository } from '../../model/access.ts';
 import { imageIn } from '../../model/releases/image-pin.ts';
 import { stackLabel } from '../../model/services/labels.ts';
@@ -8,7 +10,10 @@ import { isFolderOf } from '../../model/volumes/folder-names.ts';
 import { pushedImage } from '../images/cluster-images.ts';
 import { listForeignSpecs } from './needs.ts';
 
-/** Names the first such thing that the new `stacks` of the limit would cover. */
+/**
+ * Names the first service, image or volume of another stack that the new `stacks` of the limit
+ * would cover.
+ */
 export function findCoveredName(view: ClusterView, limit: Limit, stacks: readonly string[]): string | undefined {
   const added = { stacks, grants: [] };
   for (const spec of listForeignSpecs(view, limit)) {
@@ -31,7 +36,10 @@ export function findCoveredName(view: ClusterView, limit: Limit, stacks: readonl
   return undefined;
 }
 
-/** Any underscore may be the one that ends the name of the stack. */
+/**
+ * Lists the stacks that a slot's name may belong to. Any underscore may be the one that ends the
+ * name of the stack.
+ */
 function listPossibleStacks(slot: string): readonly string[] {
   return Array.from(slot.matchAll(/_/g), ({ index }) => slot.slice(0, index));
 }

@@ -1,6 +1,7 @@
 /**
- * What to do about a refusal. People paste its command, and the author of a pull request chooses
- * what that asks for. So it says what it gives, and is offered only if it would help. Pure.
+ * Says what to do about a refusal. People paste the remedy's command, and the author of a pull
+ * request chooses what that command asks for. So the remedy says what the command would allow, and
+ * offers it only if it would help. Pure.
  */
 import { printable, shellArgument } from '../../lib/text.ts';
 import { entriesMax, type LimitedAccess } from '../../model/access.ts';
@@ -27,12 +28,12 @@ export function describeRefusal(caller: Caller, needs: readonly Need[]): string 
   return `access "${caller.access.name}" may not use ${nameNeeds(needs)}. ${formatRemedy(findRemedy(caller, needs))}`;
 }
 
-/** The command comes last, so that the rest of its line can be pasted. */
+/** Formats a remedy as text. The command comes last, so that the rest of its line can be pasted. */
 export function formatRemedy({ text, command }: Remedy): string {
   return command === undefined ? text : `${text}: ${command}`;
 }
 
-/** Says how to allow all of these, or what to do about those that cannot be allowed. */
+/** Says how to allow all of these needs, or what to do about those that cannot be allowed. */
 export function findRemedy(caller: Caller, needs: readonly Need[]): Remedy {
   const { view, access } = caller;
   const { name, limit } = access;

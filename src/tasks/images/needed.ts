@@ -9,13 +9,14 @@ export function imageNameOf({ ContainerSpec: { Image: image } }: TaskSpec): stri
   try {
     return canonicalName(parseImageReference(image));
   } catch {
-    return image; // no node can have pulled it
+    return image; // no node can have pulled an invalid name
   }
 }
 
 /**
- * Names of services by the images of their last two specs. Every node keeps these, also one without
- * a task of the service: failover and rollback must not depend on the registry.
+ * Maps the images of each service's last two specs to the names of those services. Every node keeps
+ * these images, even without a task of the service: failover and rollback must not depend on the
+ * registry.
  */
 export function neededImages(view: Pick<ClusterView, 'list'>): ReadonlyMap<string, ReadonlySet<string>> {
   const needed = new Map<string, Set<string>>();

@@ -8,7 +8,7 @@ import { danglingImages, usersByDigest } from './cluster-images.ts';
 
 const namesMax = 10;
 
-/** Returns the offer below as a sentence to append. It is empty if there is none. */
+/** Returns the offer of `offerImageRemoval` as a sentence to append, or '' if there is no offer. */
 export function describeUnneededImages(view: ClusterView, now: number): string {
   const way = offerImageRemoval(view, now);
   return way === undefined ? '' : `. ${way.text}: "${way.steps[0]?.run}"`;

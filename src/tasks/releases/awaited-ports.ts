@@ -39,7 +39,10 @@ export function listOwedPorts(task: Task): readonly number[] {
   return task.acceptingSince === undefined ? listRefusedPorts(task, task.awaitedPorts ?? []) : [];
 }
 
-/** When it began to serve on the awaited ports, by the leader's clock. Undefined: it never has. */
+/**
+ * Returns when the task began to serve on the awaited ports, by the leader's clock, or undefined if
+ * it never has.
+ */
 export function workedSince(task: Task): number | undefined {
   const { acceptingSince, awaitedPorts, runningSince } = task;
   // An older leader does not record `acceptingSince`.
