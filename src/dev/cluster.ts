@@ -86,7 +86,7 @@ export class DevCluster {
   async stop(name: string): Promise<void> {
     const node = this.#node(name);
     this.#off.add(name);
-    this.#cables.changed(); // first, or it would say goodbye
+    this.#cables.changed(); // first, or the node would announce its departure
     await node.stop();
   }
 

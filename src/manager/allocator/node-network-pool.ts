@@ -56,7 +56,7 @@ export class NodeNetworkPool {
     let isFreed = false;
     for (const owner of this.#due.take(now)) {
       const until = this.#reservations.get(owner)?.until;
-      if (until === undefined || until > now) continue; // it was replaced
+      if (until === undefined || until > now) continue; // the reservation was replaced
       this.release(owner);
       isFreed = true;
     }

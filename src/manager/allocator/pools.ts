@@ -63,7 +63,7 @@ export class Pools {
       case 'task':
         return this.#recordTask(event.before, event.after);
       default:
-        return; // the others have no addresses
+        return; // other tables have no addresses
     }
   }
 

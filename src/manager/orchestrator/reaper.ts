@@ -34,8 +34,8 @@ const historyDefault = 5;
  */
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
   const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isKept(task)));
-  // Of a deleted service, keep the wanted tasks that have addresses. The quarantine of those counts
-  // from the task's end, which the reconciler has yet to write.
+  // Of a deleted service, keep the wanted tasks that have addresses. The quarantine of those
+  // addresses counts from the task's end, which the reconciler has yet to write.
   if (service === undefined) return unwanted.filter((task) => !isWanted(task) || !task.attachments?.length);
   // The earlier runs of a scheduled job do not count as history: the reconciler removes them.
   const isEarlierRun = ({ jobIteration }: Task) =>

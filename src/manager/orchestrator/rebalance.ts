@@ -1,6 +1,7 @@
 /**
- * Makes the moves of a rebalancing, one at a time, and begins one when a node has been ready for a
- * while. The run is in the store, so the next leader continues it. Each move is a handover.
+ * Makes the moves of a rebalancing, one at a time, and begins a rebalancing when a node has been
+ * ready for a while. The run is in the store, so the next leader continues it. Each move is a
+ * handover.
  */
 
 import { newId } from '../../lib/ids.ts';
@@ -21,7 +22,7 @@ import type { OrchestratorOptions } from './options.ts';
 
 /** How long a node has to be ready before tasks move to it unasked. */
 export const steadyAfterMs = 5 * 60_000;
-/** The least time between two plans, so that many nodes that return together cause few. */
+/** The least time between two plans, so that many nodes that return together cause few plans. */
 const planEveryMs = 60_000;
 
 type Next =
@@ -119,7 +120,7 @@ export class RebalanceLoop extends CommitLoop {
 
   /**
    * Treats every node as if it had just begun to take tasks, because a new leader does not know
-   * since when they do.
+   * since when the nodes take tasks.
    */
   #markAll(): [] {
     for (const { id } of this.#options.store.view.list('node')) this.#mark(id);
@@ -127,8 +128,8 @@ export class RebalanceLoop extends CommitLoop {
   }
 
   /**
-   * Begins the node's wait until it is steady. Deleting it first keeps the map in the order of
-   * time.
+   * Begins the node's wait until it is steady. The entry is deleted first, which keeps the map in
+   * the order of time.
    */
   #mark(nodeId: string): void {
     this.#recent.delete(nodeId);

@@ -20,11 +20,11 @@ const quickStopMs = 1_000;
 
 interface Change {
   readonly taskId: string;
-  /** The task for whose stop it waits. Undefined: the wait is over. */
+  /** The task for whose stop the task `taskId` waits. Undefined: the wait is over. */
   readonly awaited: Task | undefined;
 }
 
-/** A snapshot of the tasks that are slow to stop, which tells who waits for one of them. */
+/** A snapshot of the tasks that are slow to stop. It finds which of them a given task waits for. */
 class SlowStops {
   readonly #view: ClusterView;
   readonly #byId: ReadonlyMap<string, Task>;
@@ -40,7 +40,10 @@ class SlowStops {
     this.#byNode = groupBy(tasks, ({ nodeId }) => nodeId);
   }
 
-  /** Finds a task whose end lets this one go on. One that could not start anyway waits for none. */
+  /**
+   * Finds a stopping task whose end lets `task` go on. A task that could not start anyway waits for
+   * none.
+   */
   findAwaited(task: Task): Task | undefined {
     const wait = waitOf(task);
     if (wait?.code === 'writer') return this.#byId.get(wait.taskId ?? '');

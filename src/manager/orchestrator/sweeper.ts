@@ -1,7 +1,7 @@
 /**
  * Deletes the versions of secrets and configs that nothing needs, and one-offs that have ended or
- * find no node. An object goes when two sweeps in a row find it, so a write that was under way at
- * the first one can still keep it.
+ * find no node. An object is deleted when two sweeps in a row find it unneeded, so a write that was
+ * under way during the first sweep can still keep it.
  */
 
 import type { TableName } from '../../model/objects.ts';
@@ -16,7 +16,7 @@ import type { OrchestratorOptions } from './options.ts';
 
 const sweepMs = 15_000;
 
-/** An object that will have to go some day. */
+/** An object that the sweeper deletes once nothing needs it. */
 interface Candidate {
   readonly table: TableName;
   readonly id: string;

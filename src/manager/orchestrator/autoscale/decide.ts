@@ -20,7 +20,9 @@ const warmUpMs = 30_000;
 export interface Load {
   /** The CPU use of each measured task, in per cent of its reservation or limit. */
   readonly percents: readonly number[];
-  /** Replicas that no node has room for. They must not keep the number up for ever. */
+  /**
+   * The number of replicas that no node has room for. They must not prevent a step down for ever.
+   */
   readonly unplaced: number;
 }
 
@@ -58,7 +60,10 @@ export interface ScalingInput {
   readonly range: ScaleRange;
   readonly load: Load;
   readonly at: number;
-  /** The last decision. Absent under a new leader, whose calm minutes therefore begin now. */
+  /**
+   * The last decision. Absent under a new leader, for which the five minutes before a step down
+   * therefore begin now.
+   */
   readonly last: Scaling | undefined;
 }
 

@@ -43,7 +43,7 @@ export class AutoscaleLoop extends CommitLoop {
     return super.stop();
   }
 
-  /** The reason for the latest decision. Empty: there is none yet. */
+  /** Returns the reason for the latest decision, or '' if there is none yet. */
   reasonOf(serviceId: string): string {
     return this.#decisions.get(serviceId)?.reason ?? '';
   }

@@ -1,7 +1,7 @@
 /**
  * Starts and ends the runs of a scheduled job. A run is an iteration of the job, and the reconciler
- * makes its tasks. One write starts it and marks its due time as served, so no leader repeats it.
- * Pure.
+ * makes its tasks. One write starts the run and marks its due time as served, so no leader repeats
+ * the run. Pure.
  */
 
 import type { JobStatus, Service } from '../../../model/objects.ts';
@@ -122,7 +122,7 @@ function begin(status: ScheduleStatus, dueAt: number, { service, now }: Context)
   return withRun(status, { iteration: (service.jobStatus?.iteration ?? 0) + 1, dueAt, startedAt: now });
 }
 
-/** The last due time from `first` to `until`, by bisection. */
+/** Finds the last due time from `first` to `until`, by bisection. */
 function lastDue(next: DueAfter, first: number, until: number): number {
   let [low, high] = [first, until];
   while (next(low) <= until) {

@@ -31,7 +31,7 @@ export function findFallback(kept: readonly Task[], context: SlotContext): Task 
     return undefined;
   const { old, fresh, standby } = assignRoles(kept, context);
   // If other tasks have the roles, go back only if the task that ran last is the old or the standby
-  // one. After two withdrawn releases, it is still the one that they were to replace.
+  // task. After two withdrawn releases, that task is still the one that both were to replace.
   if ((fresh ?? old) !== undefined && fresh !== rejected && ![old, standby].includes(lastStarted)) return undefined;
   return mayHaveNewData(lastStarted, service, view) ? undefined : lastStarted;
 }

@@ -106,9 +106,9 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
     return stopsAt > now ? wakeBy({ actions: [] }, stopsAt) : { actions: [stop(fresh, context)] };
   }
 
-  // Stop a new task that is outdated while the old one is not: the update was taken back, or only
-  // the placement has changed since a move began. No update would replace it, because the old one
-  // meets the spec. A move then begins again.
+  // Stop a new task that is outdated while the old task is not: the update was taken back, or only
+  // the placement has changed since a move began. No update would replace the new task, because the
+  // old task meets the spec. A move then begins again.
   const isCurrent = (task: Task) => !isOutdated(task, service, context.nodeOf(task.nodeId));
   if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
 
@@ -190,8 +190,8 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 /**
- * When the old task may stop. In an update it outlives the new task's monitor period, so that a
- * rollback finds it still running.
+ * Returns when the old task may stop. In an update the old task outlives the new task's monitor
+ * period, so that a rollback finds it still running.
  */
 function provedAt({ old, fresh }: Pair, { service, now }: SlotContext): number {
   const isLeaving = leavingSince(old) !== undefined;
@@ -213,8 +213,8 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   if (findRenewal(fresh, service)?.taskId === fresh.id) return { actions: [stop(pair.old, context)] };
   const isEarly = measureWorkMs(fresh, now) <= updateConfigOf(service).monitorMs;
   if (isEarly && awaitsUpdateLoop(fresh, context)) return { actions: [] };
-  // No attempt is left. The failed one stays wanted while the old task has to leave, because ending
-  // it would only begin the next move.
+  // No attempt is left. The failed task stays wanted while the old task has to leave, because
+  // ending the failed task would only begin the next move.
   if (!shouldRestart(fresh)) return { actions: canStay(pair.old, context) ? [end] : [] };
   // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot loop.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
@@ -243,7 +243,7 @@ function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creatio
     restarts,
     notBefore: Math.max(now, notBefore),
     replaces: old.id,
-    // A move keeps the old spec in every attempt: the new one may be held, or have failed.
+    // A move keeps the old spec in every attempt: the new spec may be held, or have failed.
     ...(moveBegunAt !== undefined && !isSettled(fresh, service) && { like: fresh.id }),
     ...defined({ handover, updateBegunAt, awaitedPorts, moveBegunAt, stopWait }),
   };

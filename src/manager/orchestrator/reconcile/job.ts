@@ -29,7 +29,7 @@ export interface JobSlot {
 export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined): JobSlot {
   const kept = tasks.filter(isKept);
   const current = kept.filter((task) => task.jobIteration === iteration);
-  // Tasks of an earlier execution need a decision about the slot. Any intent removes them.
+  // Tasks of an earlier execution have to be removed, which a decision with any intent does.
   const hasOutdated = current.length < kept.length;
   if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'pause' : undefined };
   const isDone = current.some((task) => task.status.state === TaskState.complete);
@@ -66,7 +66,7 @@ export class JobProgress {
     for (; this.#end <= slot; this.#end++) if (this.#end !== slot) this.#gaps.add(this.#end);
   }
 
-  /** The lowest free slots before `total`, `count` at most. */
+  /** Lists the lowest free slots below `total`, and at most `count` of them. */
   firstFree(count: number, total: number): readonly number[] {
     if (count <= 0) return [];
     const gaps = [...this.#gaps].filter((slot) => slot < total).sort((one, other) => one - other);

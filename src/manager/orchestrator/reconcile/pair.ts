@@ -53,8 +53,8 @@ export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles
     );
     return { old: pair.old, fresh: pair.fresh, standby, overtaken, isHandover: true };
   }
-  // Leave out lost tasks, unless they are the newest. One may meet a new placement, and would then
-  // win against its waiting successor, which has the old placement.
+  // Leave out lost tasks, unless they are the newest. A lost task may meet a new placement, and
+  // would then win against its waiting successor, which has the old placement.
   const present = wanted.filter((task) => task === wanted.at(-1) || !isLost(task, context.nodeOf(task.nodeId)));
   const upToDate = present.filter((task) => isCurrent(task, context));
   const outdated = present.filter((task) => !upToDate.includes(task));
@@ -91,7 +91,7 @@ function listOldTasks(fresh: Task, wanted: readonly Task[]): readonly Task[] {
 }
 
 /**
- * Lists the tasks that could fill in for the one that `fresh` moves, if that one does not serve.
+ * Lists the tasks that could fill in for the task that `fresh` moves, if that task does not serve.
  */
 function listSpares(fresh: Task, wanted: readonly Task[]): readonly Task[] {
   const moved = wanted.find(({ id }) => id === fresh.replaces);

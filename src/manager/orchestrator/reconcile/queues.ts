@@ -47,7 +47,7 @@ export class Queues {
     if (this.#waiting.has(serviceId)) this.#changed.add(serviceId);
   }
 
-  /** The slots whose turn it is, service by service. */
+  /** Yields the slots whose turn it is, service by service. */
   *turns(view: ClusterView): Generator<readonly SlotItem[], void> {
     for (const serviceId of [...this.#changed]) {
       this.#changed.delete(serviceId);

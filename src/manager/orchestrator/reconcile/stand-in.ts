@@ -25,8 +25,8 @@ export function keepOldRelease(old: Task, fresh: Task, context: SlotContext): Sl
 }
 
 /**
- * Turns the creation into a stand-in for the old task. It is marked as a handover from the new
- * task, so that it may share that one's node and volume.
+ * Turns the creation into a stand-in for the old task. The stand-in is marked as a handover from
+ * the new task, so that it may share the new task's node and volume.
  */
 function standIn({ updateBegunAt: _, moveBegunAt: __, ...creation }: Creation, fresh: Task): Creation {
   return { ...creation, isStandIn: true, handover: 'start-first', replaces: fresh.id };

@@ -60,7 +60,7 @@ export class HandClock implements Clock {
     return due.length > 0;
   }
 
-  /** Runs the next timer due until `limit`; false = there was none. */
+  /** Runs the next timer that is due by `limit`. Returns false if there is none. */
   runTimer(limit: number): boolean {
     let next: Timer | undefined;
     for (const timer of this.#timers) if (next === undefined || timer.at < next.at) next = timer;
@@ -145,7 +145,7 @@ export class World {
 
   async #interrupt(): Promise<void> {
     const work = this.beforeSettled;
-    this.beforeSettled = undefined; // it settles the world itself
+    this.beforeSettled = undefined; // `work` settles the world itself
     await work?.();
     this.beforeSettled ??= work;
   }
@@ -163,7 +163,7 @@ export class World {
     for (const task of this.tasks()) {
       const node = this.store.view.get('node', task.nodeId);
       if (node?.status.state !== 'ready' || isTerminal(task.status.state)) continue;
-      if (task.status.state < TaskState.assigned) continue; // no agent has been told of it
+      if (task.status.state < TaskState.assigned) continue; // no agent has been told of the task
       const answer = this.agent(task);
       const report = typeof answer === 'number' ? { state: answer } : answer;
       if (report === undefined) continue;
@@ -188,7 +188,7 @@ export class World {
     return [...(serviceId === undefined ? this.store.view.list('task') : this.store.view.tasksOfService(serviceId))];
   }
 
-  /** Wanted tasks that run. */
+  /** Lists the service's wanted tasks that run. */
   running(serviceId: string): readonly Task[] {
     return this.tasks(serviceId).filter(
       (task) => task.status.state === TaskState.running && task.desired === TaskState.running,
@@ -244,7 +244,7 @@ export class World {
     await this.settle();
   }
 
-  /** Creates or updates, as the control API does. */
+  /** Creates or updates a service, as the control API does. */
   async service(id: string, replicas: number, template: TaskSpec = nginx(), endpoint?: EndpointSpec): Promise<void> {
     await this.spec(id, {
       TaskTemplate: template,

@@ -47,8 +47,8 @@ export function decideBegin(kept: readonly Task[], context: BeginContext): reado
   const awaitedPorts = listPortsToAwait(kept, context.service, context.view);
   const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
   if (old !== undefined) return [...stops, beside(old, order, creation)];
-  // No wanted task is running, so the new one waits only for tasks that are still stopping. It
-  // takes the room of one that has started, since one that is only prepared is gone at once.
+  // No wanted task is running, so the new task waits only for tasks that are still stopping. It
+  // takes the room of a task that has started, since a task that is only prepared is gone at once.
   const last = kept.filter(hasContainer).findLast(mayRun) ?? kept.findLast(mayRun);
   if (last === undefined) return [...stops, { ...creation, desired: TaskState.running }];
   return [...stops, { ...creation, desired: TaskState.ready, notBefore: now, replaces: last.id }];

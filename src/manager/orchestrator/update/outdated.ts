@@ -33,7 +33,7 @@ export class OutdatedVersions {
   }
 }
 
-/** The task with the service's placement, so that a comparison ignores placement. */
+/** Returns the task with the service's placement, so that a comparison ignores placement. */
 function withPlacementOf({ spec }: Service, task: Task): Task {
   const { Placement: _, ...rest } = task.spec;
   const { Placement } = spec.TaskTemplate;
