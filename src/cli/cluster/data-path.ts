@@ -28,7 +28,7 @@ export async function changeDataPath(ctx: Context, client: Client, mode: DataPat
   let told: string | undefined;
   await waitUntil(ctx, { see: `tscluster update --data-path ${mode}`, pollMs: lookMs }, async () => {
     const path = await client.swarm.dataPath();
-    if (path.Turn < turn) return false; // this manager has yet to hear of it
+    if (path.Turn < turn) return false; // this manager has yet to hear of the change
     if (path.Mode !== mode) throw refusal(path);
     const down = path.WaitsFor.filter(({ State }) => State === 'down').map(({ Hostname }) => Hostname);
     if (!path.IsChanging && down.length === path.WaitsFor.length) return true;

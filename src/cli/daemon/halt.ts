@@ -38,7 +38,7 @@ export async function haltByDaemon({ socket, dataDir }: DaemonOptions): Promise<
 async function ask(socketPath: string): Promise<boolean> {
   const client = createClient({ socketPath });
   try {
-    await client.ping(); // unlike the halt, it has a time limit
+    await client.ping(); // unlike the halt, the ping has a time limit
     await client.halt();
     return true;
   } catch (error) {

@@ -169,7 +169,7 @@ function tar(files: Readonly<Record<string, string>>): Buffer {
     header.write(name, 0);
     header.write(octal(0o600, 7), 100);
     header.write(octal(content.length, 11), 124);
-    header.write('        0', 148); // the sum counts itself as blanks; a plain file
+    header.write('        0', 148); // the checksum counts as blanks; type 0 is a plain file
     header.write('ustar\x0000', 257);
     const sum = header.reduce((total, byte) => total + byte, 0);
     header.write(`${octal(sum, 6)}\0`, 148);

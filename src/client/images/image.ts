@@ -24,7 +24,7 @@ export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string)
   const { answer, service, login } = lookup;
   const image = imageIn(spec);
   const digest = answer?.Descriptor?.digest ?? '';
-  if (answer !== undefined && digest === '') return spec; // nothing is pulled there: tscluster dev
+  if (answer !== undefined && digest === '') return spec; // `tscluster dev` pulls nothing
   if (answer !== undefined && digestPattern.test(digest)) {
     if (answer.InCluster === true)
       warn(`Using the image ${image} that was pushed to this cluster, not a registry's.\n`);

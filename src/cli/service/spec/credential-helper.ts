@@ -58,7 +58,7 @@ function run({ env, clock }: Surroundings, program: string, input: string) {
     const fail = (why: string) => {
       cancel();
       child.kill('SIGKILL');
-      child.stdout.destroy(); // its own children may hold the pipe
+      child.stdout.destroy(); // the helper's children may hold the pipe
       reject(new Error(`${program} ${why}`));
     };
     const cancel = clock.timer(limitMs, () => fail(`did not answer in ${limitMs / 1000} s`));
@@ -67,7 +67,7 @@ function run({ env, clock }: Surroundings, program: string, input: string) {
       output += text;
       if (output.length > answerBytesMax) fail('answered with too much text');
     });
-    child.stdin.on('error', () => {}).end(input); // it may exit without reading
+    child.stdin.on('error', () => {}).end(input); // the helper may exit without reading
     child.on('error', ({ code }: NodeJS.ErrnoException) =>
       fail(code === 'ENOENT' ? 'is not installed, or not on PATH' : `cannot be started: ${code}`),
     );

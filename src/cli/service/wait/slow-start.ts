@@ -29,7 +29,7 @@ export class SlowStarts {
     const due = starting.find(({ ID }) => now >= (this.#dueAt.get(ID) ?? now));
     if (due === undefined) return undefined;
     this.#dueAt.set(due.ID, now + askAgainMs);
-    const task = await client.tasks.inspect(due.ID).catch(() => due); // it may be gone by now
+    const task = await client.tasks.inspect(due.ID).catch(() => due); // the task may be gone by now
     if (task.Status.State !== 'starting' || task.Status.Output === undefined) return undefined;
     this.#reported.add(task.ServiceID);
     return task;
