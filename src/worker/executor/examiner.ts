@@ -3,18 +3,21 @@ import type { NodeFacts, ProbeResult } from '../../model/messages/doctor.ts';
 
 export interface ProbeTargets {
   readonly nodeIds: readonly string[];
-  /** Those of them that have the keys of encrypted networks. */
+  /** Those of `nodeIds` that have the keys of encrypted networks. */
   readonly encryptedIds: readonly string[];
 }
 
 export interface Examination {
   readonly facts: NodeFacts;
-  /** Sends packets. What passed in an earlier call is not tried again. Absent: it can send none. */
+  /**
+   * Sends test packets. What passed in an earlier call is not tried again. Absent: the node can
+   * send none.
+   */
   readonly probe?: (targets: ProbeTargets) => Promise<ProbeResult>;
 }
 
 /**
- * The node answers the packets of `nodeIds` until `ended` aborts. Errors: `conflict` while another
- * examination lasts.
+ * Examines this node, which then answers the packets of `nodeIds` until `ended` aborts. Errors:
+ * `conflict` while another examination lasts.
  */
 export type Examiner = (nodeIds: readonly string[], ended: AbortSignal) => Promise<Examination>;

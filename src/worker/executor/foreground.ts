@@ -22,7 +22,7 @@ export class Foreground {
     this.#execution.promise.catch(() => {}); // there may be no client to tell
   }
 
-  /** Resolves when the process runs. */
+  /** Attaches the client, and resolves when the process runs. */
   attach(options: ExecOptions, gone: AbortSignal): Promise<Execution> {
     if (this.#hasClient) throw new ClusterError('conflict', 'another client is attached to this task');
     this.#hasClient = true;
@@ -30,7 +30,10 @@ export class Foreground {
     return this.#execution.promise;
   }
 
-  /** `begin` starts the process. Its `release` must stop it. */
+  /**
+   * Waits for the client, and then starts the process with `begin`. The `release` of the returned
+   * execution must stop the process.
+   */
   async start(signal: AbortSignal, begin: (options: ExecOptions) => Promise<Execution>): Promise<void> {
     if (this.#hasBegun) return void (await this.#execution.promise);
     const { options, gone } = await deadline(this.#clock, attachMs, abortable(this.#client.promise, signal), noClient);

@@ -3,14 +3,15 @@ import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { ImageCopy } from '../../model/images/image.ts';
 
 export interface ImageSources<T> {
-  /** Errors: `not_found` when no manager gives it. */
+  /** Gets the image from the managers. Errors: `not_found` when no manager gives it. */
   managers(): Promise<T>;
   registry(): Promise<T>;
 }
 
 /**
- * `copy` is what the leader knew at the assignment. Without one the managers come last, so a first
- * pull loses no time. If both fail, the registry's error counts.
+ * Gets an image from the first source that has it. `copy` is what the leader knew at the
+ * assignment. Without a copy the managers come last, so a first pull loses no time. If both sources
+ * fail, the registry's error counts.
  */
 export function fromFirstSource<T>(name: string, copy: ImageCopy | undefined, from: ImageSources<T>): Promise<T> {
   if (copy === undefined) return from.registry().catch((error) => from.managers().catch(() => Promise.reject(error)));

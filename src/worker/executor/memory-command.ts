@@ -16,7 +16,7 @@ export interface CommandHost {
   readonly ended: AbortSignal;
 }
 
-/** Errors: `failed_precondition` for a program that is not there. */
+/** Starts a simulated command. Errors: `failed_precondition` for a program that is not there. */
 export function startCommand(options: ExecOptions, { clock, pid, ended }: CommandHost): Execution {
   const { args, terminal, input, output } = options;
   const steps = stepsOf(args);

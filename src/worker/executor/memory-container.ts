@@ -20,9 +20,9 @@ export class MemoryContainer {
   trap: (() => void) | undefined;
   /** Set from the stop signal on. It resolves when the process has ended. */
   stopping: Promise<void> | undefined;
-  /** It stops for a shutdown of the host, and so leaves no exit. */
+  /** The container stops for a shutdown of the host, and so leaves no exit. */
   isHalted = false;
-  /** For a one-off task. */
+  /** Set for a one-off task. */
   foreground: Foreground | undefined;
   /** Fires when the state or the log has changed. */
   readonly changed = new Signal();
@@ -36,7 +36,7 @@ export class MemoryContainer {
     this.task = task;
   }
 
-  /** Returns a signal that aborts when the process has ended. */
+  /** Marks the process as running, and returns a signal that aborts when it has ended. */
   start(pid: number): AbortSignal {
     this.state = 'running';
     this.pid = pid;
@@ -50,7 +50,7 @@ export class MemoryContainer {
     return this.#ended.signal;
   }
 
-  /** Without `exit` the process is lost with its host. */
+  /** Ends the process. Without `exit`, the process is lost with its host. */
   end(exit?: Exit): void {
     this.state = exit === undefined ? 'lost' : 'exited';
     this.exit = exit;
@@ -91,7 +91,10 @@ export class MemoryContainer {
   }
 }
 
-/** No listener limit, because every exec process subscribes. */
+/**
+ * Creates the controller of a process's end. It has no listener limit, because every exec process
+ * subscribes.
+ */
 function newEnd(): AbortController {
   const ended = new AbortController();
   setMaxListeners(0, ended.signal);

@@ -111,7 +111,10 @@ export class MemoryNetworks implements NetworkStateDriver {
     this.#attached.delete(taskId);
   }
 
-  /** As with WireGuard, nothing comes through the tunnel from a node whose key is not known. */
+  /**
+   * Returns the report of the simulated tunnel. As with WireGuard, nothing comes through the tunnel
+   * from a node whose key is not known.
+   */
   #tunnelReport(): TunnelReport | undefined {
     const { self, peers } = this.#state;
     if (self?.tunnel === undefined) return undefined;

@@ -12,7 +12,10 @@ export function outcome(exit: Exit): { readonly state: TaskState; readonly messa
   return { state: TaskState.failed, message: 'started', err: `task: ${how}${why}` };
 }
 
-/** A container that fails before it is known to be healthy has not started. */
+/**
+ * Throws unless the exit was a success. A container that fails before it is known to be healthy has
+ * not started.
+ */
 export function checkEarlyExit(exit: Exit): void {
   const { err } = outcome(exit);
   if (err !== '') throw new ClusterError('failed_precondition', err);

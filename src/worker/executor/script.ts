@@ -22,13 +22,13 @@ export function stepsOf(command: readonly string[]): readonly Step[] | undefined
   return steps.length > 0 && steps.every((step) => step !== undefined) ? steps : undefined;
 }
 
-/** Ends the process with code 0 after the last step, unless a step has ended it. */
+/** Runs the steps. Ends the process with code 0 after the last step, unless a step has ended it. */
 export async function play(steps: readonly Step[], process: ScriptProcess, clock: Clock): Promise<void> {
   try {
     for (const step of steps) await step(process, clock);
     process.exit(0);
   } catch {
-    // It has ended: by itself, or because it was stopped.
+    // The process has ended, by itself or because it was stopped.
   }
 }
 

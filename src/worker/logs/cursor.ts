@@ -9,7 +9,7 @@ const readAt = promisify(read);
 const statOf = promisify(fstat);
 
 interface Chunk {
-  /** Where its first line begins. */
+  /** Where the chunk's first line begins. */
   readonly position: number;
   readonly texts: readonly string[];
 }
@@ -51,7 +51,10 @@ export class Cursor {
     this.#openFrom(this.#files.generation - (this.#files.filesMax - 1));
   }
 
-  /** Goes back from the end, and starts with the first chunk of lines that `isEnough`. */
+  /**
+   * Moves back from the end, chunk by chunk, and stops at the first chunk of lines for which
+   * `isEnough` holds.
+   */
   async startFromEnd(isEnough: (texts: readonly string[]) => boolean): Promise<void> {
     for (let wanted = this.#files.generation; wanted > this.#files.generation - this.#files.filesMax; wanted--) {
       this.close();
@@ -66,7 +69,7 @@ export class Cursor {
     this.start();
   }
 
-  /** Everything up to the end of the newest file. */
+  /** Yields all lines from the position to the end of the newest file. */
   async *readRest(): AsyncIterable<readonly string[]> {
     for (;;) {
       const newest = this.#files.generation;

@@ -15,20 +15,23 @@ import type { StreamName } from './line.ts';
 export type Limits = Pick<LogLimits, 'fileBytesMax' | 'filesMax'>;
 
 const mebibyte = 1024 * 1024;
-/** A relay that was killed, as by a power cut, never says that it has ended. */
+/**
+ * How long the end of a relay is awaited. A relay that was killed, as by a power cut, never says
+ * that it has ended.
+ */
 const endLimitMs = 2_000;
 const endPollMs = 10;
 
 const script = embed('src/worker/logs/embedded/relay.sh');
 
-/** How many of the newest bytes of each raw file stay on disk until they are read. */
+/** Returns how many of the newest bytes of each raw file stay on disk until they are read. */
 export function keptBytes({ fileBytesMax, filesMax }: Limits): number {
   return Math.min(Math.floor((fileBytesMax * filesMax) / 2) + 2 * mebibyte, Number.MAX_SAFE_INTEGER);
 }
 
 /**
- * Where a reader at `offset` continues in a raw file of `size` bytes. One that fell behind gets a
- * lead, or a fast writer would overtake it again before it has read anything.
+ * Returns where a reader at `offset` continues in a raw file of `size` bytes. A reader that fell
+ * behind gets a lead, or a fast writer would overtake it again before it has read anything.
  */
 export function readableFrom(offset: number, size: number, limits: Limits): number {
   const oldest = size - keptBytes(limits);
@@ -37,11 +40,14 @@ export function readableFrom(offset: number, size: number, limits: Limits): numb
 
 /** The addresses that containerd gets for a container's output. */
 export interface Outputs extends Record<StreamName, string> {
-  /** Call it when the container has been created, or that has failed. */
+  /**
+   * Closes the caller's ends of the pipes. Call it once the container's creation has succeeded or
+   * failed.
+   */
   release?(): void;
 }
 
-/** For a shim that starts the relay itself. */
+/** Returns the output addresses for a shim that starts the relay itself. */
 export async function relayForShim(directory: string, limits: Limits): Promise<Outputs> {
   // The shim turns each key and its value into two arguments.
   const address = `binary:///bin/sh?${encodeURIComponent(await writeScript(directory))}=${keptBytes(limits)}`;
@@ -68,7 +74,10 @@ export async function relayBehindPipes(directory: string, limits: Limits): Promi
   return { stdout, stderr, release };
 }
 
-/** The shim waits only for a relay that it has started, and not for that of a terminal. */
+/**
+ * Waits until the relay has ended, for at most `endLimitMs`. The shim itself waits only for a relay
+ * that it has started, and not for the relay of a terminal.
+ */
 export async function relayEnded(directory: string, clock: Clock): Promise<void> {
   for (let waitedMs = 0; waitedMs < endLimitMs && existsSync(scriptPath(directory)); waitedMs += endPollMs) {
     await sleep(clock, endPollMs);

@@ -12,9 +12,12 @@ import type { TimedLine } from './write-times.ts';
 
 type Offsets = Readonly<Record<StreamName, number>>;
 
-/** What a reader needs. */
+/** What a reader needs of the rotated files. */
 export interface RotatedFiles {
-  /** How often they were rotated since this object was made. Readers find their position by it. */
+  /**
+   * How often the files were rotated since this object was made. Readers find their position by
+   * this number.
+   */
   readonly generation: number;
   readonly filesMax: number;
   /** Gives the path of the file `back` rotations ago. */
@@ -24,7 +27,7 @@ export interface RotatedFiles {
 export class StoredFiles implements RotatedFiles {
   generation = 0;
   readonly filesMax: number;
-  /** In the raw files. What comes before is stored, or counted as lost. */
+  /** The position in each raw file. What comes before is stored, or counted as lost. */
   offsets: Offsets = { stdout: 0, stderr: 0 };
   readonly #directory: string;
   readonly #fileBytesMax: number;
@@ -96,7 +99,8 @@ export class StoredFiles implements RotatedFiles {
     try {
       await this.#file.appendFile(data);
     } catch (error) {
-      // A full disk takes a part, and the next try writes all of it again.
+      // A full disk may take a part of the data. That part is cut off, because the next try writes
+      // all of it again.
       await this.#file.truncate(this.#sizeBytes);
       throw error;
     }
@@ -106,7 +110,8 @@ export class StoredFiles implements RotatedFiles {
 
   async #rotate(): Promise<void> {
     await this.close();
-    // A rename over this file would free its blocks on the event loop.
+    // The oldest file is removed first, because a rename over it would free its blocks on the event
+    // loop.
     await rm(this.getPath(this.filesMax - 1), { force: true });
     // The rest takes one turn, so that a reader never sees names and generation disagree.
     for (let back = this.filesMax - 2; back >= 0; back--) {
@@ -121,13 +126,19 @@ export class StoredFiles implements RotatedFiles {
     this.generation += 1;
   }
 
-  /** Every file but the first begins with the offsets of the raw files. */
+  /**
+   * Returns the header that a new file needs: every file but the first begins with the offsets of
+   * the raw files.
+   */
   #formatHeader(): string {
     const { offsets } = this;
     return this.#sizeBytes > 0 || offsets.stdout + offsets.stderr === 0 ? '' : `${JSON.stringify({ offsets })}\n`;
   }
 
-  /** Gives a time after the last one, even if the clock was set back: readers search by it. */
+  /**
+   * Formats a line's time. The time is after the previous line's, even if the clock was set back,
+   * because readers search by time.
+   */
   #stamp(ms: number): string {
     this.#counter = ms <= this.#lastMs ? this.#counter + 1 : 0;
     this.#lastMs = Math.max(ms, this.#lastMs);
@@ -135,7 +146,10 @@ export class StoredFiles implements RotatedFiles {
   }
 }
 
-/** Searches for the key, which no text of a task can imitate: its quotes would be escaped. */
+/**
+ * Finds the last stored line of a stream. It searches for the JSON key, which no text of a task can
+ * imitate, because the text's quotes would be escaped.
+ */
 function findLastLine(data: Buffer, stream: StreamName): StoredLine | undefined {
   const key = `"stream":"${stream}"`;
   for (let at = data.lastIndexOf(key); at > 0; at = data.lastIndexOf(key, at - 1)) {

@@ -19,7 +19,7 @@ export interface TimedLine extends RawLine {
   readonly ms: number;
 }
 
-/** Further lines get the time at which they are read. */
+/** The most writes that are remembered. Further lines get the time at which they are read. */
 const writesMax = 4_096;
 
 export class WriteTimes {

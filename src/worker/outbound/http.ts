@@ -17,10 +17,13 @@ export interface HttpResponse {
 const redirectsMax = 10;
 const idleTimeoutMs = 30_000;
 
-/** For POST, since the other redirects would drop the body. */
+/** The redirects that a POST follows, since the others would drop the body. */
 export const redirectsWithBody = [307, 308];
 
-/** Calls `ask` for each URL on the way, which so decides what each host may be told. */
+/**
+ * Follows redirects, and returns the last answer. Calls `ask` for each URL on the way, so `ask`
+ * decides what each host may be told.
+ */
 export async function followRedirects(
   first: URL,
   ask: (url: URL) => Promise<HttpResponse>,
@@ -60,7 +63,10 @@ export function isPlainHttpError(error: unknown): boolean {
   return error instanceof Error && (notTls.test(error.message) || isPlainHttpError(error.cause));
 }
 
-/** A one-line message. Replaces OpenSSL's obscure error for a plain HTTP server with Docker's. */
+/**
+ * Returns a one-line message for a failed connection. Replaces OpenSSL's obscure error for a plain
+ * HTTP server with Docker's.
+ */
 export function connectionText(error: NodeJS.ErrnoException): string {
   const [line = ''] = messageOf(error).split('\n');
   if (notTls.test(line)) return plainHttpText;

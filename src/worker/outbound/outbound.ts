@@ -1,6 +1,7 @@
 /**
  * Connections to servers outside the cluster: registries, log servers and volume plugins. `send`
- * goes through the host's proxy, and TLS trusts the host's CAs. Nodes never reach each other so.
+ * goes through the host's proxy, and TLS trusts the host's CAs. Nodes never reach each other this
+ * way.
  */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -57,10 +58,16 @@ export interface HttpRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** For connecting and the head of the answer. A cache may fetch a whole layer before it answers. */
+/**
+ * The time for connecting and for the head of the answer. A cache may fetch a whole layer before it
+ * answers.
+ */
 const answerTimeoutMs = 60_000;
 const connectTimeoutMs = 15_000;
-/** Shorter than the five seconds after which many servers close an idle connection. */
+/**
+ * How long an idle connection is kept. That is shorter than the five seconds after which many
+ * servers close it.
+ */
 const idleConnectionMs = 4_000;
 const unknownCaCodes = /^(UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)|(DEPTH_ZERO_)?SELF_SIGNED_CERT)/;
 
@@ -80,7 +87,7 @@ export class Outbound {
     return isIP(host) === 0 ? this.#lookup(host) : [host];
   }
 
-  /** A direct connection, whatever the proxy variables say. */
+  /** Opens a direct connection, whatever the proxy variables say. */
   async connect({ host, port, tls }: Server, signal: AbortSignal): Promise<Socket> {
     const options = tls === undefined ? undefined : await this.#tlsOptions(tls);
     const addresses = await abortable(this.addresses(host), signal);
@@ -89,12 +96,12 @@ export class Outbound {
     return options === undefined ? socket : startTls(socket, host, options, signal);
   }
 
-  /** A connection to a unix socket. */
+  /** Opens a connection to a unix socket. */
   connectLocal(path: string, signal: AbortSignal): Promise<Socket> {
     return connectToAny(this.#clock, [path], () => createConnection({ path }), signal);
   }
 
-  /** One request; it follows no redirect. Errors: `unavailable` when no answer came. */
+  /** Sends one request, and follows no redirect. Errors: `unavailable` when no answer came. */
   async send(request: HttpRequest): Promise<HttpResponse> {
     const { url, method, trust = {}, signal } = request;
     if (!/^https?:$/.test(url.protocol))

@@ -64,7 +64,10 @@ export class Access {
     this.#outbound = outbound;
   }
 
-  /** The last host's answer, or a token server's refusal. An empty `scope` is for a login. */
+  /**
+   * Sends a request, and returns the last host's answer, or a token server's refusal. An empty
+   * `scope` is for a login.
+   */
   async ask({ base, trust }: Endpoint, ask: Ask, scope: string): Promise<HttpResponse | Refusal> {
     try {
       return await followRedirects(new URL(`v2/${ask.path}`, base), (url) => {
@@ -114,7 +117,10 @@ export class Access {
     return this.#outbound.send({ method, url, headers: all, trust, signal });
   }
 
-  /** The way to meet a challenge; undefined if there is none. */
+  /**
+   * Returns a function that gets the credentials for the response's challenge, or undefined if the
+   * challenge cannot be met.
+   */
   #answerTo(response: HttpResponse, hop: Hop): (() => Promise<Grant>) | undefined {
     const challenges = parseChallenges(response.header('www-authenticate') ?? '');
     const bearer = challenges.find(({ scheme }) => scheme === 'bearer');

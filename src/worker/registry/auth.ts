@@ -33,7 +33,10 @@ export function parseChallenges(header: string): readonly Challenge[] {
   }
 }
 
-/** Equal only for equal credentials. A user name is not enough: all of ECR's users are `AWS`. */
+/**
+ * Returns a key that is equal only for equal credentials. A user name is not enough: all of ECR's
+ * users are `AWS`.
+ */
 export function credentialsKey(auth: RegistryAuth | undefined): string {
   return sha256(JSON.stringify([auth?.username, auth?.password, auth?.identityToken, auth?.registryToken]));
 }
@@ -43,7 +46,7 @@ export function basicHeader(auth: RegistryAuth): string | undefined {
   return `Basic ${Buffer.from(`${auth.username}:${auth.password ?? ''}`).toString('base64')}`;
 }
 
-/** The URL of a token request; `scope` is used when the challenge names none. */
+/** Builds the URL of a token request. `scope` is used when the challenge names none. */
 export function tokenUrl(challenge: Challenge, scope: string, username: string | undefined): URL | undefined {
   const realm = challenge.parameters['realm'];
   if (realm === undefined || !URL.canParse(realm)) return undefined;
@@ -56,7 +59,7 @@ export function tokenUrl(challenge: Challenge, scope: string, username: string |
   return url;
 }
 
-/** The same request as OAuth's form, which trades an identity token for a token. */
+/** Turns a token request into OAuth's form, which trades an identity token for an access token. */
 export function refreshForm(url: URL, token: string): { url: URL; headers: Record<string, string>; body: string } {
   const form = new URLSearchParams({ grant_type: 'refresh_token', refresh_token: token, client_id: 'tscluster' });
   for (const name of ['service', 'scope']) {

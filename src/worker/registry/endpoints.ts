@@ -56,7 +56,10 @@ export class Endpoints {
     return { base, trust: { isUnverified, certsFolder: join(this.#options.certsDir, name) } };
   }
 
-  /** As in Docker, a network covers each name that has an address in it. */
+  /**
+   * Whether the registry may use plain HTTP or an unknown certificate. As in Docker, a listed
+   * network covers each name that has an address in it.
+   */
   async #isInsecure(url: URL): Promise<boolean> {
     const { insecureRegistries: listed, outbound } = this.#options;
     const names = url.port === '' ? [url.host, `${url.host}:443`] : [url.host];

@@ -11,7 +11,10 @@ import { PassingRefusal } from './refusal.ts';
 const triesMax = 3;
 /** No try begins later than this after the first, because a user waits. */
 const lastTryMs = 10_000;
-/** They get jitter: a deploy looks up many images at once, and some limits count by the second. */
+/**
+ * The pauses between tries. They get jitter, because a deploy looks up many images at once, and
+ * some limits count by the second.
+ */
 const pausesMs = { firstMs: 2_000, maxMs: 4_000 } as const;
 /** Timers may fire a little early. */
 const marginMs = 10;
@@ -22,7 +25,7 @@ interface TryOptions {
   readonly random: Random;
 }
 
-/** Errors: that of the last try. */
+/** Calls `lookUp` until it succeeds, up to three times. Errors: that of the last try. */
 export async function repeatLookup<T>(
   { clock, random }: TryOptions,
   lookUp: () => Promise<T>,

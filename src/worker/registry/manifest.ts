@@ -8,7 +8,7 @@ export function sha256(data: Uint8Array | string): string {
   return `sha256:${createHash('sha256').update(data).digest('hex')}`;
 }
 
-/** Node's architecture name as OCI spells it. */
+/** Returns the platform for Node's name of an architecture, as OCI spells it. */
 export function hostPlatform(arch: string): ImagePlatform {
   const names: Record<string, readonly [string, string]> = {
     x64: ['amd64', ''],
@@ -23,7 +23,10 @@ export function hostPlatform(arch: string): ImagePlatform {
   return { os: 'linux', architecture, variant };
 }
 
-/** The name of the snapshot that the first n layers make (OCI image spec, "ChainID"). */
+/**
+ * Returns, for each layer, the name of the snapshot that it makes with the layers below (OCI image
+ * spec, "ChainID").
+ */
 export function chainIds(diffIds: readonly string[]): readonly string[] {
   const chain: string[] = [];
   for (const diffId of diffIds) {

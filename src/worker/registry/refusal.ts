@@ -12,14 +12,17 @@ export interface Refusal {
   readonly status: number;
   /** The server's own words; may be empty. */
   readonly reason: string;
-  /** 0 = not said. */
+  /** How long the server asks to wait. 0: it has not said. */
   readonly retryAfterMs: number;
   readonly isTokenServer?: boolean;
   /** The answer is from a host that got no credentials. */
   readonly isRedirected?: boolean;
 }
 
-/** The image may well exist, so this must not read as `No such image`. */
+/**
+ * The registry's pull limit is reached. The image may well exist, so this error must not read as
+ * `No such image`.
+ */
 export class PullLimitError extends ClusterError {}
 
 /** The registry itself has answered that the image is missing or denied. */
@@ -27,7 +30,7 @@ export class ImageRefusedError extends ClusterError {}
 
 /** The cause of an error for a 408, 429 or 5xx. */
 export class PassingRefusal extends Error {
-  /** 0 = not said. */
+  /** How long the server asks to wait. 0: it has not said. */
   readonly retryAfterMs: number;
 
   constructor({ status, retryAfterMs }: Refusal) {
@@ -38,10 +41,10 @@ export class PassingRefusal extends Error {
 
 const bodyBytesMax = 64 * 1024;
 const reasonCharsMax = 300;
-/** One wrong header must not lock a node out for days. */
+/** The longest `Retry-After` that is obeyed. One wrong header must not lock a node out for days. */
 const retryAfterMaxMs = 10 * 60_000;
 
-/** Reads the body. `asked`: where the request began. */
+/** Reads a refusal from a response, including its body. `asked` is where the request began. */
 export async function refusalOf(response: HttpResponse, now: number, asked: URL): Promise<Refusal> {
   const { url, status } = response;
   const body = await response.text(bodyBytesMax).then(String, () => '');
@@ -52,11 +55,12 @@ export async function refusalOf(response: HttpResponse, now: number, asked: URL)
   return { url, status, reason, retryAfterMs, isRedirected: !isSameHost(asked, url) };
 }
 
-/** Docker's message where it has one. */
+/** Turns a refusal into the error of a pull, with Docker's message where Docker has one. */
 export function pullError(reference: ImageReference, refusal: Refusal): ClusterError {
   const { status, reason, isTokenServer = false, isRedirected = false } = refusal;
   const name = familiarName(reference);
-  // A store behind a redirect may only lag, or its link may have expired.
+  // A refusal after a redirect is not the registry's own: the store there may only lag, or its link
+  // may have expired.
   const Refused = isRedirected ? ClusterError : ImageRefusedError;
   if (status === 404 && !isTokenServer) {
     const detail = /^(manifest unknown|404 page not found|)$/i.test(reason) ? '' : `: ${reason}`;
@@ -92,7 +96,9 @@ function isPassing(status: number): boolean {
   return status === 408 || status === 429 || status >= 500;
 }
 
-/** OAuth refuses an expired identity token with 400. */
+/**
+ * Whether the server has refused the credentials. OAuth refuses an expired identity token with 400.
+ */
 function isDenial({ status, isTokenServer }: Refusal): boolean {
   return status === 401 || status === 403 || (status === 400 && isTokenServer === true);
 }
@@ -103,7 +109,10 @@ function answerText({ url, status, reason, retryAfterMs, isTokenServer, isRedire
   return `${role}${url.host} answered ${status}${what}${reason === '' ? '' : `: ${reason}`}${wait}`;
 }
 
-/** `Retry-After` has seconds or a date. The date is by the server's clock, which may differ. */
+/**
+ * Returns the delay that `Retry-After` asks for, in ms. The header has seconds or a date. The date
+ * is by the server's clock, which may differ from ours.
+ */
 function delayOf(response: HttpResponse, now: number): number {
   const text = response.header('retry-after') ?? '';
   const serverNow = Date.parse(response.header('date') ?? '') || now;
@@ -111,7 +120,10 @@ function delayOf(response: HttpResponse, now: number): number {
   return delayMs > 0 ? Math.min(delayMs, retryAfterMaxMs) : 0;
 }
 
-/** From the registry API's JSON, OAuth's JSON, a storage service's XML, a page's title, or text. */
+/**
+ * Extracts the server's reason from the registry API's JSON, OAuth's JSON, a storage service's XML,
+ * a page's title, or plain text.
+ */
 function reasonIn(body: string): string {
   let answer: unknown;
   try {

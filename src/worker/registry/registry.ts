@@ -24,7 +24,7 @@ export interface RegistryOptions {
   /** `host[:port]` or networks of registries that may use plain HTTP or an unknown certificate. */
   readonly insecureRegistries: readonly string[];
   readonly outbound?: Outbound;
-  /** Has a folder of certificates for each registry. */
+  /** The directory that has a folder of certificates for each registry. */
   readonly certsDir?: string;
 }
 
@@ -40,7 +40,10 @@ interface BackOff {
 
 const manifestBytesMax = 4 * 1024 * 1024;
 const backOffsMax = 256;
-/** One wait is short, so that a task keeps showing the reason and lets others prepare. */
+/**
+ * The longest single wait. It is short, so that a task keeps showing the reason and lets others
+ * prepare.
+ */
 const waitMaxMs = 30_000;
 const mirrorWarningMs = 60_000;
 
@@ -84,7 +87,9 @@ export class Registry {
     return { mediaType: mediaTypeOf(response), digest, size };
   }
 
-  /** A manifest or index by tag or digest, verified when asked for by digest. */
+  /**
+   * Fetches a manifest or an index by tag or digest. One that is asked for by digest is verified.
+   */
   async manifest(
     reference: ImageReference,
     wanted: string,
@@ -105,7 +110,7 @@ export class Registry {
     return { mediaType: mediaTypeOf(response), digest, size: body.length, body };
   }
 
-  /** A blob's bytes from `offset` on, whether or not the registry knows ranges. */
+  /** Yields a blob's bytes from `offset` on, whether or not the registry knows ranges. */
   async *blob(
     reference: ImageReference,
     digest: string,
@@ -217,7 +222,10 @@ export class Registry {
     return refusalOf(answer, this.#clock.now(), endpoint.base);
   }
 
-  /** A mirror that fails goes unnoticed otherwise, since Docker Hub answers in its place. */
+  /**
+   * Logs a mirror's failure, as a warning at most once a minute. The failure would otherwise go
+   * unnoticed, since Docker Hub answers in the mirror's place.
+   */
   #noteMirror(mirror: string, error: ClusterError): void {
     const now = this.#clock.monotonic();
     const isDue = now - (this.#warnedAt.get(mirror) ?? Number.NEGATIVE_INFINITY) >= mirrorWarningMs;
@@ -231,7 +239,7 @@ function backOffKey(server: string, { repository }: ImageReference, auth: Regist
   return `${server} ${repository} ${credentialsKey(auth)}`;
 }
 
-/** So Go's servers and nginx answer plain HTTP on a port for HTTPS. */
+/** Whether the answer is that of Go's servers or nginx to plain HTTP on a port for HTTPS. */
 function isWrongScheme(answer: HttpResponse | Refusal): boolean {
   return 'reason' in answer && answer.status === 400 && answer.url.protocol === 'http:' && /HTTPS/.test(answer.reason);
 }

@@ -1,6 +1,9 @@
 import { readdir, readFile } from 'node:fs/promises';
 
-/** A text that changes whenever a process of the group reads, writes, computes, starts or ends. */
+/**
+ * Returns a text that changes whenever a process of the group reads, writes, computes, starts or
+ * ends.
+ */
 export async function activityOf(group: number): Promise<string> {
   const read = (pid: string, name: string) => readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '');
   const counters: unknown[] = [];

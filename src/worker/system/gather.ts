@@ -4,7 +4,7 @@ import { realClock } from '../../lib/real.ts';
 
 /** The `highWaterMark` of a socket for `gather`. With one more read, it fills a stream's chunk. */
 export const gatheredBytes = 192 * 1024;
-/** Less is part of a dialogue, which must not wait. */
+/** Fewer bytes than this are part of a dialogue, which must not wait. */
 const bulkBytesMin = 8 * 1024;
 const fillLimitMs = 5;
 

@@ -6,12 +6,15 @@ import { ClusterError } from '../../lib/errors.ts';
 const tmpfsMagic = 0x01021994;
 const ramfsMagic = 0x858458f6;
 
-/** The folder on a shared tmpfs that contains a daemon's secrets: one per state directory. */
+/**
+ * Returns the name of the folder on a shared tmpfs that contains a daemon's secrets. Each state
+ * directory has its own.
+ */
 export function memoryFolderName(stateDir: string): string {
   return `tscluster-${createHash('sha256').update(stateDir).digest('hex').slice(0, 16)}`;
 }
 
-/** A tmpfs that the host already has. */
+/** Finds a tmpfs that the host already has. */
 export async function sharedMemory(): Promise<string | undefined> {
   for (const parent of ['/run', '/dev/shm']) if (await isMemory(parent)) return parent;
   return undefined;
@@ -26,7 +29,10 @@ export async function isMemory(path: string): Promise<boolean> {
   }
 }
 
-/** /dev/shm is world-writable, so verify ownership before writing secrets. */
+/**
+ * Creates a directory that only this user can enter. Verifies its owner before secrets are written
+ * there, because /dev/shm is world-writable.
+ */
 export async function privateDirectory(path: string): Promise<string> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   const stats = await lstat(path);

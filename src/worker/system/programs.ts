@@ -15,12 +15,18 @@ export interface Program {
   /** The Debian packages to install, separated by spaces. */
   readonly package: string;
   /**
-   * `runtime`: containerd and what it starts, which need not be on this `PATH`; `daemon`: required;
-   * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
-   * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
-   * `firewall`: started only on hosts that have it, and never installed for the daemon;
-   * `guests`: only `npm run test:hosts` starts it; `apps`: only the tests in `test/apps`;
-   * `arm64`: only `GUESTS=arm64 npm run test:hosts`; `lint`: only `npm run lint`.
+   * Who needs the program.
+   * - `runtime`: containerd and what it starts, which need not be on this `PATH`.
+   * - `daemon`: the daemon requires it.
+   * - `optional`: the daemon runs without it.
+   * - `test`: only tests and the demo start it.
+   * - `peer`: tests and benchmarks compare with it.
+   * - `systemd`: it is started only on hosts that systemd runs.
+   * - `firewall`: it is started only on hosts that have it, and never installed for the daemon.
+   * - `guests`: only `npm run test:hosts` starts it.
+   * - `apps`: only the tests in `test/apps` start it.
+   * - `arm64`: only `GUESTS=arm64 npm run test:hosts` starts it.
+   * - `lint`: only `npm run lint` starts it.
    */
   readonly use:
     | 'runtime'
@@ -38,7 +44,7 @@ export interface Program {
   readonly without: string;
   /** Only needed on hosts where this path exists. */
   readonly where?: string;
-  /** The package installs without it. */
+  /** Our package only recommends the program, and installs without it. */
   readonly isRecommended?: true;
   readonly versionMin?: string;
 }
@@ -157,7 +163,7 @@ export const programs: readonly Program[] = [
   { name: 'chromium', package: 'chromium', use: 'peer', without: 'the dashboard is not tried in a browser' },
   { name: 'docker-proxy', package: 'docker.io', use: 'peer', without: 'dockerd publishes no ports' },
   { name: 'iptables', package: 'iptables', use: 'peer', without: 'dockerd has no networks' },
-  // By path: one from pip does not see the system's Python modules.
+  // It is named by its path, because an Ansible from pip does not see the system's Python modules.
   { name: '/usr/bin/ansible-playbook', package: 'ansible', use: 'peer', without: 'its modules are not tried' },
   { name: 'prometheus', package: 'prometheus', use: 'peer', without: 'its service discovery is not tried' },
   { name: 'skopeo', package: 'skopeo', use: 'peer', without: 'its pushes and archives are not tried' },
@@ -192,7 +198,7 @@ export const programs: readonly Program[] = [
   { name: 'qemu-system-aarch64', package: 'qemu-system-arm', use: 'arm64', without: noGuests },
 ];
 
-/** The path of a program; undefined where `PATH` has none. */
+/** Finds the path of a program. Returns undefined if `PATH` has none. */
 export function findProgram(name: string): string | undefined {
   if (name.startsWith('/')) return isExecutable(name) ? name : undefined;
   const folders = (process.env['PATH'] ?? '').split(delimiter).filter((folder) => folder !== '');
@@ -213,15 +219,16 @@ export function isNeeded({ where }: Program): boolean {
   return where === undefined || existsSync(where);
 }
 
-/** `apt-get install` with the packages of these programs, each once. */
+/** Returns the `apt-get install` command for the packages of these programs, each named once. */
 export function installCommand(wanted: readonly Program[]): string {
   const packages = [...new Set(wanted.map((program) => program.package))];
-  // It recommends a kernel, which apt would add to a host whose own is not Debian's.
+  // wireguard-tools recommends a kernel, which apt would add to a host whose own kernel is not
+  // Debian's.
   const options = packages.includes('wireguard-tools') ? ['--no-install-recommends'] : [];
   return ['apt-get install', ...options, ...packages].join(' ');
 }
 
-/** For the message about a program that could not be started. */
+/** Returns the message that a program is not installed, with the command that installs it. */
 export function notInstalled(name: string): string {
   const known = programs.filter((program) => program.name === name);
   return `${name} is not installed${known.length === 0 ? '' : `: ${installCommand(known)}`}`;

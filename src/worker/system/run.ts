@@ -10,17 +10,20 @@ import { activityOf } from './activity.ts';
 import { findProgram, notInstalled } from './programs.ts';
 import { type Result, Shell, type Word } from './shell.ts';
 
-/** Most programs take milliseconds. More of them at a time would only share the processors. */
+/**
+ * The most programs that run at a time. Most take milliseconds, and more would only share the
+ * processors.
+ */
 const atATime = 4;
 const turns = new Semaphore(atATime);
 const idle: Shell[] = [];
 
-/** A program in uninterruptible sleep cannot be killed. This bounds their number. */
+/** The most programs that may be stuck. A program in uninterruptible sleep cannot be killed. */
 const stuckMax = 16;
 let stuck = 0;
 
 export interface RunOptions {
-  /** For its standard input. */
+  /** The text for the program's standard input. */
   readonly input?: string;
   /** Timeout, in case the program blocks on a kernel lock. */
   readonly limitMs?: number;
@@ -35,7 +38,7 @@ export interface Running {
   readonly ended: Promise<void>;
   /** Sends the program an empty line, which asks it to exit. */
   end(): void;
-  /** For a program that does not react. */
+  /** Kills a program that does not react. */
   kill(): void;
 }
 
@@ -80,7 +83,7 @@ export function start(program: string, args: readonly Word[], onLine: (line: str
     try {
       result = await taken.talk([program, ...args], onLine);
     } finally {
-      // The program's children may still be reading the shell's stdin.
+      // The shell is not used again, because the program's children may still be reading its stdin.
       if (state === 'running') taken.kill(new ClusterError('cancelled', 'its program ended by itself'));
       state = 'ended';
       putBack(taken);

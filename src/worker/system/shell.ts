@@ -30,8 +30,8 @@ const environment = {
 };
 
 /**
- * Enough to list a network with tens of thousands of endpoints. Half a listing would be worse than
- * none.
+ * The most output of one program. It is enough to list a network with tens of thousands of
+ * endpoints. More is an error, because half a listing would be worse than none.
  */
 const outputBytesMax = 64 * 1024 * 1024;
 
@@ -50,11 +50,11 @@ interface Job {
 }
 
 interface ShellProcess {
-  /** Also the id of its process group. */
+  /** The shell's pid, which is also the id of its process group. */
   readonly pid: number;
   readonly stdin: Socket;
   readonly stdout: Socket;
-  /** For the input of programs. The shell has it as descriptor 3. */
+  /** The file for the input of programs. The shell has it as descriptor 3. */
   readonly file: number;
   readonly exited: Promise<unknown>;
 }
@@ -68,7 +68,7 @@ export class Shell {
   #job: Job | undefined;
   #isAlive = true;
 
-  /** Errors: `unavailable`. */
+  /** Starts a shell. Errors: `unavailable`. */
   static async start(): Promise<Shell> {
     let file: number | undefined;
     try {
@@ -127,7 +127,7 @@ export class Shell {
     try {
       process.kill(-this.#process.pid, 'SIGKILL');
     } catch {
-      // It has just ended by itself.
+      // The shell has just ended by itself.
     }
     this.#close(reason);
   }
@@ -180,7 +180,7 @@ export class Shell {
   }
 }
 
-/** Without a name, and in memory, so that no write waits for a disk. */
+/** Opens a file that has no name. It lies in memory, so that no write waits for a disk. */
 function openMemoryFile(): number {
   const path = join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), `tscluster-${newId(realRandom)}`);
   const file = openSync(path, 'wx+', 0o600);
@@ -189,7 +189,8 @@ function openMemoryFile(): number {
 }
 
 async function spawnShell(file: number): Promise<ShellProcess> {
-  // In a session of its own: Ctrl-C is for the daemon, which needs programs to stop cleanly.
+  // The shell gets a session of its own, so that Ctrl-C reaches only the daemon, which needs
+  // programs to stop cleanly.
   const child = spawn('sh', ['-c', script.text], {
     stdio: ['pipe', 'pipe', 'ignore', file],
     detached: true,

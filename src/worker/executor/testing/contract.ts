@@ -47,7 +47,9 @@ export interface ExecutorHarness {
    * networks.
    */
   attachedTasks?(): AttachedTasks;
-  /** Absent: its programs handle no signals. */
+  /**
+   * Makes a task that ignores its stop signal. Absent: this executor's programs handle no signals.
+   */
   stubbornTask?(graceMs: number): StubbornTask;
   /** Awaits; a harness with a simulated clock drives it meanwhile. */
   settle<T>(work: Promise<T>): Promise<T>;
@@ -268,7 +270,10 @@ function slowStopTests(subject: Subject): void {
   });
 }
 
-/** Restored managers may assign a task that the node has stopped since. */
+/**
+ * Tests containers that were stopped before their start. Restored managers may assign a task that
+ * the node has stopped since.
+ */
 function unstartedTests(subject: Subject): void {
   async function stopBeforeStart(task: AssignedTask): Promise<Executor> {
     const { harness } = subject;

@@ -14,7 +14,7 @@ export interface PastFile {
   readonly name: string;
   /** The id of a service, or one of `requestGroups`. */
   readonly group: string;
-  /** When its task was dropped, or its first request ended. */
+  /** When the file's task was dropped, or its first request ended. */
   readonly addedAt: number;
   readonly writtenAt: number;
   readonly bytes: number;
@@ -24,8 +24,8 @@ const diskShare = 0.02;
 const blockBytes = 4096;
 
 /**
- * Says how much past logs may use. They go later than unused images, which fill a disk up to their
- * own threshold again and again, and can be pulled anew.
+ * Returns how many bytes past logs may use. They are deleted later than unused images, which fill a
+ * disk up to their own threshold again and again, and can be pulled anew.
  */
 export function computeBudget(disk: DiskRoom): number {
   return freePercent(disk) < fullBelowPercent ? 0 : disk.totalBytes * diskShare;

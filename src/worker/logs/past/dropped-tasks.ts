@@ -85,7 +85,8 @@ export class DroppedTasks implements PastLogs {
       const getPath = (back: number): string => this.#folder.getPath(`${prefix}.${back}`);
       return { taskId, slot: Number(slot) || 0, files: { generation: 0, filesMax, getPath } };
     });
-    // The managers drop a task before its node has removed it.
+    // Tasks that are still here count too, because the managers drop a task before its node has
+    // removed it.
     const leaving = this.#listPresent().filter(
       ({ task, log }) => task.serviceId === serviceId && log.ended && !listedIds.includes(task.id),
     );

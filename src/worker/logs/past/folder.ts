@@ -1,6 +1,6 @@
 /**
- * The folder with a node's past logs. It keeps them within their age and budget, also without a
- * manager, and remembers from when on it lacks nothing: design/logs.md.
+ * The folder with a node's past logs. It keeps the logs within their age and budget, even without a
+ * manager, and remembers since when they are complete: design/logs.md.
  */
 import { appendFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ interface State {
   readonly retentionMs: number;
   /** When this node began to keep past logs. */
   readonly beganAt: number;
-  /** By group: up to this time, something is missing. */
+  /** For each group, the time up to which something is missing. */
   readonly lostAt: Readonly<Record<string, number>>;
 }
 
@@ -40,12 +40,12 @@ const sweepEveryMs = 60_000;
 
 export class PastFolder {
   readonly clock: Clock;
-  /** As of the last sweep. 0: nothing is kept. */
+  /** The budget as of the last sweep. 0: nothing is kept. */
   budgetBytes = 0;
   readonly #options: PastFolderOptions;
   readonly #files = new Map<string, PastFile>();
   readonly #changes = new SerialQueue();
-  /** Since the last sweep. */
+  /** The bytes that were added since the last sweep. */
   #addedBytes = 0;
   #warnedAt = Number.NEGATIVE_INFINITY;
   #state: State;
@@ -103,12 +103,15 @@ export class PastFolder {
     if (at > this.getLostAt(group)) this.#state = { ...this.#state, lostAt: { ...this.#state.lostAt, [group]: at } };
   }
 
-  /** Moves a file here. False: that has failed. */
+  /** Moves a file into the folder. Returns false if that has failed. */
   adopt(path: string, name: string): Promise<boolean> {
     return this.#add(name, (target) => rename(path, target));
   }
 
-  /** Appends to a file, which need not exist. False: that has failed, perhaps after a part. */
+  /**
+   * Appends to a file, which need not exist. Returns false if that has failed, perhaps after a part
+   * was written.
+   */
   append(name: string, text: string): Promise<boolean> {
     return this.#add(name, (target) => appendFile(target, text, { mode: 0o600 }));
   }

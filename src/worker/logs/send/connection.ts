@@ -52,7 +52,8 @@ export class UdpConnection implements Connection {
 
   async write(data: Buffer, signal: AbortSignal): Promise<void> {
     const addresses = await this.#outbound.addresses(this.#to.host);
-    // Nothing tells which address works. Published ports, and most servers, listen on IPv4.
+    // IPv4 is preferred, because UDP does not tell which address works. Published ports, and most
+    // servers, listen on IPv4.
     const address = addresses.find((one) => isIP(one) === 4) ?? addresses[0] ?? '';
     signal.throwIfAborted();
     const type = isIP(address) === 6 ? 'udp6' : 'udp4';
@@ -74,7 +75,9 @@ export class UdpConnection implements Connection {
 export interface StreamOptions {
   readonly to: LogAddress;
   readonly tls?: LogTls;
-  /** For a server that only reads: it is sent first, and the server may close its own side. */
+  /**
+   * A text that is sent first, for a server that only reads. Such a server may close its own side.
+   */
   readonly header?: string;
   readonly outbound: Outbound;
 }

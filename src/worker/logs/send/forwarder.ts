@@ -53,7 +53,8 @@ export class Forwarder {
   }
 
   /**
-   * Waits up to `flushMs` for unsent lines. The next forwarder resumes at the saved position.
+   * Stops forwarding, after waiting up to `flushMs` for unsent lines. The next forwarder resumes at
+   * the saved position.
    */
   async stop(flushMs = 0): Promise<void> {
     const late = () => new ClusterError('deadline', 'the log server is too slow');

@@ -41,7 +41,8 @@ export class LogForwarding {
   }
 
   /**
-   * Resumes at the saved position. No-op if the log has no server or is already being forwarded.
+   * Starts forwarding a task's log from the saved position. Does nothing if the log has no server
+   * or is already being forwarded.
    */
   start(task: AssignedTask, log: TaskLog, path: string): void {
     const target = logTarget(task.spec.LogDriver);

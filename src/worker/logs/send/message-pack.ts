@@ -30,7 +30,7 @@ export function pack(value: Packable): Buffer {
   return Buffer.concat([head(entries.length, { fixed: [0x80, 15], short: 0xde, long: 0xdf }), ...parts]);
 }
 
-/** 32 bits. */
+/** Encodes a number in 32 bits, after the type byte if there is one. */
 function number(type: number | undefined, value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);

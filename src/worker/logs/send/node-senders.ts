@@ -1,4 +1,7 @@
-/** The log services of the node. Both usually get unix datagrams, which Node.js cannot send. */
+/**
+ * Sends logs to the node's own log services, syslog and journald. Both usually get unix datagrams,
+ * which Node.js cannot send.
+ */
 import { Semaphore } from '../../../lib/semaphore.ts';
 import { expandTag } from '../../../model/values/log-targets.ts';
 import { runUnqueued } from '../../system/run.ts';
@@ -6,14 +9,20 @@ import type { StoredLine } from '../line.ts';
 import { StreamConnection } from './connection.ts';
 import { hasText, inPieces, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
 
-/** However many tasks write, they cost no more processes than this. */
+/** Limits the `logger` processes, however many tasks write. */
 const loggers = new Semaphore(2);
 const loggerLimitMs = 5_000;
 const messageBytesMax = 64 * 1024;
-/** Both would cut a longer line, journald at 48 KiB, and give the rest another priority. */
+/**
+ * The longest piece of a line. Both services would cut a longer one, journald at 48 KiB, and give
+ * the rest another priority.
+ */
 const pieceBytes = 47 * 1024;
 
-/** Both read a priority at the start of each line. Text must not be able to begin another line. */
+/**
+ * Replaces line breaks and NULs. Both services read a priority at the start of each line, so a text
+ * must not be able to begin another line.
+ */
 const oneLine = (text: string) => text.replace(/[\0\n]/g, ' ');
 
 function prefixed(lines: readonly StoredLine[], facility: number): string {
@@ -23,7 +32,7 @@ function prefixed(lines: readonly StoredLine[], facility: number): string {
     .join('');
 }
 
-/** One run of logger(1) for each batch of lines. */
+/** Creates the sender for the node's syslog, which runs logger(1) once for each batch of lines. */
 export function localSyslogSender(target: TargetOf<'syslog'>, { facts }: SenderOptions): LogSender {
   const args = [
     ...[`--socket=${target.address.host}`, '--socket-errors=on', '--prio-prefix', `--size=${messageBytesMax}`],
@@ -40,7 +49,10 @@ export function localSyslogSender(target: TargetOf<'syslog'>, { facts }: SenderO
   };
 }
 
-/** Over the stream socket that systemd gives to its services. It has no room for further fields. */
+/**
+ * Creates the sender for journald. It uses the stream socket that systemd gives to its services,
+ * which has no room for further fields.
+ */
 export function journalSender(
   target: TargetOf<'journald'>,
   { facts, outbound }: SenderOptions,

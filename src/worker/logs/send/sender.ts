@@ -6,8 +6,8 @@ import { cutLines, type StoredLine } from '../line.ts';
 
 export interface LogSender {
   /**
-   * Resolves when the server has the lines, as far as its protocol confirms that. Errors: `invalid`
-   * if it will never accept them.
+   * Sends lines, and resolves when the server has them, as far as its protocol confirms that.
+   * Errors: `invalid` if it will never accept them.
    */
   send(lines: readonly StoredLine[], signal: AbortSignal): Promise<void>;
   close(): void;
@@ -23,16 +23,21 @@ export interface SenderOptions {
 
 export type TargetOf<D extends LogTarget['driver']> = Extract<LogTarget, { driver: D }>;
 
-/** For transports that would drop or refuse a longer line. */
+/**
+ * Cuts long lines into pieces, for transports that would drop or refuse a line of more than
+ * `bytesMax`.
+ */
 export function inPieces(lines: readonly StoredLine[], bytesMax: number): readonly StoredLine[] {
   return lines.flatMap((line) =>
     cutLines(Buffer.from(line.log), true, bytesMax).map((piece) => ({ ...line, log: piece.toString() })),
   );
 }
 
-/** Without the newline. */
+/** Returns a line's text without its newline. */
 export const textOf = ({ log }: StoredLine) => log.replace(/\r?\n$/, '');
-/** Docker's: information, or an error. */
+/**
+ * Returns a line's syslog severity as Docker does: error for stderr, and information for stdout.
+ */
 export const severityOf = ({ stream }: StoredLine) => (stream === 'stderr' ? 3 : 6);
-/** Syslog and GELF servers have no use for empty lines. */
+/** Whether a line has any text. Syslog and GELF servers have no use for empty lines. */
 export const hasText = (line: StoredLine) => textOf(line) !== '';

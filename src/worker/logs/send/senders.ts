@@ -34,7 +34,7 @@ export function createSender(target: LogTarget, options: SenderOptions): LogSend
   }
 }
 
-/** The container's labels and variables that the options name. */
+/** Returns the container's labels and variables that the options name. */
 function extrasOf({ labelNames, variableNames }: LogTarget, { facts, variables }: SenderOptions): Labels {
   const known = new Map(variables.map((entry) => [entry.split('=', 1)[0], entry.slice(entry.indexOf('=') + 1)]));
   return Object.fromEntries([
@@ -51,7 +51,7 @@ function connectionTo(target: TargetOf<'syslog' | 'gelf'>, outbound: Outbound): 
   return new StreamConnection({ to, outbound, ...(target.driver === 'syslog' ? { tls: target.tls } : {}) });
 }
 
-/** With its header, it fits into a datagram. */
+/** The longest text that fits into a datagram together with its header. */
 const syslogUdpBytesMax = 60_000;
 
 function syslogSender(target: TargetOf<'syslog'>, { facts, outbound }: SenderOptions): LogSender {
@@ -79,7 +79,7 @@ interface Origin {
   readonly host: string;
 }
 
-/** Unlike Docker, uses the line's own timestamp and the node's name. */
+/** Formats a line for syslog. Unlike Docker, uses the line's own timestamp and the node's name. */
 export function syslogLine(
   { facility, format }: Pick<TargetOf<'syslog'>, 'facility' | 'format'>,
   line: StoredLine,
@@ -99,7 +99,7 @@ export function syslogLine(
 const datagramBytesMax = 1_420;
 const chunkBytes = 1_408;
 const chunksMax = 128;
-/** It fits into the chunks even if JSON escapes every byte. */
+/** The longest text that fits into GELF's chunks even if JSON escapes every byte. */
 const gelfPieceBytes = 24 * 1024;
 
 function gelfSender(target: TargetOf<'gelf'>, { facts, outbound, random }: SenderOptions, extras: Labels): LogSender {
@@ -147,7 +147,10 @@ function compressed(data: Buffer, how: TargetOf<'gelf'>['compression']): Buffer 
   return how === 'gzip' ? gzipSync(data, { level: 1 }) : deflateSync(data, { level: 1 });
 }
 
-/** A message in one datagram, or in numbered chunks. None if it needs too many. */
+/**
+ * Packs a GELF message into one datagram, or into numbered chunks. Returns none if the message
+ * needs too many chunks.
+ */
 export function datagrams(data: Buffer, random: Random): readonly Buffer[] {
   if (data.length <= datagramBytesMax) return [data];
   const count = Math.ceil(data.length / chunkBytes);
@@ -192,8 +195,8 @@ function fluentdSender(
 }
 
 /**
- * Each label set creates a costly Loki stream, so no label may vary per task. The slot serves as
- * the container name.
+ * Creates the sender for Loki. Each label set creates a costly Loki stream, so no label may vary
+ * per task. The slot serves as the container name.
  */
 function lokiSender(target: TargetOf<'loki'>, { facts, outbound }: SenderOptions, extras: Labels): LogSender {
   const { 'com.docker.stack.namespace': stack } = facts.ContainerLabels;
@@ -227,7 +230,8 @@ function lokiSender(target: TargetOf<'loki'>, { facts, outbound }: SenderOptions
         .map(({ source, own }) => ({ stream: { ...labels, source }, values: values(own) }));
       const answer = await push(JSON.stringify({ streams }), signal);
       if (answer.status >= 200 && answer.status < 300) return answer.discard();
-      // Only these are about the lines. After a 401 or a proxy's 404, the lines can still arrive.
+      // Only these statuses refuse the lines themselves. After a 401 or a proxy's 404, the lines
+      // can still arrive.
       const isRetryable = ![400, 413, 422].includes(answer.status);
       throw new ClusterError(isRetryable ? 'unavailable' : 'invalid', `${answer.status} ${await startOf(answer)}`);
     },
@@ -240,7 +244,7 @@ async function startOf(answer: HttpResponse): Promise<string> {
   return '';
 }
 
-/** Since the epoch, from RFC 3339 with nine digits. */
+/** Converts an RFC 3339 time with nine digits to nanoseconds since the epoch. */
 function nanosOf(time: string): string {
   return `${Math.floor(Date.parse(time) / 1000)}${time.slice(20, 29)}`;
 }

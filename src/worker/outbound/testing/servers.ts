@@ -12,7 +12,7 @@ import { onTestFinished } from 'vitest';
 import { createRequest, generateKey, issueLeaf } from '../../../pki/certificate.ts';
 import { createAuthority } from '../../../pki/root.ts';
 
-/** Every name is this machine. */
+/** Resolves every name to this machine. */
 export const localhost = async () => ['127.0.0.1'];
 
 export function temporaryFolder(): string {
@@ -26,7 +26,7 @@ export function testCa() {
   const systemFile = join(temporaryFolder(), 'system.crt');
   return {
     pem: authority.certPem,
-    /** For `SSL_CERT_FILE`. It has the CA after `install`. */
+    /** The file for `SSL_CERT_FILE`. It has the CA after `install`. */
     systemFile,
     install: () => writeFileSync(systemFile, authority.certPem),
     issue(name: string) {
@@ -67,7 +67,10 @@ export async function serve(name: string, answer: (request: Seen) => Answer | Pr
   return { host, url: `${tls === undefined ? 'http' : 'https'}://${host}`, seen, sockets };
 }
 
-/** Takes every name for this machine. `login`: the `user:password` that it asks for. */
+/**
+ * Starts a proxy that takes every name for this machine. `login` is the `user:password` that it
+ * asks for.
+ */
 export async function startProxy(login?: string, tls?: ServerOptions) {
   const seen: string[] = [];
   const admits = ({ method, url, headers }: IncomingMessage) => {
