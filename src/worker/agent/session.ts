@@ -326,7 +326,8 @@ class Connection {
   }
 
   /**
-   * Counts heartbeats, not time, so that a paused process reads pending answers before timing out.
+   * Sends a heartbeat, or ends the session if the last ones went unanswered. Counts heartbeats, not
+   * time, so that a paused process reads pending answers before timing out.
    */
   #tick(): void {
     if (this.#unanswered >= missedHeartbeatsMax - 1) {

@@ -8,7 +8,9 @@ export interface HttpResponse {
   readonly url: URL;
   readonly status: number;
   header(name: string): string | undefined;
-  /** The body; fails when nothing arrives for a while. Read it, or `discard` it. */
+  /**
+   * Yields the body, and fails when nothing arrives for a while. Read the body, or `discard` it.
+   */
   stream(): AsyncIterable<Buffer>;
   text(bytesMax: number): Promise<Buffer>;
   discard(): void;

@@ -44,7 +44,7 @@ export class Copies {
     this.#directory = directory;
   }
 
-  /** See `Executor.copy`. */
+  /** Starts a copy once it has its turn: see `Executor.copies`. */
   start(request: CopyRequest, signal: AbortSignal): Promise<Copy> {
     const begun = deferred<Copy>();
     this.#turns.run(() => this.#run(request, signal, begun.resolve), signal).catch(begun.reject);

@@ -68,8 +68,8 @@ export class ContentStore {
   }
 
   /**
-   * Stores a blob; present ones only get their labels. Broken transfers continue where they
-   * stopped.
+   * Stores a blob. A blob that is already there only gets its labels. Broken transfers continue
+   * where they stopped.
    */
   write(blob: Blob, options: WriteOptions): Promise<void> {
     return this.#writes.run(blob.digest, () => this.#writeWithRetries(blob, options));

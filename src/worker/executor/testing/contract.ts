@@ -27,24 +27,29 @@ interface StubbornTask {
 
 export interface ExecutorHarness {
   readonly executor: Executor;
-  /** A new executor on the same host, as after an agent restart. The old one is no longer used. */
+  /**
+   * Makes a new executor on the same host, as after an agent restart. The old one is no longer
+   * used.
+   */
   restarted(): Promise<Executor>;
-  /** A task whose process runs until it is stopped. A fresh id each time. */
+  /** Makes a task whose process runs until it is stopped. Each task has a fresh id. */
   longTask(): AssignedTask;
   /**
-   * A task whose process ends by itself, soon after its start (or when `finish` is called), with
-   * this code.
+   * Makes a task whose process ends by itself, soon after its start (or when `finish` is called),
+   * with this code.
    */
   endingTask(exitCode: number): AssignedTask;
   /** Makes the process of an ending task end, if it does not by itself. */
   finish(taskId: string): void;
-  /** A task that writes `line-1` … `line-3` to stdout and then ends (`finish`) with code 0. */
+  /**
+   * Makes a task that writes `line-1` … `line-3` to stdout and then ends (`finish`) with code 0.
+   */
   printingTask(): AssignedTask;
-  /** A task whose image cannot be pulled. */
+  /** Makes a task whose image cannot be pulled. */
   badTask(): AssignedTask;
   /**
-   * Two tasks on a network, with the state that they need; absent: this executor is tested without
-   * networks.
+   * Makes two tasks on a network, with the state that they need. Absent: this executor is tested
+   * without networks.
    */
   attachedTasks?(): AttachedTasks;
   /**

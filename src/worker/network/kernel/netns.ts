@@ -24,7 +24,7 @@ export async function listNetns(
   return { names: those(true), broken: those(false) };
 }
 
-/** True if the namespace exists and is complete. */
+/** Whether the namespace exists and is complete. */
 export async function isNetns(name: string): Promise<boolean> {
   const [own, around] = await Promise.all(
     [netnsPath(name), directory].map((path) => stat(path).catch(() => undefined)),

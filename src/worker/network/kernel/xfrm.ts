@@ -85,7 +85,7 @@ export class Xfrm {
   }
 }
 
-/** True if this kernel can encrypt networks. The attempt makes the kernel load its modules. */
+/** Whether this kernel can encrypt networks. The attempt makes the kernel load its modules. */
 export async function canEncrypt(kernel: Kernel = createKernel()): Promise<boolean> {
   const id = 'dst 127.0.0.1 proto esp spi 0x00100000';
   const lines = [`xfrm state add ${id} ${ours} ${aead('00'.repeat(20))}`, `xfrm state delete ${id}`];

@@ -10,8 +10,8 @@ export function chooseHashKey({ sticky }: SiteRoute, tasks: readonly TaskRecord[
 }
 
 /**
- * Derives a server's id, which decides its visitors, from a text that every proxy has. It adds the
- * id to those of the backend, because HAProxy refuses a second server with the same.
+ * Derives a server's id, which decides its visitors, from a text that every proxy has. Adds the id
+ * to `taken`, the ids of the backend, because HAProxy refuses a second server with the same id.
  */
 export function takeServerId(seed: string, taken: Set<number>): number {
   let id = 1 + Number.parseInt(digest(seed).slice(0, 7), 16);
