@@ -8,7 +8,10 @@ import type { ClusterView } from '../model/view.ts';
 import { listConsumers, listCopies } from '../volumes/claims.ts';
 import type { Found } from './facts.ts';
 
-/** Health checks and clients commonly give up after some multiple of this. */
+/**
+ * A pause longer than this gets advice. Health checks and clients commonly give up after some
+ * multiple of this time.
+ */
 const noticedMs = 10_000;
 
 export function* pauseProblems(view: ClusterView): Iterable<Found> {
@@ -27,7 +30,7 @@ export function* pauseProblems(view: ClusterView): Iterable<Found> {
   yield { code: 'backup-pause-long', level: 'advice', check: 'backups', text };
 }
 
-/** Lists the services that have a health check, and share a network with a paused one. */
+/** Lists the services that have a health check, and share a network with a paused service. */
 function listCheckedCallers(view: ClusterView, volumes: readonly string[]): readonly string[] {
   const consumers = volumes.flatMap((name) => listCopies(view, name)).flatMap((copy) => listConsumers(view, copy));
   const paused = consumers.flatMap(({ spec }) => view.serviceByName(spec.Name) ?? []);

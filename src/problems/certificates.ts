@@ -48,8 +48,8 @@ function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> 
 }
 
 /**
- * Describes a root that begins in the future. A rotation under a wrong clock would make another bad
- * one.
+ * Describes a root whose validity begins in the future. The clock is to be checked first, because a
+ * rotation under a wrong clock would make another bad root.
  */
 function describeEarlyRoot(manager: string, from: number, now: number): Found {
   const summary = `the root certificate of the cluster is not valid yet: it begins at ${minuteText(from)}, and the clock says ${minuteText(now)}`;
@@ -105,7 +105,8 @@ function* ofNode({ node, name }: Examined, view: ClusterView, now: number): Iter
   const readmit = `tscluster node readmit ${nodeReference(view, node)}`;
   yield {
     code: 'certificate-expiring',
-    // That a node is down is its fault already. This only says how long it may stay so.
+    // A node that is down already has a problem for that. This one only says how long the node may
+    // stay down.
     level: node.status.state === 'down' ? 'advice' : 'warning',
     check: 'certificates',
     text: `${summary}: ${first.text}; ${later} "${readmit}"`,

@@ -1,6 +1,7 @@
 /**
- * A supervisor or entry script ends with 0 when its server dies, and so does a server that renews
- * itself. Only how often that happens tells them apart. Pure.
+ * Finds servers that keep ending with 0. A supervisor or entry script ends with 0 when its server
+ * dies, and so does a server that renews itself. Only how often that happens tells them apart.
+ * Pure.
  */
 
 import type { Task } from '../model/objects.ts';
@@ -19,7 +20,7 @@ export function endsTooOften({ restarts }: Task, tasks: readonly Task[], now: nu
   if (restarts.length < crashLoopRestarts || findCleanExit(tasks) === undefined) return false;
   const recent = restarts.slice(-crashLoopRestarts);
   const gapMs = Math.max(...recent.map((at, nth) => at - (recent[nth - 1] ?? at)));
-  // It is over once the next exit is clearly overdue.
+  // The problem is over once the next exit is clearly overdue.
   return gapMs < renewalMs && now - Math.max(...recent) <= 2 * gapMs;
 }
 

@@ -5,7 +5,10 @@ import { listLastingCauses, listLimited } from '../tasks/access/causes.ts';
 import { outlineCauses } from '../tasks/access/closure.ts';
 import type { ClusterFacts, Found } from './facts.ts';
 
-/** It is only advice: nothing is down, and whoever closed the access was warned. */
+/**
+ * Finds the limited accesses that are closed. A closed access is only advice: nothing is down, and
+ * whoever closed the access was warned.
+ */
 export function findClosedAccess({ view, now }: ClusterFacts, services: readonly Service[]): readonly Found[] {
   return listLimited(view, now).flatMap((access): Found | [] => {
     const causes = listLastingCauses(view, access.limit, services);

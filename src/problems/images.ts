@@ -6,7 +6,10 @@ import type { Found } from './facts.ts';
 
 const warnedImages = 1_500;
 
-/** The newest images of each repository never expire, so those of removed previews add up. */
+/**
+ * Warns when the cluster nears its limit of pushed images. The newest images of each repository
+ * never expire, so those of removed previews add up.
+ */
 export function* warnOfManyImages(view: ClusterView): Iterable<Found> {
   const count = view.count('image');
   if (count < warnedImages) return;

@@ -25,7 +25,10 @@ import { findWrongPorts } from './published-ports.ts';
 import { proxyProblems } from './routes.ts';
 import { serviceProblems } from './services.ts';
 
-/** The worst come first. `services`: those to judge, by default all. */
+/**
+ * Lists the cluster's problems, the worst first. `services` are the services to judge, by default
+ * all.
+ */
 export function problemsOf(
   facts: ClusterFacts,
   services: readonly Service[] = [...facts.view.list('service')],
@@ -51,7 +54,8 @@ export function problemsOf(
     ...about(wholeCluster, findClosedAccess(facts, services)),
     ...services.flatMap(serviceProblems(view, now)),
   ];
-  // Test packets that a dead tunnel loses would blame its port.
+  // Leave out lost overlay packets while the tunnel is dead, because their problem would wrongly
+  // blame the tunnel's port.
   const measured = measuredProblems(facts).filter(({ check }) => dead === undefined || check !== 'overlay');
   const { portFindings } = facts;
   const ports = portFindings ? services.flatMap((service) => findWrongPorts(view, service, portFindings)) : [];

@@ -69,7 +69,7 @@ function* twoManagers(facts: ClusterFacts): Iterable<Found> {
     unfit,
     spares: [third],
   } = candidatesOf(facts);
-  // The remedy for an unfit manager would contradict this one.
+  // Say nothing while a manager is unfit, because the remedy for that would contradict this one.
   if (members.length !== 2 || unfit.length > 0) return;
   const followerId = members.find(({ leader }) => !leader)?.nodeId ?? '';
   const node = third?.node ?? view.get('node', followerId);
@@ -99,7 +99,7 @@ function isCutOff(one: Examined, members: ClusterFacts['members']): boolean {
   );
 }
 
-/** The managers that should give up their role, and the workers that could take it. */
+/** Finds the managers that should give up their role, and the workers that could take it. */
 function candidatesOf({ nodes, members }: ClusterFacts) {
   const isSlow = ({ syncMs = 0 }: Examined) => syncMs > syncLimitMs.manager;
   const isFit = (one: Examined) =>
@@ -112,8 +112,8 @@ export const replaceIt =
   'add another manager, and demote this one once "tscluster node ls" shows that one as Reachable';
 
 /**
- * Replaces a manager that still votes. Its successor comes first: the only manager cannot be
- * demoted, and three must not become two.
+ * Lists the commands that replace a manager which still votes. The successor comes first: the only
+ * manager cannot be demoted, and three managers must not become two.
  */
 export function replacement(one: Examined, facts: ClusterFacts): Finding['remedy'] {
   return [...adviseSuccessor(one, facts), ...adviseDemotion(one, facts)];

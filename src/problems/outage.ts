@@ -22,7 +22,10 @@ import { endedByItself, isWanted } from '../tasks/task.ts';
 import { hasEndedBeforeOpening } from './clean-exits.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
-/** A pull, a start or a move may take this long. A message then still comes within five minutes. */
+/**
+ * How long a site may be without a running task before it counts as down. A pull, a start or a move
+ * may take this long, and a notification still comes within five minutes.
+ */
 const patienceMs = 3 * 60_000;
 /** A program that runs may take this long to listen. */
 const listenMs = 30_000;
@@ -79,8 +82,9 @@ function whyDown(facts: ServiceFacts): Cause | undefined {
 }
 
 /**
- * Names a route whose port all running tasks refuse, without the patience of `site-down`. No task
- * waits for a port that its slot has never had open, so nothing else would name that port.
+ * Names a route whose port all running tasks refuse, without waiting as the problem `site-down`
+ * does. No task waits for a port that its slot has never had open, so nothing else would name that
+ * port.
  */
 export function describeNewClosedRoute(view: ClusterView, service: Service, now: number): readonly string[] {
   const running = [...view.tasksOfService(service.id)].filter((task) =>
@@ -90,7 +94,10 @@ export function describeNewClosedRoute(view: ClusterView, service: Service, now:
   return [describeClosedRoute({ view, service, now }, running) ?? []].flat();
 }
 
-/** Names a route that all of `running` refuse. A task whose node cannot check it may serve it. */
+/**
+ * Names a route that all of the `running` tasks refuse. A task whose node cannot check the port
+ * does not count as refusing, since it may serve the route.
+ */
 function describeClosedRoute(
   { view, service: { id, spec }, now }: Pick<ServiceFacts, 'view' | 'service' | 'now'>,
   running: readonly Task[],
@@ -105,7 +112,10 @@ function describeClosedRoute(
   return `no task accepts ${routeAddress(route)}, because ${cause}`;
 }
 
-/** It may be running at this moment. */
+/**
+ * Whether the slot's tasks keep ending with 0 soon after their start. The current task may be
+ * running at this moment.
+ */
 function keepsEnding(tasks: readonly Task[], now: number): boolean {
   const [task, ended] = [currentTask(tasks), tasks.findLast(endedByItself)];
   if (task === undefined || ended?.status.state !== TaskState.complete) return false;
@@ -113,7 +123,9 @@ function keepsEnding(tasks: readonly Task[], now: number): boolean {
   return task.restarts.length >= crashLoopRestarts && isBrief(ended) && isBrief(task);
 }
 
-/** Since the last task has run, unless none was wanted then. */
+/**
+ * Returns since when the service is down: since its last task ran, unless no task was wanted then.
+ */
 function downSince({ meta }: Service, tasks: readonly Task[]): number {
   const [oldest = meta.updatedAt] = tasks
     .flatMap((task) => (isWanted(task) ? task.meta.createdAt : []))

@@ -1,6 +1,6 @@
 /**
- * Finds the causes of lost packets. It goes from the bottom up, and judges a path only where what
- * it needs works. Pure.
+ * Finds the causes of lost packets. The checks go from the lowest layer up, and judge a path only
+ * where the layers below it work. Pure.
  */
 
 import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../model/messages/doctor.ts';
@@ -15,7 +15,7 @@ export function isProbed(one: Examined): one is Probed {
   return one.network !== undefined && one.probed !== undefined && one.failure === undefined;
 }
 
-/** Those that have both tried the path, in both orders. */
+/** Lists the pairs of nodes that have both tried the path. Each pair appears in both orders. */
 export function pairsOf(nodes: readonly Probed[], path: Path): readonly Pair[] {
   const byId = new Map(nodes.map((one) => [one.node.id, one]));
   return nodes.flatMap((from) =>
@@ -44,12 +44,15 @@ export function packetFindings(all: readonly Examined[], manager: string): reado
     ...encryptedFindings(pairsOf(nodes, 'encrypted').filter(isSound)),
     ...ingressFindings(pairsOf(nodes, 'ingress').filter((pair) => isOpen(pair) && pair.every(forwards))),
   ];
-  // A port may lead to any node.
+  // A published port may lead to any node, so ports are judged only if all nodes were probed and
+  // nothing else explains a loss.
   const isExplained = nodes.length < all.length || findings.some(({ check }) => check !== 'names');
   return isExplained ? findings : [...findings, ...nodes.flatMap((one) => portFindings(one, manager))];
 }
 
-/** Undefined: not tried. */
+/**
+ * Returns the largest packet that came back on this path, or undefined if the path was not tried.
+ */
 function bytesOf(path: Path, [from, to]: Pair): number | undefined {
   return from.probed.echoes.find((echo) => echo.path === path && echo.nodeId === to.node.id)?.bytes;
 }
@@ -64,14 +67,17 @@ function isLost(path: Path, [from, to]: Pair): boolean {
   return isQuestionLost || (bytesOf(path, [to, from]) === 0 && hasArrived(path, [to, from]));
 }
 
-/** Each first node of a pair, with its second ones. */
+/** Groups the pairs by their first node. */
 function byFirst(pairs: readonly Pair[]): readonly (readonly [Probed, readonly Probed[]])[] {
   const groups = new Map<Probed, Set<Probed>>();
   for (const [first, second] of pairs) groups.set(first, (groups.get(first) ?? new Set()).add(second));
   return [...groups].map(([first, others]) => [first, [...others]]);
 }
 
-/** A host without a firewall has lost something of our own. */
+/**
+ * Returns the remedy for blocked traffic. A host without a firewall has lost something that we set
+ * up, so its daemon is restarted.
+ */
 function admit(one: Probed, traffic: Traffic): Finding['remedy'] {
   const commands = admitCommands(one, traffic);
   return on(one.name, ...(commands.length > 0 ? commands : [restart]));
@@ -114,12 +120,16 @@ function recordFindings({ node, name, network }: Probed, nodes: readonly Probed[
   ];
 }
 
-/** The node stays a member, and its containers keep running. */
+/**
+ * The command that changes a node's data path address. The node stays a member, and its containers
+ * keep running.
+ */
 const rejoin = 'tscluster join --data-path-addr ADDRESS --token TOKEN MANAGER';
 
 /**
- * The receiver's firewall is the usual cause. But a node behind NAT, or one that is cut off while
- * others reach each other, is the cause of what it sends too.
+ * Finds the causes of lost overlay packets. The receiver's firewall is the usual cause. But a node
+ * behind NAT, or one that is cut off while others reach each other, is also blamed for the lost
+ * packets that it sends.
  */
 function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   const lost = pairs.filter((pair) => isLost('overlay', pair));
@@ -158,7 +168,9 @@ function headerBytes({ hasTunnel, underlay }: NetworkFacts): number {
   return (underlay.includes(':') ? 70 : 50) + (hasTunnel === true ? tunnelBytes(underlay) : 0);
 }
 
-/** One finding, because the nodes of a network need the same MTU. */
+/**
+ * Reports lost full-sized packets as one finding, because the nodes of a network need the same MTU.
+ */
 function sizeFindings(narrow: readonly Pair[], nodes: readonly Probed[]): readonly Finding[] {
   const [worst] = narrow.toSorted((a, b) => (bytesOf('overlay', a) ?? 0) - (bytesOf('overlay', b) ?? 0));
   if (worst === undefined) return [];
@@ -185,7 +197,10 @@ function encryptedFindings(pairs: readonly Pair[]): readonly Finding[] {
   });
 }
 
-/** The overlay works and both hosts forward, so the sender lacks a route, a rule or an entry. */
+/**
+ * Reports lost packets of the ingress network. The overlay works and both hosts forward, so the
+ * sender lacks a route, a rule or an entry.
+ */
 function ingressFindings(pairs: readonly Pair[]): readonly Finding[] {
   return byFirst(pairs.filter((pair) => isLost('ingress', pair))).map(([one, others]) => {
     const isWayBack = others.every((other) => hasArrived('ingress', [one, other]));

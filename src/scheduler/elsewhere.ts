@@ -6,8 +6,8 @@ import { filtersFor, firstRefusal } from './filters.ts';
 import { isReady, NodeInfo } from './node-info.ts';
 
 /**
- * Whether another node would take the task with the service's current spec. It needs no index: it
- * reads the tasks of one node after the other, until one fits.
+ * Whether another node would take the task with the service's current spec. This check needs no
+ * index: it reads the tasks of one node after the other, until a node fits.
  */
 export function fitsElsewhere(view: ClusterView, { spec }: Service, task: Task): boolean {
   const filters = filtersFor({ ...task, spec: spec.TaskTemplate });

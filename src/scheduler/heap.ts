@@ -16,7 +16,7 @@ export class Heap<T> {
     return this.#items.length;
   }
 
-  /** In no particular order. */
+  /** The items, in no particular order. */
   get items(): readonly T[] {
     return this.#items;
   }

@@ -46,8 +46,8 @@ interface Reservation {
   readonly serviceId: string;
   readonly serviceName: string;
   /**
-   * It counts for spreading: it is wanted, and no other task is about to take over. A stopping task
-   * only keeps resources and ports.
+   * The task counts for spreading: it is wanted, and no other task is about to take over. A
+   * stopping task only keeps resources and ports.
    */
   readonly isActive: boolean;
   readonly isWanted: boolean;
@@ -127,7 +127,7 @@ export class NodeInfo {
     return this.#counts.get(serviceId);
   }
 
-  /** Whether it has a wanted task of a service with one of these names, in lower case. */
+  /** Whether the node has a wanted task of a service with one of these lower-case names. */
   runs(names: readonly string[]): boolean {
     for (const reservation of this.#reservations.values())
       if (reservation.isWanted && names.includes(reservation.serviceName.toLowerCase())) return true;
@@ -169,7 +169,9 @@ export class NodeInfo {
     this.#reserve(task.id, reservationOf(task, { superseded: false, assigned }));
   }
 
-  /** Sets room aside for an imagined task. It counts neither for spreading nor as a neighbour. */
+  /**
+   * Sets room aside for an imagined task, which counts neither for spreading nor as a neighbour.
+   */
   book(task: Task): void {
     const reservation = reservationOf(task, { superseded: true, assigned: noneAssigned });
     this.#reserve(task.id, { ...reservation, serviceName: '' });
@@ -203,12 +205,15 @@ export class NodeInfo {
     return tenthsOf(this.reservedShare);
   }
 
-  /** Whether its tasks stay. They then count for spreading, even if it takes no new ones. */
+  /**
+   * Whether the node's tasks stay. They then count for spreading, even if the node takes no new
+   * tasks.
+   */
   get keepsTasks(): boolean {
     return this.node.status.state !== 'down' && this.node.spec.Availability !== 'drain';
   }
 
-  /** Records the task as it is now. `superseded`: another one is about to take over from it. */
+  /** Records the task as it is now. `superseded`: another task is about to take over from it. */
   put(task: Task, superseded = false): void {
     const before = this.#reservations.get(task.id);
     if (before !== undefined && isUpToDate(before, task, superseded)) return;
@@ -270,8 +275,8 @@ export class NodeInfo {
   }
 
   /**
-   * Counts only once what a task takes over from one that stops first. Otherwise a slow stop would
-   * fill the room of a neighbour that restarts meanwhile.
+   * Counts only once the resources that a task takes over from a predecessor that stops first.
+   * Otherwise a slow stop would fill the room of a neighbour that restarts meanwhile.
    */
   #discountShared(taskId: string, reservation: Reservation, sign: 1 | -1): void {
     const { startsAfter, nanoCpus, memoryBytes, generic } = reservation;

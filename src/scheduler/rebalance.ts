@@ -25,7 +25,7 @@ import { fitsElsewhere } from './elsewhere.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
 import { faultyAfterFailures, groupKey, type NodeInfo } from './node-info.ts';
 
-/** Says why no task of the service may move now. Undefined: they may. */
+/** Says why no task of the service may move now, or returns undefined if its tasks may move. */
 export function whyStays(view: ClusterView, service: Service): string | undefined {
   const { spec } = service;
   if (spec.Mode.Replicated === undefined) return spec.Mode.Global === undefined ? 'it is a job' : 'it is global';
@@ -109,7 +109,8 @@ export function planRebalance(view: ClusterView, { services, now, avoided }: Reb
     Moves.push({ TaskID: task.id, Name: displayName(task, undefined), NodeID: to.node.id, ...hosts });
     return true;
   };
-  // Followers would come along and tip the balance again, so the next plan would move it back.
+  // Followed services do not move for load alone. Their followers would come along and tip the
+  // balance again, so the next plan would move them back.
   const followed = new Set([...view.list('service')].flatMap(({ spec }) => followedBy(spec)));
   const unfollowed = groups.filter(([task]) => !followed.has(task?.serviceName.toLowerCase() ?? ''));
   for (const byLoad of [false, true]) {
@@ -123,11 +124,14 @@ interface Search {
   readonly index: ClusterIndex;
   readonly targets: readonly NodeInfo[];
   readonly now: number;
-  /** The number of all tasks of a node is a reason to move, too. */
+  /** A node's total number of tasks is a reason to move, too. */
   readonly byLoad: boolean;
 }
 
-/** From the fullest place to the emptiest. `tasks`: those of one service that may still move. */
+/**
+ * Finds the best move of one task, from the fullest place to the emptiest. `tasks` are the tasks of
+ * one service that may still move.
+ */
 function bestMove(
   tasks: readonly Task[],
   { index, targets, now, byLoad }: Search,
@@ -160,11 +164,11 @@ function bestMove(
 }
 
 interface Spread {
-  /** Outermost first. */
+  /** Returns the spread branches that a node is in, outermost first. */
   readonly branchesOf: (info: NodeInfo) => readonly string[];
   /**
-   * The service's tasks in each of the node's branches and on the node, then all tasks of the node.
-   * One task of `from` does not count.
+   * Returns a node's load: the service's tasks in each of the node's branches and on the node, then
+   * all tasks of the node. One task on the node `from` does not count.
    */
   readonly loadOf: (info: NodeInfo, from?: NodeInfo) => readonly number[];
 }
@@ -188,7 +192,7 @@ function spreadOf({ spec, serviceId }: Task, index: ClusterIndex): Spread {
   return { branchesOf, loadOf };
 }
 
-/** The first difference decides. */
+/** Compares two loads number by number. The first difference decides. */
 function compare(one: readonly number[], other: readonly number[]): number {
   for (const [at, value] of one.entries()) if (value !== other[at]) return value - (other[at] ?? 0);
   return 0;

@@ -18,7 +18,10 @@ interface RollbackOrder {
   readonly warning?: string;
 }
 
-/** A rollback that waited for room would leave the bad release running, so it then stops first. */
+/**
+ * Chooses the order of a rollback. Without room for start-first, the rollback stops first, because
+ * waiting for room would leave the bad release running.
+ */
 export function chooseRollbackOrder(
   view: ClusterView,
   service: Service,

@@ -1,8 +1,9 @@
 /**
- * Finds nodes for equal tasks: it filters every node once, then gives each task to the best node of
- * the least used spread branch. It costs nodes + tasks × log(nodes), whatever the order of events.
- * Ties break by a hash of node and service, never at random. Unfit nodes get a second round, for
- * the tasks that are left: as a mere score, they would win wherever their branch is the emptiest.
+ * Finds nodes for equal tasks. The algorithm filters every node once, then gives each task to the
+ * best node of the least used spread branch. It costs nodes + tasks × log(nodes), whatever the
+ * order of events. Ties break by a hash of node and service, never at random. Unfit nodes get a
+ * second round, for the tasks that are left: if unfitness were merely a score, they would win
+ * wherever their branch is the emptiest.
  */
 
 import { hashOf, mixed } from '../lib/hash.ts';
@@ -20,9 +21,9 @@ import type { Refusals } from './refusal-text.ts';
 export interface Placement {
   readonly task: Task;
   readonly nodeId: string;
-  /** The generic resources that it gets. */
+  /** The generic resources that the task gets. */
   readonly generic: readonly GenericResource[];
-  /** The volumes that it may start without, because its failover delay is over. */
+  /** The volumes that the task may start without, because its failover delay is over. */
   readonly leavesBehind?: readonly string[];
 }
 
@@ -168,7 +169,9 @@ function countRefusals(filters: readonly Filter[], nodes: readonly NodeInfo[]): 
  */
 interface Candidate {
   info: NodeInfo;
-  /** It passes the filters, and belongs to this round: that of sound nodes, or of unfit ones. */
+  /**
+   * The node passes the filters, and belongs to this round: that of sound nodes, or of unfit ones.
+   */
   isEligible: boolean;
   /** How often this version of the service has failed on the node lately. */
   failures: number;
@@ -248,8 +251,8 @@ function buildSpreadTree(nodes: readonly NodeInfo[], levels: readonly string[], 
 }
 
 /**
- * Selects the best `count` eligible nodes. `count` tasks never need more, because each changes only
- * its own node.
+ * Selects the best `count` eligible nodes. `count` tasks never need more nodes, because each task
+ * changes only its own node.
  */
 function selectBestNodes(nodes: readonly NodeInfo[], { ranking, isEligible, count }: Selection): readonly Candidate[] {
   const kept: Candidate[] = [];
@@ -291,9 +294,9 @@ function ranksBefore(one: Candidate, other: Candidate): boolean {
 
 /** A part of the spread tree: the nodes that agree in the labels of all levels above it. */
 interface Branch {
-  /** How many tasks of the service its nodes have. */
+  /** How many tasks of the service the branch's nodes have. */
   readonly count: number;
-  /** The node that would get its next task. Undefined: none is left. */
+  /** The node that would get the branch's next task. Undefined: no node is left. */
   readonly best: Candidate | undefined;
   /** Assigns the task to a node of the branch, and returns that node. Undefined: none fits. */
   place(task: Task, filters: readonly Filter[]): NodeInfo | undefined;
@@ -348,7 +351,10 @@ class Leaf implements Branch {
   }
 }
 
-/** The branch with the fewest tasks goes first, and among equals the one with the best node. */
+/**
+ * Whether branch `one` gets the next task before `other`. The branch with the fewest tasks goes
+ * first, and among equals the one with the best node.
+ */
 function goesBefore(one: Branch, other: Branch): boolean {
   if (one.count !== other.count) return one.count < other.count;
   return one.best !== undefined && (other.best === undefined || ranksBefore(one.best, other.best));

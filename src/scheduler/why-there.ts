@@ -1,4 +1,7 @@
-/** Why a task is on its node, judged by the current state: the state at that time is not kept. */
+/**
+ * Says why a task is on its node. The answer goes by the current state, because the state at the
+ * time of the placement is not kept.
+ */
 
 import type { Task } from '../model/objects.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';

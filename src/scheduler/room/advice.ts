@@ -1,7 +1,7 @@
 /**
- * What a user can do about a task that lacks room. It names other services, so it is computed when
- * it is read, and only for full access. A command is named only if it gives this task the room.
- * Pure.
+ * Says what a user can do about a task that lacks room. The advice names other services, so it is
+ * computed when it is read, and only for full access. A command is named only if it gives this task
+ * the room. Pure.
  */
 import { groupBy } from '../../lib/group-by.ts';
 import { listed } from '../../lib/listed.ts';
@@ -65,7 +65,7 @@ function listWays(context: FitContext, task: Task, shortage: Shortage): readonly
   const { view } = context;
   const stopping = shortage.holders.filter((holder) => !isWanted(holder));
   if (stopping.length > 0 && shortage.endsWithout(stopping)) return ['it is free once the stopping tasks have ended'];
-  // Those that can best spare a task come first.
+  // The services that can best spare a task come first.
   const services = [...groupBy(shortage.holders, ({ serviceId }) => serviceId).keys()]
     .flatMap((id) => (id === task.serviceId ? [] : (view.get('service', id) ?? [])))
     .filter(({ spec }) => spec.Mode.Replicated && !hasNamedVolume(spec.TaskTemplate) && !isOneOff(spec.Labels))
@@ -100,8 +100,9 @@ function mayMoveAway({ view, index, now }: FitContext, service: Service, shortag
 }
 
 /**
- * Scales the services down, one after the other and in the orchestrator's order of slots, until the
- * room is free. Returns the arguments of `service scale`, or undefined if it never is.
+ * Simulates scaling the services down, one after the other and in the orchestrator's order of
+ * slots, until the room is free. Returns the arguments of `service scale`, or undefined if the room
+ * never becomes free.
  */
 function planScaling(
   view: ClusterView,

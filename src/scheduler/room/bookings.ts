@@ -1,8 +1,8 @@
 /**
  * Sets room aside in the index for the slots that request it, so that it does not matter in which
- * order tasks are created and placed. A request is booked once it fits: nothing is evicted, and no
- * node is overbooked. Bookings follow from the store alone. Changes mark slots and nodes, and only
- * those are looked at again. Pure.
+ * order tasks are created and placed. A request is booked only once it fits: nothing is evicted,
+ * and no node is overbooked. Bookings follow from the store alone. Changes mark slots and nodes,
+ * and only those are looked at again. Pure.
  */
 
 import type { Service, Task } from '../../model/objects.ts';
@@ -33,7 +33,7 @@ export class Bookings {
   readonly #globals = new Set<string>();
   readonly #markedSlots = new Set<string>();
   readonly #markedNodes = new Set<string>();
-  /** Until the end of a refresh. */
+  /** Caches the bonds of specs until the end of a refresh. */
   readonly #bonds: SpecBonds = new Map();
 
   constructor(index: ClusterIndex) {
@@ -44,7 +44,7 @@ export class Bookings {
     return this.#markedSlots.size > 0 || this.#markedNodes.size > 0;
   }
 
-  /** Marks what the change concerns. The index must have it already. */
+  /** Marks the slots and nodes that the change concerns. The index must already have the change. */
   record({ table, before, after }: ChangeEvent): void {
     if (table === 'service') this.#recordService(before, after);
     else if (table === 'node') this.#recordNode((after ?? before)?.id ?? '');
@@ -80,7 +80,9 @@ export class Bookings {
     if (this.#byNode.get(nodeId).size > 0) this.#markedNodes.add(nodeId);
   }
 
-  /** Brings the bookings up to date, step by step. Yields the nodes on which one has ended. */
+  /**
+   * Brings the bookings up to date, step by step. Yields the nodes on which a booking has ended.
+   */
   *refresh(view: ClusterView): Generator<readonly string[], void> {
     while (this.isStale) {
       for (const key of this.#markedSlots) {
@@ -158,7 +160,10 @@ export class Bookings {
     return [...this.#bySlot.get(keyOf(task))].filter((request) => this.#isBooked(request));
   }
 
-  /** A slot lends its room to the services that it waits for, or both might wait for ever. */
+  /**
+   * Lists the bookings that are lent to the task's service. A slot lends its room to the services
+   * that it waits for, or both might wait for ever.
+   */
   #listLent(view: ClusterView, { serviceName }: Task): readonly RoomRequest[] {
     return [...this.#lenders].filter(
       ({ task }) => task.serviceName !== serviceName && collectUpstream(view, task.serviceName).has(serviceName),
@@ -189,7 +194,10 @@ export class Bookings {
   }
 }
 
-/** Kept room stays booked while its node takes no tasks. A handover may exceed the replicas. */
+/**
+ * Whether a request fits on the node. Kept room stays booked while its node takes no tasks, and
+ * during a handover it may exceed the limit of replicas per node.
+ */
 function fits(info: NodeInfo, { task, reason }: RoomRequest): boolean {
   if (reason !== 'kept') return refusalAt(info, task) === undefined;
   const filters = filtersFor(task).filter(

@@ -1,6 +1,7 @@
 /**
- * The room that a slot keeps from one task to the next. An ended task stands for it until its
- * successor exists, which then records it, so a new leader needs no history. Pure.
+ * The room that a slot keeps from one task to the next. An ended task shows the room until its
+ * successor exists, and the successor then records the room, so a new leader needs no history.
+ * Pure.
  */
 import { defined } from '../../lib/defined.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -33,7 +34,10 @@ export function listOngoingTasks(tasks: readonly Task[], service: Service): read
   return isKept(last) && !startsAfresh(last, service.startVersion) ? [last] : [];
 }
 
-/** Returns the room that an ongoing task has or keeps. Undefined: it has none to pass on. */
+/**
+ * Returns the room that an ongoing task has or keeps, or undefined if the task has no room to pass
+ * on.
+ */
 export function getRoom(task: Task): KeptRoom | undefined {
   if (task.status.state < TaskState.assigned) return task.keptRoom;
   const { id, nodeId, spec, endpoint, leave } = task;
@@ -55,7 +59,10 @@ export function inheritRoom(view: ClusterView, last: Task, next: Omit<Task, 'met
   return findBond(view, task)?.nodeId === room.nodeId ? room : undefined;
 }
 
-/** A dependant is to come back with its dependency, unless that may need this very room. */
+/**
+ * Whether the task's crash is excused because a dependency was down. A dependant keeps its room in
+ * order to come back with its dependency, unless the dependency may need this very room.
+ */
 function isExcused(view: ClusterView, { failedWithout, serviceId, nodeId }: Task): boolean {
   const service = view.get('service', serviceId);
   if (failedWithout !== 'dependency' || service === undefined) return false;

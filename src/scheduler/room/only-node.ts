@@ -30,8 +30,8 @@ export function findBond(view: ClusterView, task: Task, known: SpecBonds = new M
 
 /**
  * Finds the only node that suits the task's spec. Nodes that are down or drained count, or the
- * first one to return would be the only node of every task. For the same reason, the size of a
- * cluster of one binds nothing.
+ * first node to return would be the only node of every task. For the same reason, a cluster of one
+ * node does not bind a task without constraints.
  */
 function findBondOfSpec(view: ClusterView, task: Task): Bond | undefined {
   if (view.count('node') === 1 && !task.spec.Placement?.Constraints?.length) return undefined;

@@ -19,19 +19,19 @@ import { type Bond, findBond, type SpecBonds } from './only-node.ts';
 
 export interface RoomRequest {
   readonly nodeId: string;
-  /** `kept`: the slot had this room. Otherwise it has no other node. */
+  /** `kept`: the slot had this room. Any other reason says why the slot has no other node. */
   readonly reason: 'kept' | Bond['reason'];
   /** An imagined task of the slot that is as large as the room, with an id of its own. */
   readonly task: Task;
-  /** `kept`: when the slot's last task left the room. */
+  /** With `kept`: when the slot's last task left the room. */
   readonly leftAt?: number;
 }
 
 export const requestRanks: Readonly<Record<RoomRequest['reason'], number>> = { kept: 0, global: 1, volume: 2, spec: 3 };
 
 /**
- * Sorts a node's requests, the first to be served first. Others may have got a slot's kept room
- * after a drain, so the slot that was there last goes first. Among equals, the oldest task does.
+ * Orders a node's requests, the first to be served first. After a drain, other slots may have got a
+ * slot's kept room, so the slot that was there last goes first. Among equals, the oldest task does.
  */
 export function compareRequests(one: RoomRequest, other: RoomRequest): number {
   return (
@@ -41,7 +41,7 @@ export function compareRequests(one: RoomRequest, other: RoomRequest): number {
   );
 }
 
-/** Lists the slot's requests. It has two only if both tasks of a handover have ended. */
+/** Lists the slot's requests. A slot has two only if both tasks of a handover have ended. */
 export function listRoomRequests(
   view: ClusterView,
   service: Service,
@@ -81,15 +81,18 @@ function requestKeptRoom(
   return { nodeId, reason: 'kept', leftAt, task: { ...task, id: `room of ${taskId}`, spec, endpoint } };
 }
 
-/** A task that lacks addresses or another service may never start, so no room stays idle for it. */
+/**
+ * Whether the task lacks only a node. A task that lacks addresses or another service may never
+ * start, so no room stays idle for it.
+ */
 function awaitsNode(task: Task): boolean {
   const code = waitOf(task)?.code;
   return isWanted(task) && task.status.state < TaskState.assigned && code !== 'addresses' && code !== 'dependency';
 }
 
 /**
- * Imagines the task that the orchestrator is about to create, if the slot's node takes it. A
- * follower comes after the services that it follows.
+ * Imagines the task that the orchestrator is about to create for a global service, if the slot's
+ * node takes it. A follower gets no such task, because it comes after the services that it follows.
  */
 function imagineGlobalTask(service: Service, slot: Slot, tasks: readonly Task[]): Task | undefined {
   if (typeof slot !== 'string' || slotOutcome(tasks, service.startVersion) !== 'open') return undefined;

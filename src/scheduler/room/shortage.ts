@@ -1,4 +1,7 @@
-/** Who has the room that a pending task lacks on a node, and whose going would be enough. Pure. */
+/**
+ * Finds which tasks have the room that a pending task lacks on a node, and which of them would have
+ * to go. Pure.
+ */
 import type { Task } from '../../model/objects.ts';
 import { isOnNode, isPending, waitOf } from '../../tasks/task.ts';
 import type { ClusterIndex } from '../cluster-index.ts';
@@ -9,18 +12,21 @@ import { needsRoom } from './kept.ts';
 import { findBond, type SpecBonds } from './only-node.ts';
 import { mayReturnTo, type RoomRequest, requestRanks } from './requests.ts';
 
-/** The most pending tasks that are played through before the one in question. */
+/** The most pending tasks whose placement is simulated before that of the task in question. */
 const rivalsMax = 100;
 
 export interface Shortage {
   readonly info: NodeInfo;
   /** The tasks that have or keep some of what the task needs. */
   readonly holders: readonly Task[];
-  /** Whether the task would get the node if these, placed or pending, were gone. */
+  /** Whether the task would get the node if these placed or pending tasks were gone. */
   readonly endsWithout: (gone: readonly Task[]) => boolean;
 }
 
-/** Undefined: the task fits, or more than other tasks keep it from this node. */
+/**
+ * Finds the task's shortage of room on this node. Returns undefined if the task fits, or if
+ * something besides other tasks keeps it from the node.
+ */
 export function findShortage(context: FitContext, task: Task, info: NodeInfo): Shortage | undefined {
   const queue = listWaiting(context).filter(({ nodeId = info.node.id }) => nodeId === info.node.id);
   const at = queue.findIndex((one) => one.task.id === task.id);
@@ -56,10 +62,13 @@ function competes(one: Task, other: Task): boolean {
   return hostPortNames(one).some((port) => hostPortNames(other).includes(port));
 }
 
-/** Without a node, the task may go to any. */
+/** A task that waits for room. Without `nodeId`, the task may go to any node. */
 type Waiting = Partial<RoomRequest> & { readonly task: Task };
 
-/** An index lasts for one reading, so all tasks are read once, however many lack room. */
+/**
+ * Caches the queue of each index. An index lasts for one reading, so all tasks are read once,
+ * however many lack room.
+ */
 const queues = new WeakMap<ClusterIndex, readonly Waiting[]>();
 
 /** Lists the tasks that wait for room, in the order in which they get it. */

@@ -37,7 +37,10 @@ import type { VolumeWait } from './placement.ts';
 /** The most nodes to which a move is planned for one piece of advice. */
 const targetsMax = 5;
 
-/** Returns the context for one reading. Most readings advise nobody, and so build no index. */
+/**
+ * Returns the context for one reading of the state. The index is built at its first use, because
+ * most readings advise nobody.
+ */
 export function prepareAdvice(view: ClusterView, now: number): MoveContext {
   let index: ClusterIndex | undefined;
   return {
@@ -51,8 +54,8 @@ export function prepareAdvice(view: ClusterView, now: number): MoveContext {
 }
 
 /**
- * Returns the task's error, with advice if it waits for a volume. The reason is found anew, because
- * leaders of earlier releases store theirs with advice.
+ * Returns the task's error, with advice if the task waits for a volume. The reason is found anew,
+ * because leaders of earlier releases store their reason with advice in it.
  */
 export function explainError(context: MoveContext, task: Task): string {
   return waitOf(task)?.code === 'volume' ? adviseOnError(context, task).text : task.status.err;
@@ -70,7 +73,10 @@ export function adviseOnError(context: MoveContext, task: Task): Advised {
     : addAdvice(task.status.err, returns);
 }
 
-/** Whether a service that the view hides shares a volume. Only the leader's reason is true then. */
+/**
+ * Whether a service that the view hides shares one of the task's volumes. Only the reason that the
+ * leader has stored is true then.
+ */
 function hasHiddenSharer(view: ClusterView, task: Task): boolean {
   const { whole } = view;
   const consumer = whole && getConsumer(whole, task);
@@ -102,14 +108,14 @@ export function adviseOnWait(context: MoveContext, task: Task, { cause, waitsFor
   }[cause]();
 }
 
-/** Advises a slot that the living node of its files does not take. */
+/** Advises a slot whose files are on a living node that refuses its task. */
 function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: VolumeCopy): readonly Advice[] {
   const { view, index } = context;
   const homeInfo = index.get(home.node.id);
   // In a forecast, only the index has the change of the node.
   const update = offerFewerConstraints(consumer, homeInfo?.node ?? home.node);
   const isFull = homeInfo?.isReady === true && !needsOtherNode(view, consumer.task, homeInfo);
-  // Any other task would have asked for the move itself.
+  // Offer a move only in these cases. Any other task would have asked for the move itself.
   const targets =
     isJobSpec(consumer.spec) || isFull || isTiedToOtherStack(view, consumer.task, home)
       ? index.infos().filter((info) => !refusalAt(info, consumer.task))
@@ -123,7 +129,7 @@ function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: V
   ];
 }
 
-/** Advises a slot whose volumes are on two nodes, and do not meet by themselves. */
+/** Advises a slot whose volumes are on two nodes, and do not come together by themselves. */
 function adviseOnSplit(context: MoveContext, consumer: VolumeConsumer, stray: VolumeCopy): readonly Advice[] {
   const { view } = context;
   const [home = stray] = findHomes(view, consumer);
@@ -140,7 +146,7 @@ function adviseOnSplit(context: MoveContext, consumer: VolumeConsumer, stray: Vo
   ];
 }
 
-/** Says how those who have parted from a volume's first copy get back to it. */
+/** Says how slots that have parted from a volume's first copy get back to that copy. */
 function adviseReunion(
   context: MoveContext,
   consumer: VolumeConsumer,
@@ -158,7 +164,10 @@ function adviseReunion(
   );
 }
 
-/** Returns the `task move` that gives the slot the other copy. A reader needs its writer's. */
+/**
+ * Returns the `task move` that gives the slot the other copy. For a reader, this may be the `task
+ * move` of its writer.
+ */
 function offerSwitch(
   context: MoveContext,
   consumer: VolumeConsumer,
@@ -169,7 +178,7 @@ function offerSwitch(
   return slots.map((one) => offerTaskMove(context, one, other.node)).find(Boolean)?.command;
 }
 
-/** Offers to delete a copy only if another is known to be later. */
+/** Offers to delete a copy, but only if another copy is known to be later. */
 function adviseDeletion(view: ClusterView, copy: VolumeCopy, name: string): readonly Advice[] {
   const replacement = findReplacement(view, copy);
   if (replacement === undefined || compareCopies(replacement, copy) !== 'later') return [];
@@ -195,7 +204,7 @@ export function explainOtherCopy(
   return addAdvice(text, [...listing, ...back, ...deletion]);
 }
 
-/** Returns the text about slots that share a node, with the move that parts them. */
+/** Returns the text about slots that share a node, with the move that separates them. */
 export function explainSharedHost(context: MoveContext, { text, volume, free }: SharedHost): Advised {
   const moves = free.slice(0, targetsMax).map((node) => offerVolumeMove(context, volume, node));
   return addAdvice(text, advise('to part them', moves.find(Boolean)));

@@ -45,7 +45,7 @@ import { forever, waitForCopy } from './placement.ts';
 export interface AffinityResult {
   readonly placed: readonly Placement[];
   readonly waiting: readonly WaitingTask[];
-  /** Any node will do for these. */
+  /** The tasks that may go to any node. */
   readonly free: readonly Task[];
 }
 
@@ -58,7 +58,8 @@ export function placeByVolumes(tasks: readonly Task[], context: PlacementContext
   const free: Task[] = [];
   for (const task of tasks) {
     const consumer = getConsumer(view, task, context.spec);
-    // A removed service's task is about to go, too. Until then it must not start empty.
+    // The task of a removed service is about to be removed, too. Until then it must not start
+    // empty.
     if (consumer === undefined && listLocalVolumes(view, task).length > 0) continue;
     const { info, among, wait, returning = task, leavesBehind } = decidePlacement(task, context);
     if (wait !== undefined) {
@@ -82,10 +83,10 @@ export function placeByVolumes(tasks: readonly Task[], context: PlacementContext
 export function decidePlacement(task: Task, context: PlacementContext): VolumePlacement {
   const { view } = context;
   const consumer = getConsumer(view, task, context.spec);
-  // Its service was removed, so it has no slot to look up.
+  // The task's service was removed, so there is no slot to look up.
   if (consumer === undefined) return {};
   const request = { ...context, task, consumer };
-  // It owns no volume, so it can do without its files.
+  // The slot owns no volume, so it can do without its files.
   if (consumer.own.length === 0) {
     const wait = waitForHold(view, task);
     return wait === undefined ? placeOnPreferredNode(request) : { wait };
@@ -103,7 +104,8 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
 
   const [home] = homes;
   const info = home && context.index.get(home.node.id);
-  // No volume has a node yet, or the failover delay has given each up. They begin together on one.
+  // No volume has a node yet, or the failover delay has given up every volume. They all begin
+  // together on one node.
   if (home === undefined || info === undefined) return { leavesBehind, ...placeNewVolumes(request, all) };
   const stray = homes.find(({ node }) => node.id !== home.node.id);
   // A container needs all its volumes on one node.
@@ -114,15 +116,15 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
     info,
     Math.max(...homes.map((one) => getDelayToLeaveMs(request, one))),
   );
-  // It goes to its files or waits for them, unless its failover delay lets it start empty.
+  // The task goes to its files or waits for them, unless its failover delay lets it start empty.
   return placement === undefined
     ? { leavesBehind: consumer.own, ...placeNewVolumes(request, all) }
     : { leavesBehind, info, ...placement };
 }
 
 /**
- * Sends one of several replicas back to its files if it can go there. It need not, since the
- * replicas' copies differ anyway.
+ * Sends one of several replicas back to its files if it can go there. Otherwise the replica goes
+ * elsewhere, since the replicas' copies differ anyway.
  */
 function placeOnPreferredNode(request: PlacementRequest): VolumePlacement {
   const { view, index, now, task, consumer } = request;
@@ -131,26 +133,26 @@ function placeOnPreferredNode(request: PlacementRequest): VolumePlacement {
   // The slot has no files yet.
   if (copy === undefined || info === undefined) return {};
   const moving = waitForMove(request, copy);
-  // Its files are on their way to another node.
+  // The slot's files are on their way to another node.
   if (moving !== undefined) return { info, wait: moving };
   // A move has taken the files away.
   if (findMarkedVolume(task, info.node) !== undefined) return {};
   const refusal = refusalAt(info, task);
-  // The node takes it.
+  // The node takes the task.
   if (refusal === undefined) return { info };
   const text = describeWait(copy, describeRefusal(task, info.node, refusal));
   const waitsFor = { code: 'node' } as const;
-  // Only its predecessor is in the way.
+  // Only the task's predecessor is in the way.
   if (needsStopFirst(task, info)) return { info, wait: { err: `${text}: ${stopFirstText}`, until: forever, waitsFor } };
   const delayMs = ownLabels.failoverDelay.read(consumer.spec.Labels) ?? 0;
   const until = info.node.spec.Availability === 'active' ? computeWaitEnd(task, info.node, refusal, delayMs) : 0;
-  // It waits a while for a node that may soon take it, and then goes anywhere.
+  // The task waits a while for a node that may soon take it, and then goes anywhere.
   return until > now ? { info, wait: { err: text, until, waitsFor } } : {};
 }
 
 /**
- * Places a task on the node that has all its volumes, or has it wait for that node or for a move.
- * Undefined: its failover delay lets it go without them.
+ * Places a task on the node that has all its volumes, or makes it wait for that node or for a move.
+ * Returns undefined if the task's failover delay lets it go without the volumes.
  */
 function placeOnVolumeNode(
   request: PlacementRequest,
@@ -165,16 +167,18 @@ function placeOnVolumeNode(
   const leaves = refusal !== undefined && needsOtherNode(view, task, info);
   const hasFailed = leaves && findFailedMove(view, task, node.id) !== undefined;
   const returning = { ...task, returnsTo: node.id };
-  // Running on a node that it should leave is better than an outage.
+  // Running on a node that the task should leave is better than an outage.
   if (hasFailed && writer === undefined && mayReturn(view, returning, info)) return { returning };
 
-  // What the writer holds may be all that keeps the task from this node.
+  // The room and ports that the departing writer holds may be all that keeps the task from this
+  // node.
   if (writer !== undefined && !mustLeave(task, info)) {
     const name = displayName(writer, node);
     const err = `waiting for task ${writer.id} of ${name}, which has its volume, to stop`;
     return { wait: { err, until: forever, waitsFor: { code: 'writer', taskId: writer.id } } };
   }
-  // The node takes it, unless a further volume has the name of a leftover there.
+  // The node takes the task, unless a move has left a copy there under the name of a further volume
+  // of the task.
   if (refusal === undefined) return defined({ wait: waitForLeftover(request, node) });
   const move = findViableMove(view, home);
   // The volume is leaving the node already.
@@ -185,7 +189,7 @@ function placeOnVolumeNode(
     return { wait: { ...buildMoveWait(view, home, plan), neededMove: plan } };
 
   const text = describeWait(home, describeRefusal(task, node, refusal));
-  // Only its predecessor is in the way, which no failover delay may overrule.
+  // Only the task's predecessor is in the way. No failover delay may end this wait.
   if (needsStopFirst(task, info)) return { wait: waitForCopy(home, `${text}: ${stopFirstText}`) };
   // A failed move must not end in an empty start.
   const until = hasFailed ? forever : computeWaitEnd(task, node, refusal, failoverDelayMs);
@@ -200,7 +204,7 @@ function placeOnVolumeNode(
   return { wait: { ...wait, until, ...defined({ obstacle }) } };
 }
 
-/** Has the task wait if it would begin a volume where a move has left a copy. */
+/** Makes the task wait if it would begin a volume where a move has left a copy. */
 function waitForLeftover({ task, consumer }: PlacementRequest, node: Node): VolumeWait | undefined {
   const volume = findMarkedVolume(task, node);
   if (volume === undefined || !consumer.own.includes(volume)) return undefined;
@@ -210,7 +214,7 @@ function waitForLeftover({ task, consumer }: PlacementRequest, node: Node): Volu
 
 /** Returns after how many ms the task may leave this copy behind. */
 function getDelayToLeaveMs({ view, consumer, task }: PlacementRequest, home: VolumeCopy): number {
-  // A one-off must not give up the data of the slot that it stands for.
+  // A one-off must not give up the data of the slot that it takes the place of.
   if (isOneOff(task.serviceLabels)) return forever;
   // The slot can leave alone, so its own delay counts.
   if (mayPartFrom(view, consumer, home)) return getFailoverDelayMs(consumer);
@@ -230,7 +234,7 @@ function hasDelayExpired(request: PlacementRequest, home: VolumeCopy): boolean {
   );
 }
 
-/** Has the task wait, after a recovery, for the nodes that may have later files (rule 6). */
+/** Makes the task wait, after a recovery, for the nodes that may have later files (rule 6). */
 function waitForReports({ view, consumer }: PlacementRequest, homes: readonly VolumeCopy[]): VolumeWait | undefined {
   for (const volume of consumer.own) {
     const claim = homes.find((home) => home.volume === volume)?.claim;
@@ -247,8 +251,8 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
 }
 
 /**
- * Has the task wait for a volume that only a backup has (rule 8), until a user's restore of it has
- * ended. `waitForHold` covers the restore of a volume that a node still has.
+ * Makes the task wait for a volume that only a backup has (rule 8), until a user's restore of the
+ * volume has ended. `waitForHold` covers the restore of a volume that a node still has.
  */
 function waitForRestore({ view, consumer }: PlacementRequest): VolumeWait | undefined {
   const [backup] = listAwaitedBackups(view, consumer);
@@ -258,7 +262,7 @@ function waitForRestore({ view, consumer }: PlacementRequest): VolumeWait | unde
   return { err, until: forever, waitsFor: { code: 'volume', volume }, cause: 'loss' };
 }
 
-/** Has the task wait for a home that is moving or has a defect. */
+/** Makes the task wait for a home that is moving or has a defect. */
 function waitForFiles(request: PlacementRequest, home: VolumeCopy): VolumeWait | undefined {
   const moving = waitForMove(request, home);
   const defect = findDefect(request.view, home);
@@ -273,7 +277,7 @@ function waitForFiles(request: PlacementRequest, home: VolumeCopy): VolumeWait |
 }
 
 /**
- * Has the task wait for a move that is past its first copy. No failover delay ends this wait: the
+ * Makes the task wait for a move that is past its first copy. No failover delay ends this wait: the
  * data is on its way.
  */
 function waitForMove({ view }: PlacementRequest, copy: VolumeCopy): VolumeWait | undefined {
@@ -281,14 +285,14 @@ function waitForMove({ view }: PlacementRequest, copy: VolumeCopy): VolumeWait |
   return move === undefined || move.phase === 'copying' ? undefined : buildMoveWait(view, copy, move);
 }
 
-/** Finds the copy's move, unless that waits for nodes which may never return. */
+/** Finds the copy's move, unless the move waits for nodes which may never return. */
 function findViableMove(view: ClusterView, { volume, node }: VolumeCopy): Move | undefined {
   return listOperations(view, volume, node.id).find(({ move, givesWay }) => move !== undefined && !givesWay)?.move;
 }
 
 /**
- * Has the task wait while its volume is replaced (rule 9), unless it is bound to a node with other
- * files.
+ * Makes the task wait while its volume is replaced (rule 9), unless the task is bound to a node
+ * with other files.
  */
 export function waitForHold(view: ClusterView, task: Task, homes: readonly VolumeCopy[] = []): VolumeWait | undefined {
   const node = view.get('node', task.nodeId);
@@ -301,13 +305,13 @@ export function waitForHold(view: ClusterView, task: Task, homes: readonly Volum
 }
 
 /**
- * Has a task wait whose volumes are on two nodes, and asks for the move that unites them: if
- * possible on the node of its first home.
+ * Makes a task wait whose volumes are on two nodes, and asks for the move that unites them, if
+ * possible on the node of the task's first home.
  */
 function waitForSplitVolumes(request: PlacementRequest, home: VolumeCopy, stray: VolumeCopy): VolumeWait {
   const { view, task, consumer } = request;
   const move = findViableMove(view, home) ?? findViableMove(view, stray);
-  // One of them is moving already.
+  // One of the volumes is moving already.
   if (move !== undefined) return buildMoveWait(view, stray, move);
   const down = [home, stray].find(({ node }) => node.status.state === 'down');
   // A move needs both nodes.
@@ -319,13 +323,14 @@ function waitForSplitVolumes(request: PlacementRequest, home: VolumeCopy, stray:
     planLeaving(request, stray.node, [stray.volume], task, home.node),
     planLeaving(request, home.node, [home.volume], task, stray.node),
   ];
-  // A volume whose node the task cannot use goes ahead to a third, if it cannot join the other.
+  // If the task cannot use a volume's node, and the volume cannot join the other one, the volume
+  // moves to a third node first.
   for (const { node, volume } of [home, stray])
     if (!mayLiveOn(consumer, node) || node.spec.Availability === 'drain')
       plans.push(planLeaving(request, node, [volume], task));
   const neededMove = plans.find((plan): plan is MoveSpec => !('refusal' in plan));
   if (neededMove !== undefined) return { ...buildMoveWait(view, stray, neededMove), neededMove };
-  // Neither can move, so a user has to decide.
+  // Neither volume can move, so a user has to decide.
   const obstacle = [...new Set(plans.flatMap((plan) => ('refusal' in plan ? plan.refusal : [])))].join('; ');
   const text = describeWait(stray, `but its volume "${home.volume}" is on node ${hostnameOf(home.node)}`);
   return { ...waitForCopy(stray, `${text}${describeObstacle(obstacle)}`, 'split'), obstacle };
@@ -366,20 +371,22 @@ export function excludeMarkedNodes(infos: Iterable<NodeInfo>, [task]: readonly T
   if (task === undefined || listTaskVolumes(task, undefined).length === 0) return infos;
   const all = [...infos];
   const open = all.filter(({ node }) => findMarkedVolume(task, node) === undefined);
-  // If only such a node fits, its rejection says what to do.
+  // If only a node with a marked copy fits, keep all nodes: that node's rejection says what to do.
   return open.length < all.length && open.some((info) => refusalAt(info, task) === undefined) ? open : all;
 }
 
 /**
- * Finds a task that has to go, but may still write the files that this one would start on (rule 4).
+ * Finds a task that has to stop, but may still write the files that the pending task would start on
+ * (rule 4).
  */
 function findDepartingWriter({ view, task, consumer, isFinal }: PlacementRequest, node: Node): Task | undefined {
   if (isFinal !== true) return undefined;
   return [...view.tasksOfNode(node.id)].find((other) => {
     if (!isOnNode(other) || !usesAny(other, consumer.own)) return false;
     if (other.serviceId === task.serviceId && other.slot === task.slot) {
-      // The orchestrator starts a delayed task once its slot is free, and start-first asks for
-      // both.
+      // Two tasks of the same slot cause no wait here: a delayed task, which the orchestrator
+      // starts only once its slot is free, and a start-first task, which is meant to run beside the
+      // old one.
       const isPair = task.replaces === other.id || other.replaces === task.id;
       const isAsked = task.handover === 'start-first' && isPair && isWanted(other);
       return task.desired !== TaskState.ready && !isAsked;
@@ -414,9 +421,9 @@ function computeWaitEnd(task: Task, node: Node, refusal: FilterName, delayMs: nu
   if (!temporaryFilters.includes(refusal)) return 0;
   // The delay counts from the node's failure.
   if (node.status.state === 'down') return node.status.since + delayMs;
-  // It is drained or paused, so the delay counts from when the task began to wait.
+  // The node is drained or paused, so the delay counts from when the task began to wait.
   if (node.spec.Availability !== 'active') return task.meta.createdAt + delayMs;
-  // A node that is reconnecting will be ready or down soon. A full one may get room.
+  // A node that is reconnecting will be ready or down soon. A full node may get room.
   return refusal === 'ready' ? forever : task.meta.createdAt + Math.max(delayMs, roomWaitMs);
 }
 

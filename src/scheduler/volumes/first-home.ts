@@ -23,7 +23,8 @@ import type { PlacementRequest, VolumePlacement, VolumeWait } from './placement.
 import { forever } from './placement.ts';
 
 /**
- * Narrows the nodes for a task whose volumes start empty. `left` has the copies that it gives up.
+ * Narrows the nodes for a task whose volumes start empty. `left` has the copies that the task gives
+ * up.
  */
 export function placeNewVolumes(request: PlacementRequest, left: readonly VolumeCopy[]): VolumePlacement {
   const { view, index, now, task, consumer, planned } = request;
@@ -69,7 +70,7 @@ export function placeNewVolumes(request: PlacementRequest, left: readonly Volume
 
 /**
  * Returns until when the stack's deploy may write a further service, which may name the same
- * volume. 0: it has ended.
+ * volume. Returns 0 if the deploy has ended.
  */
 function estimateDeployEnd(view: ClusterView, { Labels: labels }: ServiceSpec, now: number): number {
   const stack = labels[stackLabel];
@@ -80,7 +81,10 @@ function estimateDeployEnd(view: ClusterView, { Labels: labels }: ServiceSpec, n
   return last === undefined || last.Next === '' || last.At > now ? 0 : last.At + deployStepMs;
 }
 
-/** Lists the tasks of replicas that write what the consumer only reads. It needs one's node. */
+/**
+ * Lists the tasks of replicas that write what the consumer only reads. The consumer needs the node
+ * of one of those tasks.
+ */
 function listWritingTasks({ view, consumer }: PlacementRequest): readonly Task[] {
   return consumer.own
     .filter((volume) => !writesTo(consumer.task, volume))
@@ -92,7 +96,7 @@ function listWritingTasks({ view, consumer }: PlacementRequest): readonly Task[]
 
 /**
  * Returns until when a reader lets its writers get their nodes first. The time is limited, since
- * they may wait for the reader.
+ * the writers may wait for the reader.
  */
 function estimateWritersArrival(request: PlacementRequest): number {
   const { view, consumer, task } = request;
@@ -103,18 +107,18 @@ function estimateWritersArrival(request: PlacementRequest): number {
   return reads && !listWritingTasks(request).some(isOnNode) ? task.meta.createdAt + deployStepMs : 0;
 }
 
-/** Has a reader wait that can reach no writer's node, since it would see an empty volume. */
+/** Makes a reader wait if it can reach no writer's node, since it would see an empty volume. */
 function waitForWriter({ view, consumer }: PlacementRequest, volume: string): VolumeWait | undefined {
   if (writesTo(consumer.task, volume)) return undefined;
   const writers = listSharers(view, consumer, volume).filter(({ task }) => writesTo(task, volume));
   if (writers.length === 0) return undefined;
   const copies = listCopies(view, volume).filter((copy) => hasFiles(view, copy));
-  // It can reach files that exist.
+  // The reader can reach files that exist.
   if (copies.some(({ node }) => mayLiveOn(consumer, node))) return undefined;
   const mayCome = (writer: VolumeConsumer) =>
     (copies.length === 0 || writer.own.includes(volume) || isGlobal(writer)) &&
     !isPinnedApart(view, consumer, [writer]);
-  // A writer may still join it.
+  // A writer may still join the reader.
   if (writers.some(mayCome)) return undefined;
   const names = listed(writers.map(({ spec }) => spec.Name));
   const err = `waiting for the files of volume "${volume}": it only reads them, and its constraints keep it from the nodes where ${names} writes them`;

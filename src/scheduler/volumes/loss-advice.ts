@@ -1,7 +1,7 @@
 /**
  * Advises a slot whose files are out of reach. The return of their host comes first, then the
- * latest files that are left, and an empty start last: never while a living node has a copy, and
- * not for a job that shares with a service. Pure.
+ * latest files that are left, and an empty start last. An empty start is never advised while a
+ * living node has a copy, nor for a job that shares its files with a service. Pure.
  */
 
 import { sortByPreference } from '../../lib/compare.ts';
@@ -48,14 +48,20 @@ const copiesMax = 3;
 /** A volume that the slot cannot get to, and what is left of it. */
 interface Loss {
   readonly volume: string;
-  /** Absent: only a backup has it. */
+  /** Absent: only a backup has the volume. */
   readonly home: VolumeCopy | undefined;
   readonly backup: BackupRecord | undefined;
-  /** The latest copies of its lineage on living nodes. Several: their order is unknown. */
+  /**
+   * The latest copies of the volume's lineage on living nodes. If there are several, their order is
+   * unknown.
+   */
   readonly survivors: readonly VolumeCopy[];
 }
 
-/** Says how to bring back each host that has a volume of the slot, and is down or no member. */
+/**
+ * Says how to bring back each host that has a volume of the slot, and is down or no longer a
+ * member.
+ */
 export function adviseOnAbsentHosts(view: ClusterView, consumer: VolumeConsumer | undefined): readonly Advice[] {
   if (consumer === undefined) return [];
   const lost = consumer.own.flatMap((volume) => findLostClaim(view, consumer, volume) ?? []);
@@ -75,7 +81,7 @@ export function adviseOnLosses(context: MoveContext, consumer: VolumeConsumer): 
   if (leader === undefined) return adviseLeader(context, consumer);
   const ways = losses.flatMap((loss) => adviseOnFiles(context, consumer, loss));
   const stays = `it stays with the files of ${listed([...new Set(leaders.map(({ slot }) => slot))])}`;
-  // A leader that waits too has the further ways in its own problem.
+  // If a deciding slot waits too, its own problem shows the further ways.
   if (leaders.some((one) => findDataWait(view, one) !== undefined)) return [...ways, stays];
   const wake = adviseLoss(`only ${leader.slot} can choose other files, so give it a task`, offerTask(view, leader));
   return [...ways, stays, ...(wake.length > 0 ? wake : adviseLeader(context, leader))];
@@ -117,7 +123,7 @@ function listLeaders(view: ClusterView, consumer: VolumeConsumer, { volume, home
   return sortByPreference(others, [(other) => isWritingOwner(other, volume)]);
 }
 
-/** Lists the ways on for a slot that may decide. */
+/** Lists the ways to proceed for a slot that may decide which files to use. */
 function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly Advice[] {
   const { view } = context;
   const losses = listLosses(view, consumer);
@@ -144,7 +150,7 @@ function adviseLeader(context: MoveContext, consumer: VolumeConsumer): readonly 
 function adviseOnFiles(context: MoveContext, consumer: VolumeConsumer, loss: Loss): readonly Advice[] {
   const { view, now } = context;
   const { volume, backup, survivors } = loss;
-  // The mover undoes that move, as soon as no other has the volume.
+  // The leader undoes the move that has marked this copy, as soon as no other move has the volume.
   if (survivors.some((copy) => findWaitingTarget(view, copy) !== undefined)) return adviseOnStuckMove(view, volume);
   const copies = adviseOnSurvivors(context, consumer, loss);
   if (backup === undefined || findUsableCopy(view, backup) !== undefined) return copies;
@@ -171,7 +177,8 @@ function adviseOnSurvivors(
   const silent = view.unreportedNodes();
   const isLeft = ({ reported }: VolumeCopy) => (reported?.mark ?? reported?.stamp?.supersededBy) !== undefined;
   const isEarlier = (copy: VolumeCopy) => home !== undefined && compareCopies(copy, home) === 'earlier';
-  // The files have gone on from here, and a recovered store does not know where to.
+  // The files have been moved or replaced since this copy, and a recovered store does not know
+  // where they are now.
   if (silent.length > 0 && survivors.some((copy) => isLeft(copy) && !isEarlier(copy)))
     return [
       `the later files may be on node ${listed(silent.slice(0, copiesMax).map(hostnameOf))}`,
@@ -188,7 +195,7 @@ function adviseOnSurvivors(
       );
     const command = offerCopy(context, consumer, copy);
     if (command !== undefined) return adviseLoss(`to use the ${which}`, command);
-    // Once its home is removed, the slot adopts the copy, which can then move.
+    // Once the node of the slot's home is removed, the slot adopts this copy, which can then move.
     return [
       `"${volume}" has a ${which}`,
       ...adviseOnObstacles(view, consumer, node),

@@ -1,6 +1,6 @@
 /**
- * The commands that advice on a volume may name. Each function asks the command's own check, and
- * returns nothing if that would refuse it. Pure.
+ * The commands that advice on a volume may name. Each function runs the command's own check, and
+ * returns nothing if the check would refuse the command. Pure.
  */
 
 import { ClusterError } from '../../lib/errors.ts';
@@ -31,7 +31,10 @@ function tryPlan<Plan>(plan: () => Plan): Plan | undefined {
   }
 }
 
-/** Returns the `task move` to this node, or without one the empty start, and what it would do. */
+/**
+ * Returns the `task move` to this node, or without a node the `task move` for an empty start,
+ * together with what it would do.
+ */
 export function offerTaskMove(
   context: MoveContext,
   { slot }: VolumeConsumer,
@@ -48,7 +51,10 @@ export function offerVolumeMove(context: MoveContext, volume: string, node: Node
   return plan && `tscluster volume move ${volume} ${nodeReference(context.view, node)}`;
 }
 
-/** Returns the `volume rm` of this copy. Its node has to answer, and refuses a volume in use. */
+/**
+ * Returns the `volume rm` of this copy, if it would work: the copy's node has to answer, and
+ * refuses a volume in use.
+ */
 export function offerDeletion(view: ClusterView, { volume, node }: VolumeCopy): string | undefined {
   const isUsed = [...view.tasksOfNode(node.id)].some((task) => isOnNode(task) && usesAny(task, [volume], node));
   if (isUsed || node.status.state !== 'ready' || listOperations(view, volume).length > 0) return undefined;
@@ -82,7 +88,9 @@ export function offerFewerConstraints({ spec }: VolumeConsumer, node: Node): str
   return flags.length === 0 ? undefined : `tscluster service update ${flags.join(' ')} ${spec.Name}`;
 }
 
-/** Returns the command that gives the slot a task. Undefined: it needs none. */
+/**
+ * Returns the command that gives the slot a task, or undefined if the slot needs no such command.
+ */
 export function offerTask(view: ClusterView, { spec, task }: VolumeConsumer): string | undefined {
   if (view.serviceByName(spec.Name)?.stopped === true) return `tscluster service start ${spec.Name}`;
   const slots = new Set([...view.tasksOfService(task.serviceId)].filter(isKept).map(({ slot }) => slot));

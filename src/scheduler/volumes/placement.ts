@@ -1,4 +1,4 @@
-/** The question where a task has to go for its volumes, and its answers. */
+/** The types that describe where a task has to go for its volumes. */
 
 import { defined } from '../../lib/defined.ts';
 import type { Task } from '../../model/objects.ts';
@@ -10,7 +10,9 @@ import type { VolumeCopy } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { ClusterIndex } from '../cluster-index.ts';
 import type { NodeInfo } from '../node-info.ts';
-/** By volume: the node that was chosen for it, while the store does not have the claim. */
+/**
+ * The node that was chosen for each volume, as long as the store does not have the volume's claim.
+ */
 export type PlannedHomes = Map<string, string>;
 
 export interface PlacementContext {
@@ -20,7 +22,10 @@ export interface PlacementContext {
   /** Absent: the service was removed. */
   readonly spec: ServiceSpec | undefined;
   readonly planned?: PlannedHomes;
-  /** The answer is carried out. A forecast leaves out the waits that end by themselves. */
+  /**
+   * The placement will be carried out. Without this field it is a forecast, which leaves out the
+   * waits that end by themselves.
+   */
   readonly isFinal?: true;
 }
 
@@ -49,11 +54,11 @@ export interface VolumeWait {
   /** End of the wait, in ms since the epoch, or `forever`. */
   readonly until: number;
   readonly waitsFor: WaitReason;
-  /** The move that would end the wait. It has not begun. */
+  /** The move that would end the wait, and that has not begun. */
   readonly neededMove?: MoveSpec;
   /**
-   * Selects the advice. `reports`: nodes are silent after a recovery. `loss`: the files are
-   * out of reach. `refusal`: their living node does not take the task. `split`: its volumes are on
+   * Selects the advice. `reports`: nodes are silent after a recovery. `loss`: the files are out of
+   * reach. `refusal`: their living node does not take the task. `split`: the task's volumes are on
    * two nodes. `leftover`: a move has left a copy where a new volume would begin.
    */
   readonly cause?: 'reports' | 'loss' | 'refusal' | 'split' | 'leftover';

@@ -82,7 +82,10 @@ function isAt(view: ClusterView, home: VolumeCopy, node: Node): boolean {
   return home.node.id === node.id && findDefect(view, home) === undefined;
 }
 
-/** Takes the other consumers along, unless they would give up files that they can still use. */
+/**
+ * Plans the slot's switch from `home` to the node's copy. The other consumers go along, unless they
+ * would give up files that they can still use.
+ */
 function planSwitch(view: ClusterView, consumer: VolumeConsumer, home: VolumeCopy, node: Node): CopySwitch {
   const target = getCopy(view, node, home.volume);
   const state = hasCopy(view, target) ? 'bound' : 'chosen';
@@ -124,14 +127,14 @@ function listEmptyNodes(
   homes: readonly VolumeCopy[],
   lost: readonly string[],
 ): readonly Node[] {
-  // A leftover is no substitute for an awaited backup.
+  // A leftover copy is no substitute for an awaited backup.
   const gone = homes.filter((home) => isOutOfReach(view, home) || (lost.includes(home.volume) && !home.claim));
   // A slot that has ended, or waits for its migration, will wait for its data next.
   const willWait = !isOnNode(consumer.task) && gone.length + lost.length > 0;
-  // The command may be run after the node has returned.
+  // Refuse if the slot no longer waits: the user may run the command after the node has returned.
   if (!willWait && findDataWait(view, consumer) === undefined)
     throw refused(`${consumer.slot} does not wait for its data: to leave the data all the same, add --node`);
-  // It keeps the volumes that it can reach.
+  // The slot keeps the volumes that it can reach.
   const kept = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
   if (kept !== undefined && kept.node.spec.Availability !== 'active') {
     const host = hostnameOf(kept.node);
@@ -149,7 +152,8 @@ function listEmptyNodes(
   // The copies are the obstacle then, and not the nodes that are down or drained.
   if (open.length === 0 || (candidates.some(isReady) && !open.some(isReady)))
     throw refused(`${displayName(consumer.task, undefined)} cannot move: ${describeCopies(candidates, consumer.task)}`);
-  // A disk that is mounted again would hide the new files.
+  // Prefer a node that the slot does not leave: a disk that is mounted there again would hide the
+  // new files.
   const others = open.filter(
     (node) => isReady(node) && mayLiveOn(consumer, node) && !left.some((home) => home.node.id === node.id),
   );
@@ -186,7 +190,7 @@ function chooseNode({ view, index, now }: MoveContext, nodes: readonly Node[], t
   throw refused(`${displayName(task, undefined)} cannot move: ${explanation(refusals)}`);
 }
 
-/** Says what to do if each available node has a copy. One that a move left cannot be chosen. */
+/** Says what to do if each available node has a copy. A copy that a move left cannot be chosen. */
 function describeCopies(nodes: readonly Node[], task: Task): string {
   const choose = 'no available node is without a copy of its volume: choose one with --node';
   for (const node of nodes) {
