@@ -30,3 +30,11 @@ test.each([
   routes.stop();
   expect([reports, clock.timers]).toEqual([reported, 0]);
 });
+
+test('a further session adds no timer', () => {
+  const clock = new HandClock();
+  const routes = new FailingRoutes({ clock, sites: () => [], answers: async () => ({}) });
+  routes.start();
+  routes.start();
+  expect(clock.timers).toBe(1);
+});

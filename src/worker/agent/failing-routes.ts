@@ -61,7 +61,9 @@ export class FailingRoutes implements ProblemSource {
     this.#options = options;
   }
 
+  /** Begins the samples. The agent calls this for each session, and one timer serves them all. */
   start(): void {
+    this.#cancel?.();
     this.#cancel = this.#options.clock.timer(sampleMs, async () => {
       // An error is ignored, because a proxy that does not answer has a report of its own.
       await this.#sample().catch(() => {});
