@@ -13,7 +13,7 @@ let collect: ((options: { type: 'minor' }) => void) | undefined;
  * Counts the bytes of used buffers, and runs a minor collection once enough have piled up. Collects
  * nothing unless the process has `--expose-gc`, which only new contexts see.
  */
-export function noteSpent(bytes: number): void {
+export function noteUnusedBytes(bytes: number): void {
   spentBytes += bytes;
   if (spentBytes < collectEveryBytes) return;
   spentBytes = 0;

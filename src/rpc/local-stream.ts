@@ -8,7 +8,7 @@ import type { Duplex } from '../lib/stream.ts';
 import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import { decodeManagerFrame, decodeNodeFrame } from './codec.ts';
 import { CheckedDuplex } from './duplex.ts';
-import { noteSpent } from './free-buffers.ts';
+import { noteUnusedBytes } from './free-buffers.ts';
 import type { Identity, ManagerService } from './port.ts';
 
 type End = Pick<CheckedDuplex<object, unknown>, 'receive' | 'finish'>;
@@ -40,6 +40,6 @@ function copyFrame(frame: Frame<object>): object {
   if (frame.kind !== 'chunk') return JSON.parse(JSON.stringify(frame)) as object;
   // Count the bytes once, for both ends. Counted twice, a chunk would outlive two minor collections
   // in the window, and only a full collection would free it.
-  noteSpent(frame.bytes.length);
+  noteUnusedBytes(frame.bytes.length);
   return { kind: 'chunk', channel: frame.channel, bytes: Buffer.from(frame.bytes) };
 }

@@ -4,7 +4,7 @@ import { listed } from '../lib/listed.ts';
 import type { Service } from '../model/objects.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import { ownLabels } from '../model/services/labels.ts';
-import { twinVolume } from '../model/services/renamed.ts';
+import { findCommonVolume } from '../model/services/renamed.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
@@ -130,7 +130,7 @@ export function warnOfSecondServer(view: ClusterView, consumer: VolumeConsumer, 
     .filter(
       (other) =>
         !isJobSpec(other.spec) &&
-        twinVolume(consumer.spec, other.spec) !== undefined &&
+        findCommonVolume(consumer.spec, other.spec) !== undefined &&
         !isPinnedApart(view, consumer, [other]),
     )
     .map(

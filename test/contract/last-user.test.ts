@@ -133,7 +133,7 @@ test('the next task reaches the API through the relay', async () => {
   await once(server.listen(path('api.sock')), 'listening');
   const relay = new ApiRelay(path('relay'), path('api.sock'));
   await handOver(6, (steps) => passFileCalls(4 * steps), {
-    arrive: (user) => relay.standIn(user, path('api.sock')),
+    arrive: (user) => relay.openFor(user, path('api.sock')),
     leave: (user) => relay.release(user),
     check: async (socket) => expect(await text(connect(socket))).toBe('API'),
   });

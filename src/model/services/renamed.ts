@@ -11,7 +11,7 @@ export function hasSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
 /**
  * Finds the volume that both services write, with the same image repository and at the same target.
  */
-export function twinVolume(one: ServiceSpec, other: ServiceSpec): string | undefined {
+export function findCommonVolume(one: ServiceSpec, other: ServiceSpec): string | undefined {
   if (!hasSameImage(one, other)) return undefined;
   const theirs = writtenBy(other);
   return writtenBy(one).find(({ Source, Target }) =>

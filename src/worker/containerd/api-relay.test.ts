@@ -24,9 +24,9 @@ test('the relay serves a link to a socket that is not there yet, and follows a d
   const [folder, first, second] = [join(dir, 'api'), join(dir, 'first.sock'), join(dir, 'second.sock')];
   symlinkSync('first.sock', join(dir, 'docker.sock'));
   const relay = new ApiRelay(folder, first);
-  expect(await relay.standIn('a', second)).toBeUndefined();
-  const socket = (await relay.standIn('a', join(dir, 'docker.sock'))) ?? expect.fail();
-  expect(await relay.standIn('b', first)).toBe(socket);
+  expect(await relay.openFor('a', second)).toBeUndefined();
+  const socket = (await relay.openFor('a', join(dir, 'docker.sock'))) ?? expect.fail();
+  expect(await relay.openFor('b', first)).toBe(socket);
   await Promise.all([daemon(first), daemon(second)]);
   expect(await text(connect(socket).end('hi'))).toBe(`${first} hi`);
 

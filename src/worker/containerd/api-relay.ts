@@ -43,7 +43,7 @@ export class ApiRelay {
    * Returns the relay's socket, which a task mounts instead of `source`, and starts the relay if
    * needed. Returns undefined if `source` is not the API socket.
    */
-  async standIn(taskId: string, source: string): Promise<string | undefined> {
+  async openFor(taskId: string, source: string): Promise<string | undefined> {
     // Other paths are not resolved, because a file server that does not answer would block that.
     if (!source.endsWith('.sock') && basename(source) !== basename(this.#apiSocket)) return undefined;
     const [wanted, api] = await Promise.all([destination(source), destination(this.#apiSocket)]);

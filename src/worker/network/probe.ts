@@ -110,8 +110,10 @@ export class Probe {
     const names = nameQuestion('doctor.invalid');
     const questions = [...ways.flatMap(({ sizes }) => sizes.map(([, one]) => one)), ...ports.flatMap(([, all]) => all)];
     // The DNS process starts with the node's first network or container, so it may not run yet.
-    const endStandIn = state?.networks.size === 0 ? await standIn(plan) : undefined;
-    const [isNameKnown] = await Promise.all([this.#askOwnName(), this.#ask([names, ...questions])]).finally(endStandIn);
+    const stopListening = state?.networks.size === 0 ? await answerAsResolver(plan) : undefined;
+    const [isNameKnown] = await Promise.all([this.#askOwnName(), this.#ask([names, ...questions])]).finally(
+      stopListening,
+    );
     const hasPassed = (question: Question) => this.#passed.has(JSON.stringify(question));
     return {
       names: hasPassed(names) ? (isNameKnown ? 'answered' : 'unknown') : 'silent',
@@ -220,7 +222,7 @@ function nameQuestion(name: string): Question {
  * Answers one query of the probe in place of the DNS process, unless that process has the port.
  * Returns a function that stops listening.
  */
-function standIn({ self }: ProbePlan): Promise<() => void> {
+function answerAsResolver({ self }: ProbePlan): Promise<() => void> {
   const stop = new AbortController();
   const end = () => stop.abort();
   const socket = createSocket({ type: 'udp4', signal: stop.signal });

@@ -4,7 +4,7 @@
  */
 import { ClusterError, type ErrorKind, isKind } from '../../../lib/errors.ts';
 import { type BlobStore, type BlobWriter, type DiskRoom, freePercent } from '../../../model/images/blob-store.ts';
-import { noteSpent } from '../../../rpc/free-buffers.ts';
+import { noteUnusedBytes } from '../../../rpc/free-buffers.ts';
 import type { NodeImages } from '../../executor/port.ts';
 import type { Containerd } from '../client.ts';
 import { ContentService, WriteAction } from '../gen/containerd/content.ts';
@@ -46,7 +46,7 @@ export class ContainerdBlobs implements BlobStore {
     for (let offset = from; offset < end; offset += readBytes) {
       const size = Math.min(readBytes, end - offset);
       for await (const { data } of this.#containerd.stream(ContentService.read, { digest, offset, size })) yield data;
-      noteSpent(size);
+      noteUnusedBytes(size);
     }
   }
 

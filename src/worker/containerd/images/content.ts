@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, isKind } from '../../../lib/errors.ts';
 import { SerialQueues } from '../../../lib/serial-queue.ts';
-import { noteSpent } from '../../../rpc/free-buffers.ts';
+import { noteUnusedBytes } from '../../../rpc/free-buffers.ts';
 import type { Containerd, Exchange } from '../client.ts';
 import type { WriteContentRequest } from '../gen/containerd/content.ts';
 import { ContentService, WriteAction, type WriteContentResponse } from '../gen/containerd/content.ts';
@@ -151,7 +151,7 @@ export class Writer {
   send(request: WriteContentRequest): void {
     this.inFlight += 1;
     this.#call.send(request);
-    noteSpent(request.data.length);
+    noteUnusedBytes(request.data.length);
   }
 
   async reply(): Promise<WriteContentResponse> {
