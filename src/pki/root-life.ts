@@ -4,8 +4,9 @@ import { validityOf } from './renewal.ts';
 const dayMs = 24 * 3600_000;
 const rootLifeMs = 20 * 365 * dayMs;
 /**
- * A root is valid this long before it was made, so it outlasts the correction of a clock that was
- * ahead. A clock that has lost its battery still lies before that, and so signs nothing.
+ * A root is valid this long before it was made, so that it stays valid when a clock that was ahead
+ * is corrected. A clock that has lost its battery shows a still earlier time, and so its manager
+ * signs nothing.
  */
 const rootBackdateMs = 5 * 365 * dayMs;
 

@@ -15,7 +15,7 @@ export interface DataKey {
 
 export interface Sealer {
   seal(plain: Uint8Array): Uint8Array;
-  /** Errors: `internal` if the key is unknown or the record was modified. */
+  /** Decrypts a record. Errors: `internal` if the key is unknown or the record was modified. */
   open(sealed: Uint8Array): Uint8Array;
   /** Seals with `key` from now on, and still opens what the earlier ones sealed. */
   changeKey(key: DataKey): void;

@@ -2,7 +2,7 @@
 
 export interface RebalanceMove {
   readonly TaskID: string;
-  /** As in `web.1`. */
+  /** The task's name, as in `web.1`. */
   readonly Name: string;
   readonly NodeID: string;
   /** Hostnames. */

@@ -29,7 +29,7 @@ export interface Image extends StoreObject, ImageSummary {
 }
 
 export interface RegistryTag {
-  /** In its long form, with a tag. */
+  /** The image name in its long form, with a tag. */
   readonly name: string;
   /** Empty: the registry has no image of that name. */
   readonly digest: string;

@@ -10,9 +10,9 @@ export interface ApiAccess {
   readonly Limit?: ApiLimit;
   /** Why a valid limited access can change nothing at present, and what to do. */
   readonly Closed?: string;
-  /** As the actor of an event. Absent: unknown. */
+  /** Who created the access, named like the actor of an event. Absent: unknown. */
   readonly MadeBy?: string;
-  /** Ids of the accesses that it descends from. */
+  /** Ids of the access that created this access, and of its own creators in turn. */
   readonly Ancestors?: readonly string[];
 }
 
@@ -28,7 +28,7 @@ export interface AccessChange {
   readonly Remove: ApiLimit;
 }
 
-/** What a limited access may not deploy of one object. `Key`: of a stack file, or empty. */
+/** What a limited access may not deploy of one object. `Key` is the stack file's key, or empty. */
 export interface AccessRefusal {
   readonly Kind: string;
   readonly Name: string;
@@ -39,7 +39,7 @@ export interface AccessRefusal {
 export interface NewAccess {
   readonly Name: string;
   readonly ReadOnly: boolean;
-  /** PEM; the key stays here. */
+  /** The signing request as PEM. The private key stays with the client. */
   readonly SigningRequest: string;
 }
 

@@ -15,7 +15,7 @@ export const usageTasksMax = 2_000;
 export interface UsageRates {
   /** 1 is one busy core. */
   readonly cpus: number;
-  /** Without the cached files that the kernel would give up first. */
+  /** The memory in use, without the cached files that the kernel would give up first. */
   readonly memoryBytes: number;
   readonly receivedBytesPerS: number;
   readonly sentBytesPerS: number;

@@ -39,7 +39,7 @@ export interface PeerRecord extends NodeNetwork {
   readonly managerPort?: number;
   /** The node counts as down. Connections to its tasks are closed at once. */
   readonly down?: boolean;
-  /** Its public WireGuard key. */
+  /** The peer's public WireGuard key. */
   readonly tunnelKey?: string;
   /** The peer's release answers at `knockPort`. */
   readonly answersKnock?: boolean;
@@ -73,14 +73,14 @@ export interface TaskRecord {
   readonly nodeId: string;
   readonly serviceId: string;
   /**
-   * Its DNS names besides those of its service: container id (the task id's first 12 characters),
-   * `NAME.SLOT.ID`, hostname.
+   * The task's DNS names besides those of its service: container id (the task id's first 12
+   * characters), `NAME.SLOT.ID`, hostname.
    */
   readonly names: readonly string[];
   readonly attachments: readonly NetworkAddresses[];
   /** Equal for the active tasks of one release of its service. Leaders up to 0.4.0 send none. */
   readonly release?: string;
-  /** Its address in its node's gateway subnet, once known. */
+  /** The task's address in its node's gateway subnet, once known. */
   readonly gateway?: string;
   /**
    * The task runs, is healthy, and should run. Only then the names of its service, virtual IPs and
@@ -116,7 +116,7 @@ export interface ServiceRecord {
   readonly id: string;
   readonly name: string;
   readonly mode: 'vip' | 'dnsrr';
-  /** Its networks, with its virtual IPs (none for `dnsrr`) and aliases. */
+  /** The service's networks, with its virtual IPs (none for `dnsrr`) and aliases. */
   readonly networks: readonly ServiceNetwork[];
   /** Ingress ports. Host-mode ports belong to tasks. */
   readonly ports: readonly IngressPort[];

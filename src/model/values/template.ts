@@ -17,7 +17,7 @@ export interface TemplateContext {
     readonly Platform: { readonly Architecture: string; readonly OS: string };
   };
   readonly Task: { readonly ID: string; readonly Name: string; readonly Slot: string };
-  /** In the tags of logs only. */
+  /** Available only in the tag templates of logs. */
   readonly ContainerLabels?: Labels;
   /**
    * Implements `{{env "NAME"}}`, `{{secret "FILE"}}` and `{{config "FILE"}}`. Only available in the

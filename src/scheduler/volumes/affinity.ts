@@ -384,9 +384,9 @@ function findDepartingWriter({ view, task, consumer, isFinal }: PlacementRequest
   return [...view.tasksOfNode(node.id)].find((other) => {
     if (!isOnNode(other) || !usesAny(other, consumer.own)) return false;
     if (other.serviceId === task.serviceId && other.slot === task.slot) {
-      // Two tasks of the same slot cause no wait here: a delayed task, which the orchestrator
-      // starts only once its slot is free, and a start-first task, which is meant to run beside the
-      // old one.
+      // Within one slot, the task waits for the other one except in two cases: the task is delayed,
+      // so the orchestrator starts it only once the slot is free, or start-first asks for both
+      // tasks to run.
       const isPair = task.replaces === other.id || other.replaces === task.id;
       const isAsked = task.handover === 'start-first' && isPair && isWanted(other);
       return task.desired !== TaskState.ready && !isAsked;
