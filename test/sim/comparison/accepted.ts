@@ -97,6 +97,19 @@ function isJobWithoutPassword({ at, kind, subject }: Difference, { list }: Pair)
   return kind === 'down' && subject === 'cron' && next !== undefined && rollsBack(next);
 }
 
+/** Whether a deploy with a one-time service stays, which the base has taken back for that service's exit with 0. */
+function isDeployOfOneTimeService({ at, kind, subject }: Difference, { list, base, candidate }: Pair): boolean {
+  const deploy = list.steps[at].actions.find(({ flags }) => flags === '--rollback-on-failure');
+  const image = deploy?.changes[subject]?.image;
+  return (
+    kind === 'otherwise' &&
+    deploy?.changes.setup !== undefined &&
+    base.outcomes[at].code !== 0 &&
+    candidate.outcomes[at].code === 0 &&
+    (subject === 'schema' || candidate.outcomes[at].serving[subject]?.startsWith(`${image} `))
+  );
+}
+
 export const acceptedKinds: readonly AcceptedKind[] = [
   {
     name: 'a rollback keeps a working password',
@@ -122,5 +135,11 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     reason: '0.7.0 does the same, unless a failed migration has left the job stuck. The rollback says so.',
     changelog: 'A scheduled job that has not run with that password gives it up',
     covers: isJobWithoutPassword,
+  },
+  {
+    name: 'a one-time service that succeeds fails no deploy',
+    reason: 'The release works, and serves. On 0.7.0 the exit with 0 counted as a failure, and rolled the deploy back.',
+    changelog: 'The update of a one-time service',
+    covers: isDeployOfOneTimeService,
   },
 ];

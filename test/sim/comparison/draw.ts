@@ -94,7 +94,8 @@ class Drawing {
     const extras = {
       cron: { ...short, image: 'tick:1', depends_on: needs, secrets: ['pw'], 'x-schedule': '0 3 * * *', deploy: job },
       tool: this.#describeServer('tool:1', this.#drawNeedsOfExtra(needs), { replicas: 0 }),
-      setup: { ...short, image: 'tick:1', restart: this.#pick('no', 'on-failure'), ...monitored },
+      // Its first run has to end too, and only `once` does so before the player takes over.
+      setup: { ...short, restart: this.#pick('no', 'on-failure'), ...monitored },
     };
     const restart = this.#pick({}, {}, { restart: 'no' }, { restart: 'on-failure' });
     return {
