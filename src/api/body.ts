@@ -1,7 +1,7 @@
 import { ClusterError, invalid } from '../lib/errors.ts';
 import type { Type } from '../model/rules/types.ts';
 
-/** The body of a request. Errors: `invalid`. */
+/** Parses the JSON body of a request, and decodes it as `type`. Errors: `invalid`. */
 export function decodeBody<T>(body: unknown, type: Type<T>): T {
   const text = Buffer.isBuffer(body) ? body.toString('utf8') : '';
   if (text.trim() === '') throw invalid('got EOF while reading request body');

@@ -4,7 +4,10 @@
  */
 import type { ClusterView } from '../model/view.ts';
 
-/** The JSON of an object, written once per object. `rest` must not change. */
+/**
+ * Returns a function that converts an object to JSON, and does so only once per object. The further
+ * arguments (`rest`) must therefore be the same in every call for that object.
+ */
 export function memoJson<O extends object, R extends readonly unknown[]>(
   convert: (object: O, ...rest: R) => unknown,
 ): (object: O, ...rest: R) => string {
@@ -37,11 +40,14 @@ interface Answers {
   readonly byKey: Map<string, Buffer>;
 }
 
-/** Answers for one version of the state. A full cache is cleared. */
+/** Caches answers for the current version of the state. A full cache is cleared. */
 export class AnswerCache {
   readonly #byView = new WeakMap<ClusterView, Answers>();
 
-  /** `key`: everything that the answer depends on besides the state. */
+  /**
+   * Returns the cached answer, or makes one. `key` must contain everything that the answer depends
+   * on besides the state.
+   */
   get(view: ClusterView, key: string, make: () => string): Buffer {
     const answers = this.#answers(view);
     const kept = answers.byKey.get(key);

@@ -1,6 +1,6 @@
 import type { StoreObject } from '../model/objects.ts';
 
-/** The fields that all swarm objects share. */
+/** Returns the fields that all swarm objects share. */
 export function head(object: StoreObject) {
   return {
     ID: object.id,
@@ -10,7 +10,7 @@ export function head(object: StoreObject) {
   };
 }
 
-/** RFC 3339, UTC. */
+/** Formats a time as RFC 3339, in UTC. */
 export function time(ms: number): string {
   return new Date(ms).toISOString();
 }

@@ -34,7 +34,7 @@ type None<Names extends never> = Names;
 export type Conformance = [
   None<Lacks<typeof convertService, Omit<api.ApiService, 'ServiceStatus'>>>,
   None<Lacks<typeof serviceStatus, api.ApiService['ServiceStatus']>>,
-  None<Exclude<Lacks<typeof convertTask, api.ApiTask>, 'Output' | 'NeverHealthy'>>, // its routes add them
+  None<Exclude<Lacks<typeof convertTask, api.ApiTask>, 'Output' | 'NeverHealthy'>>, // the handlers add them
   None<Lacks<typeof convertNode, Omit<api.ApiNode, 'ManagerStatus'>>>,
   None<Lacks<typeof managerStatus, api.ApiNode['ManagerStatus']>>,
   None<Lacks<typeof convertSecret, api.ApiSecret>>,

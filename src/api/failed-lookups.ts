@@ -7,13 +7,16 @@ const imagesMax = 1_000;
 const rememberedMs = 60_000;
 
 /**
- * After a failed lookup Docker's client sends the bare tag, just as with `--no-resolve-image`. Only
- * the lookup before the write tells the two apart. That client also sends a login that the lookup
- * has seen refused.
+ * Remembers recent image lookups that failed. After a failed lookup Docker's client sends the bare
+ * tag, just as with `--no-resolve-image`, so only the lookup before the write tells the two cases
+ * apart. Docker's client also sends a login that the registry has just refused in the lookup.
  */
 export class FailedLookups {
   readonly #clock: Clock;
-  /** A count, because several clients may deploy the same image at once. */
+  /**
+   * The failed lookups by image. They are counted, because several clients may deploy the same
+   * image at once.
+   */
   readonly #failed = new BoundedCache<string, { readonly count: number; readonly at: number }>(imagesMax);
   /** When a registry last refused a login for an image. */
   readonly #refusedAt = new BoundedCache<string, number>(imagesMax);
@@ -26,7 +29,7 @@ export class FailedLookups {
     this.#failed.set(tagOf(image), { count: (this.#recent(image)?.count ?? 0) + 1, at: this.#clock.monotonic() });
   }
 
-  /** Whether a failed lookup came before this write. Each one counts for one write. */
+  /** Whether a failed lookup came before this write. Each failed lookup counts for one write. */
   take(image: string): boolean {
     const { count = 0, at = 0 } = this.#recent(image) ?? {};
     if (count > 0) this.#failed.set(tagOf(image), { count: count - 1, at });

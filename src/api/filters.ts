@@ -24,7 +24,7 @@ export class Filters {
     return this.#values.get(key) ?? [];
   }
 
-  /** True when the key is absent or one of its values satisfies `matches`. */
+  /** Whether the key is absent or one of its values satisfies `matches`. */
   any(key: string, matches: (value: string) => boolean): boolean {
     const values = this.#values.get(key);
     return values === undefined || values.some(matches);
@@ -38,17 +38,23 @@ export class Filters {
     return this.any(key, (value) => actual.startsWith(value));
   }
 
-  /** `k` or `k=v`; every given label must be there. */
+  /** Whether `labels` has every label that the filter gives, each as `k` or `k=v`. */
   labels(key: string, labels: Readonly<Record<string, string>>): boolean {
     return this.get(key).every((wanted) => hasLabel(labels, wanted));
   }
 
-  /** True for what has all of `label`, unless it has all of `label!`. */
+  /**
+   * Whether `labels` has all labels of the filter `label`, and not all labels of the filter
+   * `label!`.
+   */
   selectsLabels(labels: Readonly<Record<string, string>>): boolean {
     return this.labels('label', labels) && !(this.has('label!') && this.labels('label!', labels));
   }
 
-  /** Undefined when the key is absent. Errors: `invalid` unless it is either true or false. */
+  /**
+   * Reads a boolean filter, or returns undefined when the key is absent. Errors: `invalid` unless
+   * the value is either true or false.
+   */
   flag(key: string): boolean | undefined {
     this.check(key, (value) => ['true', '1', 'false', '0'].includes(value));
     const meant = new Set(this.get(key).map((value) => value === 'true' || value === '1'));
@@ -56,13 +62,16 @@ export class Filters {
     return [...meant][0];
   }
 
-  /** Errors: `invalid`, naming the first value that is not valid. */
+  /** Checks the values of a key. Errors: `invalid`, naming the first value that is not valid. */
   check(key: string, isValid: (value: string) => boolean): void {
     const wrong = this.get(key).find((value) => !isValid(value));
     if (wrong !== undefined) throw invalid(`invalid filter '${key}=${wrong}'`);
   }
 
-  /** Words that SwarmKit takes in any case. Errors: `invalid`, with its message. */
+  /**
+   * Returns a matcher for a filter of fixed words, which SwarmKit accepts in upper or lower case.
+   * Errors: `invalid`, with SwarmKit's message.
+   */
   words(key: string, isKnown: (word: string) => boolean): (actual: string) => boolean {
     const wrong = this.get(key).find((value) => value !== '' && !isKnown(value.toLowerCase()));
     if (wrong !== undefined) throw invalid(`Invalid ${key} filter: '${wrong}'`);
@@ -109,7 +118,10 @@ function valuesOf(given: unknown): readonly string[] {
   throw invalid('invalid filter: values must be a list or an object');
 }
 
-/** The `until` filter, a time or an age, in ms since the epoch. Infinite when absent. */
+/**
+ * Reads the `until` filter, which is a time or an age, as ms since the epoch. Returns infinity when
+ * the filter is absent.
+ */
 export function untilFilter(filters: Filters, now: number): number {
   const values = filters.get('until');
   if (values.length > 1) throw invalid('more than one until filter specified');

@@ -19,7 +19,8 @@ async function removeStale(path: string): Promise<void> {
 }
 
 /**
- * Errors: `failed_precondition` when another process listens at `path`, or when it is not a socket.
+ * Checks that a socket may be created at `path`. Errors: `failed_precondition` when another process
+ * listens there, or when the file there is not a socket.
  */
 export async function assertUnused(path: string): Promise<void> {
   const found = await lstat(path).catch(() => undefined);

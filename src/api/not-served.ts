@@ -15,7 +15,9 @@ const instead: Readonly<Record<string, string>> = {
   system: 'use `tscluster info`',
 };
 
-/** Why this path is not served. Undefined: Docker does not have it either. */
+/**
+ * Explains why this path is not served. Returns undefined if Docker does not have the path either.
+ */
 export function notServed(url: string): string | undefined {
   const noun = /^\/([a-z]+)/.exec(url)?.[1] ?? '';
   if (!Object.hasOwn(instead, noun)) return undefined;
@@ -28,7 +30,10 @@ const things: Readonly<Record<string, string>> = {
   plugins: 'plugin',
 };
 
-/** Docker's not-found message for such an object. Undefined for other paths. */
+/**
+ * Returns Docker's not-found message for a path that inspects one of `things`, and undefined for
+ * other paths.
+ */
 export function noSuchThing(method: string, url: string): string | undefined {
   const match = /^\/([a-z]+)\/([^?]+)\/json(?:\?|$)/.exec(url);
   const [noun = '', name = ''] = match?.slice(1) ?? [];

@@ -4,7 +4,10 @@ import type { Cluster, Service } from '../model/objects.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { redactOptions } from '../model/values/volume-options.ts';
 
-/** Only for clients that cannot update: the others post the spec back as they read it. */
+/**
+ * Masks the passwords of a service. Use this only for clients that cannot update services: the
+ * others post the spec back as they read it, and would store the masks.
+ */
 export function maskService(service: Service): Service {
   const { spec, previousSpec } = service;
   return {

@@ -1,20 +1,25 @@
 /**
  * Patterns in filters. Docker's are Go's regular expressions, and RE2 has their syntax. It never
- * backtracks, but a large pattern times many names is still long work, so that has a limit too.
+ * backtracks, but a large pattern times many names is still long work, so the time for matching has
+ * a limit too.
  */
 import { RE2JS, RE2JSSyntaxException } from 're2js';
 import type { Clock } from '../lib/clock.ts';
 import { invalid } from '../lib/errors.ts';
 
 const patternCharsMax = 512;
-/** For all patterns of one filter. The daemon does nothing else meanwhile. */
+/**
+ * The time limit for all patterns of one filter together. The daemon does nothing else while it
+ * matches.
+ */
 const workMsMax = 500;
 
 type Matcher = (text: string) => boolean;
 
 /**
- * Whether one of the patterns is found in a text; true if there are none. As in Docker, a malformed
- * one matches only itself. Errors, also of the matcher: `invalid` beyond the limits.
+ * Returns a matcher that says whether one of the patterns is found in a text, or true if there are
+ * no patterns. As in Docker, a malformed pattern matches only itself. Errors, also of the matcher:
+ * `invalid` beyond the limits.
  */
 export function patternMatcher(patterns: readonly string[], clock: Clock): Matcher {
   if (patterns.length === 0) return () => true;
@@ -46,7 +51,10 @@ function compile(pattern: string): RE2JS | undefined {
   }
 }
 
-/** The pattern for a whole text that fits a shell's wildcards, where `*` and `?` stop at a `/`. */
+/**
+ * Converts a shell's wildcards to a pattern that must match a whole text. `*` and `?` do not match
+ * a `/`.
+ */
 export function wildcardPattern(wildcards: string): string {
   const pattern = wildcards.replace(/\[[^\][]+\]|\\?./gs, (part) => {
     if (part === '*' || part === '?') return part === '*' ? '[^/]*' : '[^/]';

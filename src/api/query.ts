@@ -1,18 +1,20 @@
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '../lib/errors.ts';
 
-/** A query parameter. If it is repeated, the first one. */
+/** Returns a query parameter's first value, or an empty string if it is absent. */
 export function param(request: FastifyRequest, name: string): string {
   return params(request, name)[0] ?? '';
 }
 
-/** Every value of a query parameter. */
+/** Lists every value of a query parameter. */
 export function params(request: FastifyRequest, name: string): readonly string[] {
   const value = (request.query as Readonly<Record<string, unknown>>)[name];
   return [value].flat().filter((one) => typeof one === 'string');
 }
 
-/** Docker's rule for flags: everything but these is true. */
+/**
+ * Reads a boolean parameter by Docker's rule: every value is true except "", 0, no, false and none.
+ */
 export function flag(request: FastifyRequest, name: string): boolean {
   const value = param(request, name).trim().toLowerCase();
   return !(value === '' || value === '0' || value === 'no' || value === 'false' || value === 'none');
@@ -24,7 +26,7 @@ export function versionParam(request: FastifyRequest, noun: string): number {
   return Number(text);
 }
 
-/** The `:id` of the path. */
+/** Returns the `:id` of the path. */
 export function pathId(request: FastifyRequest): string {
   const id = (request.params as Readonly<Record<string, unknown>>)['id'];
   return typeof id === 'string' ? id : '';
@@ -32,7 +34,10 @@ export function pathId(request: FastifyRequest): string {
 
 const timePattern = /^(\d{1,12})(?:\.(\d{1,9}))?$/;
 
-/** `seconds[.nanoseconds]` or RFC 3339, as milliseconds; 0 when absent. */
+/**
+ * Reads a time parameter (`seconds[.nanoseconds]` or RFC 3339) as milliseconds, or 0 when it is
+ * absent.
+ */
 export function timeParam(request: FastifyRequest, name: string): number {
   const text = param(request, name);
   if (text === '' || text === '0') return 0;
@@ -41,7 +46,9 @@ export function timeParam(request: FastifyRequest, name: string): number {
   return parsed;
 }
 
-/** The same forms; undefined for anything else. */
+/**
+ * Parses `seconds[.nanoseconds]` or RFC 3339 to milliseconds. Returns undefined for anything else.
+ */
 export function parseTime(text: string): number | undefined {
   const match = timePattern.exec(text);
   if (match !== null) return Number(match[1]) * 1000 + Math.floor(Number((match[2] ?? '').padEnd(9, '0')) / 1e6);

@@ -13,7 +13,7 @@ export const apiVersionMin = '1.24';
 
 export type Headers = Readonly<Record<string, string>>;
 
-/** On every answer. */
+/** Returns the headers that every answer has. */
 export function commonHeaders(version: string): Headers {
   return {
     'api-version': apiVersionMax,
@@ -47,8 +47,8 @@ export class Responder {
   }
 
   /**
-   * Logs only the path. The query string may contain secrets, because dockerode repeats bodies
-   * there.
+   * Sends an error, and logs it if its status is 500. The log gets only the path. The query string
+   * may contain secrets, because dockerode repeats bodies there.
    */
   error(reply: FastifyReply, error: unknown, method: string, url: string): FastifyReply {
     const { status, message } = describe(error);
@@ -65,7 +65,7 @@ function describe(error: unknown): { status: number; message: string } {
   return { status, message: messageOf(error) };
 }
 
-/** Fastify's own errors (body too large and the like) carry a status. */
+/** Returns the status that Fastify's own errors (body too large and the like) carry, else 500. */
 function statusOf(error: unknown): number {
   const status = error instanceof Error && 'statusCode' in error ? error.statusCode : undefined;
   return typeof status === 'number' && status >= 400 && status < 600 ? status : 500;

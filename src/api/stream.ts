@@ -24,7 +24,7 @@ export async function streamReply(
   const { raw } = reply;
   const onClose = () => leaving.abort(new ClusterError('cancelled', 'the client has left'));
   raw.once('close', onClose);
-  if (raw.destroyed) queueMicrotask(onClose); // the client left while the route waited for a node
+  if (raw.destroyed) queueMicrotask(onClose); // the client left while the handler waited for a node
   raw.writeHead(200, headers);
   raw.flushHeaders();
   try {

@@ -1,6 +1,6 @@
 import { warningsHeader } from '../model/messages/api-types.ts';
 
-/** Clients limit the size of headers. */
+/** The limit on the warnings' text, because clients limit the size of headers. */
 const bytesMax = 2_000;
 
 /** Returns the header or trailer for the warnings of an answer whose body has no place for them. */

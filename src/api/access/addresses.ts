@@ -8,8 +8,8 @@ import type { ClusterView } from '../../model/view.ts';
 export const apiLabel = 'tscluster.api';
 
 /**
- * `tcp://HOST:PORT` of every manager that serves the API, this manager first. The labels of workers
- * are ignored.
+ * Lists `tcp://HOST:PORT` of every manager that serves the API, this manager first. The labels of
+ * workers are ignored.
  */
 export function apiHosts(view: ClusterView, self: NodeInfo): readonly string[] {
   const managers = [...view.list('node')].filter(({ id, role }) => role === 'manager' && id !== self.nodeId);

@@ -1,18 +1,25 @@
-/** One instance of the API for each limited access in use, which keeps caches and execs apart. */
+/**
+ * Each limited access in use gets its own instance of the API, which keeps the caches and execs of
+ * different accesses apart.
+ */
 import type { FastifyInstance } from 'fastify';
 
 export const limitedApisMax = 16;
 
 export class LimitedApis {
   readonly #create: (accessId: string) => FastifyInstance;
-  /** By the id of the access. The one that was used last comes last. */
+  /** The instances by the id of their access. The most recently used instance comes last. */
   readonly #apis = new Map<string, FastifyInstance>();
 
   constructor(create: (accessId: string) => FastifyInstance) {
     this.#create = create;
   }
 
-  /** `connected`: the accesses with an open connection. Undefined: they take all places. */
+  /**
+   * Returns the access's instance of the API, and creates it if needed. `connected` has the
+   * accesses with an open connection, whose instances must stay. Returns undefined if these take
+   * all places.
+   */
   open(accessId: string, connected: ReadonlySet<string>): FastifyInstance | undefined {
     if (!this.#apis.has(accessId) && this.#apis.size >= limitedApisMax) {
       const idle = [...this.#apis.keys()].find((id) => !connected.has(id));
@@ -29,7 +36,7 @@ export class LimitedApis {
     for (const [id, api] of this.#apis) {
       if (!isOver(id)) continue;
       this.#apis.delete(id);
-      api.close().catch(() => {}); // it listens nowhere, and has only timers to end
+      api.close().catch(() => {}); // the instance listens nowhere, and has only timers to end
     }
   }
 }

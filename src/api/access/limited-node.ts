@@ -1,4 +1,7 @@
-/** The node as a limited access sees it. A new member does not compile without its line here. */
+/**
+ * The node as a limited access sees it. The objects here list every member by name, so that a new
+ * member of a backend does not compile until this file allows or refuses it.
+ */
 import { ClusterError } from '../../lib/errors.ts';
 import { ownsName } from '../../model/access.ts';
 import type { BackupRun } from '../../model/messages/backups.ts';
@@ -47,9 +50,11 @@ function limitManager(whole: ManagerBackend, accessId: string): ManagerBackend {
     get images() {
       return limitImages(whole, accessId);
     },
-    // An update of a secret would try a new repository before the guard has seen it.
+    // `prepare` is refused, because an update of a secret would otherwise try a new repository
+    // before the store's guard has judged the update.
     backups: { list: () => listBackups(whole, sees), prepare: refuse },
-    // Routes find the task or service of these two in the view.
+    // `logs` and `openStream` need no check: handlers first look up the task or service in the
+    // limited view.
     logs: (...args) => whole.logs(...args),
     openStream: (nodeId) => whole.openStream(nodeId),
     assertFresh: () => whole.assertFresh(),
@@ -68,8 +73,8 @@ function limitManager(whole: ManagerBackend, accessId: string): ManagerBackend {
 }
 
 /**
- * Lists the backups of the access's volumes, of which a deploy warns before one starts empty. The
- * access learns nothing of other clusters.
+ * Lists the backups of the access's volumes, so that a deploy can warn before a volume that has a
+ * backup starts empty. The access learns nothing of other clusters.
  */
 async function listBackups(whole: ManagerBackend, sees: (volume: string) => boolean): Promise<readonly BackupRun[]> {
   const runs = await whole.backups.list().catch((cause: unknown) => {
@@ -104,7 +109,8 @@ function limitImages({ images, view }: ManagerBackend, accessId: string): Cluste
     commitUpload: (id, digest) => images.commitUpload(id, digest),
     abortUpload: (id) => images.abortUpload(id),
     putManifest: (name, manifest, by) => images.putManifest(name, manifest, by, accessId),
-    // Some clients ask before a push, and a refusal would end it.
+    // No manifest is ever found. Some clients ask for one before a push, and a refusal would end
+    // the push.
     getManifest: async () => undefined,
     readBlob: refuse,
     tags: refuse,

@@ -20,8 +20,8 @@ const nameCharsMax = 4096;
 const linkCharsMax = 64 * 1024 * 1024;
 
 /**
- * Streams the archive of `base`. Only in that of `/`, names begin with a slash, as in Docker.
- * Throws `invalid` before yielding unsafe bytes.
+ * Checks the archive of the path `base` while passing it on. As in Docker, names may begin with a
+ * slash only in the archive of `/`. Throws `invalid` before yielding unsafe bytes.
  */
 export async function* checkedArchive(archive: AsyncIterable<Buffer>, base: string): AsyncGenerator<Buffer> {
   const check = new ArchiveCheck(base);
@@ -35,7 +35,10 @@ class ArchiveCheck {
   readonly #base: readonly string[];
   readonly #isRoot: boolean;
   readonly #links = new Set<string>();
-  /** Where an extractor that knows no long names makes links. For others, these may be folders. */
+  /**
+   * The truncated names at which an extractor that knows no long names creates links. For other
+   * extractors, the same names may be folders.
+   */
   readonly #cutLinks = new Set<string>();
   #linkChars = 0;
   /** Remaining content bytes of the current entry. */

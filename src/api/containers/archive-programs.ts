@@ -1,6 +1,7 @@
 /**
- * `cp` by the container's own `stat` and `tar`, with its rights. It serves where the node cannot
- * copy: an older release, an old kernel, or a runtime such as gVisor that hides the files.
+ * Implements `cp` with the container's own `stat` and `tar`, which run with the container's rights.
+ * This is the fallback where the node cannot copy by itself: with an older release, an old kernel,
+ * or a runtime such as gVisor that hides the files.
  */
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -23,7 +24,8 @@ type Open = () => Promise<NodeStream>;
 
 export async function copyByPrograms(open: Open, request: CopyRequest): Promise<Transfer> {
   const { taskId, action, path, givesToUser } = request;
-  // `tar` drops a slash at the end, and would take a link for itself.
+  // `tar` drops a slash at the end, and would then pack a link instead of the folder that the link
+  // points to.
   const name = `${posix.basename(path) || '.'}${/.\/$/.test(path) ? '/.' : ''}`;
   const args =
     action === 'pack'
@@ -39,7 +41,8 @@ async function statOf(open: Open, { taskId, action, path }: CopyRequest): Promis
     // The container's own program answers, and may never stop.
     for await (const bytes of run(open, taskId, args)) if (chunks.push(bytes) >= statChunksMax) break;
   } catch (cause) {
-    // Only what `stat` says counts: crun uses the same words when the image has no `stat`.
+    // Only a complaint of `stat` itself means a missing file: crun uses the same words when the
+    // image has no `stat`.
     const complaint = cause instanceof ClusterError && cause.kind === 'invalid' ? cause.message : '';
     if (!/No such file|Not a directory/.test(complaint)) throw cause;
     throw new ClusterError('not_found', noSuchFile, { cause });

@@ -72,7 +72,10 @@ export function addContainerArchiveHandlers(app: FastifyInstance, context: ApiCo
   });
 }
 
-/** As in Docker, `..` removes the name before it, and `/` or `/.` at the end stays. */
+/**
+ * Normalises a path as Docker does: `..` removes the name before it, and `/` or `/.` at the end
+ * stays.
+ */
 function cleanPath(given: string): string {
   if (given === '') throw invalid('bad parameter: path cannot be empty');
   if (given.includes('\0')) throw invalid('bad parameter: path cannot have a null byte');
@@ -135,8 +138,8 @@ function statHeader(name: string, { mode, size, changedAt, linkTarget }: PathSta
 }
 
 /**
- * Waits for the first chunk, so that an early failure can still become an HTTP error. A later one
- * only cuts the connection, and goes to `onFailure`.
+ * Waits for the first chunk, so that an early failure can still become an HTTP error. A later
+ * failure only cuts the connection, and goes to `onFailure`.
  */
 export async function begun(
   archive: AsyncGenerator<Buffer>,

@@ -26,7 +26,10 @@ const interruptedCode = 130;
 export function addAttachHandlers(app: FastifyInstance, context: ApiContext): void {
   /** Clients that are attached to a task or wait for its end. */
   const clients = new Map<string, Set<AbortController>>();
-  /** A signal reaches only the clients of the caller that sends it. */
+  /**
+   * Returns the key in `clients`. The key names the caller, so that a signal reaches only the
+   * sender's own clients.
+   */
   const keyOf = (task: Task, request: FastifyRequest) => `${task.id} ${callerOf(context, request)}`;
 
   const asClient = async <T>(key: string, work: (leave: AbortController) => Promise<T>): Promise<T> => {
@@ -100,13 +103,18 @@ export function addAttachHandlers(app: FastifyInstance, context: ApiContext): vo
   });
 }
 
-/** Earlier output is included only with `logs`. */
+/**
+ * Builds the query for the task's log. Earlier output is included only with the parameter `logs`.
+ */
 function queryOf(request: FastifyRequest) {
   const [stdout, stderr] = [flag(request, 'stdout'), flag(request, 'stderr')];
   return { stdout, stderr, follow: flag(request, 'stream'), tail: flag(request, 'logs') ? -1 : 0, since: 0, until: 0 };
 }
 
-/** A task never starts again, so the next exit of one that has ended comes with its removal. */
+/**
+ * Returns the test for the request's wait condition. A task never starts again, so for a task that
+ * has ended, `next-exit` waits for its removal.
+ */
 function conditionOf(request: FastifyRequest, task: Task): (task: Task) => boolean {
   const condition = param(request, 'condition') || 'not-running';
   if (!['not-running', 'next-exit', 'removed'].includes(condition)) throw invalid(`invalid condition: "${condition}"`);
@@ -114,7 +122,10 @@ function conditionOf(request: FastifyRequest, task: Task): (task: Task) => boole
   return condition === 'removed' || (condition === 'next-exit' && hasEnded(task)) ? isRemnant : hasEnded;
 }
 
-/** Resolves when the wait is over or the task is gone, or when the client leaves. */
+/**
+ * Resolves with the task's exit code when the wait is over or the task is gone, and with
+ * `interruptedCode` when the client leaves.
+ */
 function exitCodeOf(
   backend: ManagerBackend,
   task: Task,

@@ -12,8 +12,9 @@ import { slotOf } from '../../tasks/slot.ts';
 import { hasContainer } from '../../tasks/task.ts';
 
 /**
- * Takes the id of the container or of its task, `web.2.TASKID`, `web.2`, `web.HOSTNAME`, `web` for
- * one of the service's containers, and an id prefix. Errors: `not_found`, with Docker's message.
+ * Finds the task of a container. `reference` may be the id of the container or of its task,
+ * `web.2.TASKID`, `web.2`, `web.HOSTNAME`, `web` for one of the service's containers, or an id
+ * prefix. Errors: `not_found`, with Docker's message.
  */
 export function findContainer(view: ClusterView, reference: string): Task {
   const name = reference.replace(/^\//, '');
@@ -23,7 +24,7 @@ export function findContainer(view: ClusterView, reference: string): Task {
   return task;
 }
 
-/** By id or exact name. */
+/** Finds a service by its id or its exact name. */
 export function serviceNamed(view: ClusterView, name: string): Service | undefined {
   const byName = view.serviceByName(name);
   return view.get('service', name) ?? (byName?.spec.Name === name ? byName : undefined);
@@ -38,7 +39,10 @@ function existing(task: Task | undefined): Task | undefined {
   return task !== undefined && hasContainer(task) ? task : undefined;
 }
 
-/** If several tasks match, the newest running one wins, else the newest. */
+/**
+ * Finds a task by its full name, its slot's name or its service's name. If several tasks match, the
+ * newest running one wins, else the newest.
+ */
 function taskByName(view: ClusterView, name: string): Task | undefined {
   const whole = existing(view.get('task', name.slice(name.lastIndexOf('.') + 1)));
   if (whole !== undefined && taskName(whole) === name) return whole;
@@ -63,7 +67,7 @@ function taskByPrefix(view: ClusterView, prefix: string): Task | undefined {
     const isMeant = task.id.startsWith(prefix) || (task.id >= first && task.id <= last);
     if (isMeant && hasContainer(task)) found.push(task);
   }
-  // Not `invalid`: `docker inspect` would not try other objects.
+  // The kind is not `invalid`, because `docker inspect` would then not try other objects.
   if (found.length > 1) throw new ClusterError('not_found', `Multiple IDs found with provided prefix: ${prefix}`);
   return found[0];
 }

@@ -53,8 +53,9 @@ async function readVisibleFacts(context: ApiContext, request: FastifyRequest, ta
 }
 
 /**
- * The service or task with this id or name. `docker inspect` tries containers first and prints that
- * response, so it must include the service or task fields that scripts expect.
+ * Returns the document of the service or task with this id or name. `docker inspect` tries
+ * containers first and prints that response, so the response must include the service or task
+ * fields that scripts expect.
  */
 function swarmObject(view: ClusterView, reference: string) {
   const task = view.get('task', reference);
@@ -74,7 +75,10 @@ async function listContainers(context: ApiContext, request: FastifyRequest): Pro
   return limit > 0 ? found.slice(0, limit) : found;
 }
 
-/** Nodes do not measure the files of a container. Docker answers the same where it cannot. */
+/**
+ * Returns the size fields, if the client asks for them. Their value is "unknown", because nodes do
+ * not measure the files of a container. Docker answers the same where it cannot measure.
+ */
 function sizes(request: FastifyRequest) {
   return flag(request, 'size') ? { SizeRw: unknown, SizeRootFs: unknown } : {};
 }

@@ -1,6 +1,6 @@
 /**
- * What only a container's node knows: the results of its health checks, and what its image sets. In
- * the store, each result would be a write of Raft.
+ * What only a container's node knows: the results of its health checks, and what its image sets.
+ * The store does not keep these facts, because each result would cost a Raft write.
  */
 import { deadline } from '../../lib/clock.ts';
 import type { Task } from '../../model/objects.ts';
@@ -8,10 +8,12 @@ import { type ApiContext, manager } from '../context.ts';
 import type { ContainerFacts } from './convert.ts';
 import { answer } from './node.ts';
 
-/** `inspect` must work while a node is away. */
+/** The wait for the node is short, because `inspect` must work while a node is away. */
 const limitMs = 2_000;
 
-/** Asks the container's node. The result is empty if that does not answer in time. */
+/**
+ * Asks the container's node for its facts. The result is empty if the node does not answer in time.
+ */
 export async function askContainerNode(context: ApiContext, task: Task, withImage = false): Promise<ContainerFacts> {
   const backend = manager(context);
   const isOff = task.spec.ContainerSpec.Healthcheck?.Test?.[0] === 'NONE';
@@ -27,6 +29,6 @@ export async function askContainerNode(context: ApiContext, task: Task, withImag
   } catch {
     return {};
   } finally {
-    opened.then((stream) => stream.close()).catch(() => {}); // it may never open
+    opened.then((stream) => stream.close()).catch(() => {}); // the stream may never open
   }
 }

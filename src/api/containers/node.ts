@@ -9,7 +9,7 @@ import { type ApiContext, manager } from '../context.ts';
 import { stateOf } from './convert.ts';
 
 /**
- * A stream to the node of a running container, for one request. The caller closes it. Errors:
+ * Opens a stream to the node of a running container, for one request. The caller closes it. Errors:
  * `conflict` for a container that has ended, `deadline` when the node does not answer.
  */
 export async function openStream(context: ApiContext, task: Task): Promise<NodeStream> {
@@ -17,7 +17,7 @@ export async function openStream(context: ApiContext, task: Task): Promise<NodeS
   return manager(context).openStream(task.nodeId);
 }
 
-/** Begins with Docker's words. */
+/** Builds the error for a container that does not run. The message begins with Docker's words. */
 function notRunning(task: Task): ClusterError {
   const { state, err } = task.status;
   const what = `the state of ${displayName(task, undefined)} is ${stateName(state)}${err === '' ? '' : ` (${err})`}`;
@@ -26,19 +26,19 @@ function notRunning(task: Task): ClusterError {
 }
 
 /**
- * Checks that the container's node answers. A log request would wait for it instead, and could
- * report that only after the status code. Errors: `deadline`.
+ * Checks that the container's node answers. A log request would wait for a silent node instead, and
+ * could report the failure only after the status code has been sent. Errors: `deadline`.
  */
 export async function checkNodeAnswers(context: ApiContext, task: Task): Promise<void> {
   try {
     (await manager(context).openStream(task.nodeId)).close();
   } catch (error) {
-    // Streams for logs have a limit of their own.
+    // Streams for logs have a limit of their own, so `exhausted` is no obstacle to them.
     if (!isKind(error, 'exhausted')) throw error;
   }
 }
 
-/** The next message of the node, which must be of this kind. Errors: the node's. */
+/** Returns the next message of the node, which must be of this kind. Errors: the node's. */
 export async function answer<K extends FromNode['kind']>(
   stream: NodeStream,
   kind: K,

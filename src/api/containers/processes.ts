@@ -9,7 +9,7 @@ const pid: Column = (process) => String(process.pid);
 const parent: Column = ({ parentPid }) => String(parentPid);
 const kilobytes = (bytes: number) => String(Math.round(bytes / 1024));
 const share = ({ cpuMs, startedAt }: ProcessInfo, now: number) => (100 * cpuMs) / Math.max(1, now - startedAt);
-/** The time of day for processes started today, else the date. */
+/** Shows the time of day for a process that started within 24 hours, else the date. */
 const started: Column = ({ startedAt }, now) => {
   const time = new Date(startedAt).toISOString();
   return now - startedAt < 24 * 3600_000 ? time.slice(11, 16) : time.slice(5, 10);
@@ -46,7 +46,10 @@ const formats: Readonly<Record<string, Readonly<Record<string, Column>>>> = {
   },
 };
 
-/** `format`: arguments of `ps`. Errors: `unimplemented` for others than `-ef` and `aux`. */
+/**
+ * Builds the table of `docker top`. `format` has the arguments of `ps`. Errors: `unimplemented` for
+ * others than `-ef` and `aux`.
+ */
 export function processTable(processes: readonly ProcessInfo[], format: string, now: number) {
   const columns = formats[format.replace(/^-aux$/, 'aux') || '-ef'];
   if (columns === undefined) throw unsupported(`arguments of ps other than -ef and aux are`);

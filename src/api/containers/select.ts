@@ -18,7 +18,7 @@ import { patternMatcher } from '../patterns.ts';
 import { healthOf, networkMode, networksOf, portsOf, stateOf } from './convert.ts';
 import { findContainer } from './find.ts';
 
-/** Docker's, and `node`. */
+/** Docker's filter keys, and our own `node`. */
 export const filterKeys = new Set([
   ...['ancestor', 'annotation', 'before', 'exited', 'expose', 'health', 'id', 'is-task', 'isolation', 'label'],
   ...['name', 'network', 'node', 'publish', 'since', 'status', 'volume'],
@@ -28,21 +28,24 @@ const healths = ['starting', 'healthy', 'unhealthy', 'none'];
 
 type Matcher = (task: Task) => boolean;
 
-/** The newest first. */
+/** Lists the tasks that have a container, newest first. */
 export function allContainers(view: ClusterView): readonly Task[] {
   return [...view.list('task')].filter((task) => hasContainer(task) && !isRemnant(task)).reverse();
 }
 
 interface Selection {
   readonly filters: Filters;
-  /** Also those that have ended. */
+  /** Whether containers that have ended are selected too. */
   readonly all: boolean;
-  /** They tell the ids of images that a spec names by tag only. */
+  /** The images on the nodes. They give the id of an image that a spec names by tag only. */
   readonly images: readonly StoredImage[];
   readonly clock: Clock;
 }
 
-/** The newest first. Errors: `invalid` for a filter's value, `not_found` for what it names. */
+/**
+ * Lists the containers that match the filters, newest first. Errors: `invalid` for a filter's
+ * value, `not_found` for an object that a filter names.
+ */
 export function selectContainers(view: ClusterView, { filters, all, images, clock }: Selection): readonly Task[] {
   const matchers = [
     stateMatcher(filters, all),
@@ -55,7 +58,10 @@ export function selectContainers(view: ClusterView, { filters, all, images, cloc
   return between(view, filters).filter((task) => matchers.every((matches) => matches(task)));
 }
 
-/** Those created after `since` and before `before`. */
+/**
+ * Lists the containers that were created after the container `since` and before the container
+ * `before`, newest first.
+ */
 function between(view: ClusterView, filters: Filters): readonly Task[] {
   const tasks = [...view.list('task')].reverse();
   const places = (key: string) => filters.get(key).map((name) => tasks.indexOf(findContainer(view, name)));
@@ -96,7 +102,10 @@ function placeMatcher(view: ClusterView, filters: Filters): Matcher {
   return (task) => (nodes.size === 0 || nodes.has(task.nodeId)) && filters.any('network', (name) => isOn(task, name));
 }
 
-/** As in Docker, `publish` and `expose` are alternatives. */
+/**
+ * Builds the matcher for the filters `publish` and `expose`. As in Docker, a container needs to
+ * match only one of the two.
+ */
 function portMatcher(view: ClusterView, filters: Filters): Matcher {
   const rangesOf = (key: string) => filters.get(key).map((text) => portRange(key, text));
   const [published, exposed] = [rangesOf('publish'), rangesOf('expose')];
@@ -117,7 +126,10 @@ function portRange(key: string, text: string): (port: number, protocol: string) 
   return (port, protocol) => port >= Number(first) && port <= Number(last) && protocol === (wanted || 'tcp');
 }
 
-/** A name without tag and digest stands for all of them. */
+/**
+ * Builds the matcher for the filter `ancestor`. A name without tag and digest matches every image
+ * of that repository.
+ */
 function imageMatcher(filters: Filters, images: readonly StoredImage[]): Matcher {
   const digests = new Map(images.map(({ name, digest }) => [name, digest]));
   return ({ spec }) =>
@@ -135,8 +147,8 @@ function matchesSpec(task: Task, filters: Filters): boolean {
   const { Mounts = [] } = task.spec.ContainerSpec;
   return (
     filters.labels('label', containerLabels(task)) &&
-    filters.labels('annotation', {}) && // a service cannot give its containers any
-    filters.exact('isolation', 'default') && // the others are those of Windows
+    filters.labels('annotation', {}) && // a service cannot give its containers annotations
+    filters.exact('isolation', 'default') && // the other modes exist only on Windows
     filters.any('volume', (name) => Mounts.some(({ Source, Target }) => name === Source || name === Target))
   );
 }

@@ -9,7 +9,10 @@ import { taskName } from '../../tasks/name.ts';
 import { time } from '../common.ts';
 import { never } from './convert.ts';
 
-/** `before`: the client shows the difference. Without `usage` the container has ended. */
+/**
+ * Converts a sample of usage. `before` is the previous sample: the client shows the difference
+ * between the two. Without `usage`, the container has ended.
+ */
 export function containerStats(task: Task, usage: Usage | undefined, before: Usage | undefined) {
   return {
     id: containerId(task.id),

@@ -8,13 +8,13 @@ import { openStream } from './node.ts';
 
 export interface Sample {
   readonly usage: Usage;
-  /** The sample before it. */
+  /** The usage in the previous sample. */
   readonly before: Usage | undefined;
 }
 
 export class UsageFeeds {
   readonly #context: ApiContext;
-  /** By node. */
+  /** The feeds by the id of their node. */
   readonly #feeds = new Map<string, Promise<Feed>>();
 
   constructor(context: ApiContext) {
@@ -22,8 +22,8 @@ export class UsageFeeds {
   }
 
   /**
-   * Resolves when the node has answered. The generator yields the newest unseen sample until the
-   * container has ended. Errors: those of `openStream`.
+   * Starts watching a container's usage, and resolves when the node has answered. The generator
+   * yields the newest unseen sample until the container has ended. Errors: those of `openStream`.
    */
   async watch(task: Task): Promise<(signal: AbortSignal) => AsyncGenerator<Sample>> {
     const feed = await (this.#feeds.get(task.nodeId) ?? this.#open(task));

@@ -52,7 +52,7 @@ async function diagnose(context: ApiContext): Promise<DoctorReport> {
   });
 }
 
-/** An election does not count against it. */
+/** Whether the cluster has a quorum. An election that is under way does not count as its loss. */
 function hasQuorum(context: ApiContext): boolean {
   try {
     manager(context).assertFresh();

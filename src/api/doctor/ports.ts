@@ -1,4 +1,4 @@
-/** Asks nodes whether published ports lead to their programs. */
+/** Asks nodes whether published ports lead to the programs in the containers. */
 import { deadline } from '../../lib/clock.ts';
 import { groupBy } from '../../lib/group-by.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
@@ -42,6 +42,6 @@ async function askNode(
   const asking = askNodes(context, [node], () => ({ kind: 'queryPorts', tasks }), 'ports', limitMs);
   // The limit of `askNodes` begins only once the node has opened a stream.
   const answer = await deadline(context.clock, limitMs, asking, () => new Error('silent')).catch(() => undefined);
-  // A node speaks only for the tasks that it was asked about.
+  // A node's findings count only for the tasks that the node was asked about.
   return (answer?.replies.get(node)?.findings ?? []).filter(({ taskId }) => tasks.some((one) => one.taskId === taskId));
 }

@@ -23,7 +23,8 @@ export function reportOf(facts: ClusterFacts): DoctorReport {
         remedy: remedy.map(({ on = facts.manager, run }) => ({ on, run })),
       }),
     );
-  // A fault of a network is a problem of each service on it.
+  // Duplicates are dropped, because a network's fault appears as a problem of each service on that
+  // network.
   const findings = [...new Map(all.map((one) => [JSON.stringify(one), one])).values()];
   if (!hasLeader(facts)) {
     const unchecked = ['everything on the nodes: only a leader can ask them'];

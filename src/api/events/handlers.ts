@@ -13,7 +13,7 @@ import { streamReply } from '../stream.ts';
 import { filterKeys, render, type Selector, selector } from './select.ts';
 
 const clientsMax = 64;
-/** Events in memory for one client. */
+/** The most events that wait in memory for one client. */
 const waitingMax = 10_000;
 
 interface Query {
@@ -23,7 +23,7 @@ interface Query {
   /** Ms since the epoch; 0 = no limit. */
   readonly since: number;
   readonly until: number;
-  /** Only the newest of the kept events; 0 = all. */
+  /** How many of the newest kept events the client wants; 0 = all. */
   readonly tail: number;
 }
 

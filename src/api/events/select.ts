@@ -11,7 +11,7 @@ import type { Filters } from '../filters.ts';
 const otherTypes = ['daemon', 'plugin'];
 export const filterKeys = new Set([...eventTypes, ...otherTypes, 'type', 'event', 'scope', 'label']);
 
-/** The event as the client gets it. Undefined: it does not. */
+/** Returns the event as the client gets it, or undefined if the client does not get the event. */
 export type Selector = (event: ClusterEvent) => ClusterEvent | undefined;
 
 export function selector(filters: Filters, isReadOnly: boolean, view: Pick<ClusterView, 'get'>): Selector {
@@ -25,13 +25,17 @@ export function selector(filters: Filters, isReadOnly: boolean, view: Pick<Clust
     const whole = kept.type === 'task' && !wantsTasks ? containerEvent(kept) : kept;
     if (whole === undefined || !types.has(whole.type)) return undefined;
     if (whole.action === 'gap') return whole; // any filter might have matched the missing events
-    // Before the filters, which would otherwise confirm a guess.
+    // The event is redacted before the filters apply. Otherwise a filter could confirm a guess of
+    // the hidden text.
     const event = withContainer(isReadOnly ? redacted(whole) : whole, view);
     return matches(event, filters) && objects.every((type) => concerns(event, type, filters)) ? event : undefined;
   };
 }
 
-/** Docker's clients know no task events. `docker stats` adds and removes its rows by these. */
+/**
+ * Converts a task's event to a container's `start` or `die`, because Docker's clients know no task
+ * events. `docker stats` adds and removes its rows on these two events.
+ */
 function containerEvent({ id, at, attributes }: ClusterEvent): ClusterEvent | undefined {
   const { 'state.old': from, 'state.new': to, name, by, exitCode } = attributes;
   if (to !== 'running' && from !== 'running' && exitCode === undefined) return undefined;
@@ -45,7 +49,10 @@ function containerEvent({ id, at, attributes }: ClusterEvent): ClusterEvent | un
   };
 }
 
-/** Docker's events of containers carry their labels and image. The log keeps neither: tasks do. */
+/**
+ * Adds the container's labels and image to its event, as Docker does. They come from the task,
+ * because the event log keeps neither.
+ */
 function withContainer(event: ClusterEvent, view: Pick<ClusterView, 'get'>): ClusterEvent {
   const task = event.type === 'container' ? view.get('task', event.attributes['task.id'] ?? '') : undefined;
   if (task === undefined) return event;
@@ -53,13 +60,16 @@ function withContainer(event: ClusterEvent, view: Pick<ClusterView, 'get'>): Clu
   return { ...event, attributes: { ...containerLabels(task), image, ...event.attributes } };
 }
 
-/** Read-only access sees neither command lines nor the names of accesses, as on other routes. */
+/**
+ * Removes command lines and the names of accesses from an event. Read-only access does not see them
+ * on other routes either.
+ */
 function redacted(event: ClusterEvent): ClusterEvent {
   const isAccess = event.attributes['by']?.startsWith('access:') === true;
   return { ...event, action: verbOf(event), attributes: { ...event.attributes, ...(isAccess && { by: 'access' }) } };
 }
 
-/** `exec_start` of `exec_start: sh`. */
+/** Returns the action without its details: `exec_start` for `exec_start: sh`. */
 function verbOf({ action }: ClusterEvent): string {
   return action.split(':', 1)[0] ?? '';
 }
@@ -77,7 +87,10 @@ function matches(event: ClusterEvent, filters: Filters): boolean {
   );
 }
 
-/** As the spec has it, without the digest, and without the tag too. */
+/**
+ * Lists the names by which a filter may mean the event's image: as the spec has it, without the
+ * digest, and without digest and tag.
+ */
 function imageNames({ type, attributes }: ClusterEvent): readonly string[] {
   const image = attributes[type === 'image' ? 'name' : 'image'];
   if (!image) return [];
@@ -85,7 +98,10 @@ function imageNames({ type, attributes }: ClusterEvent): readonly string[] {
   return [image, repository, ...(tag === undefined ? [] : [`${repository}:${tag}`])];
 }
 
-/** Events of tasks and containers also match filters for their service and node. */
+/**
+ * Whether the event is about an object that the filter for `type` names. Events of tasks and
+ * containers also match filters for their service and node.
+ */
 function concerns(event: ClusterEvent, type: EventType, filters: Filters): boolean {
   const { attributes } = event;
   const isOwn = type === event.type;
@@ -96,17 +112,17 @@ function concerns(event: ClusterEvent, type: EventType, filters: Filters): boole
   return filters.any(type, (wanted) => [id, name, fullName].includes(wanted) || isShortId(wanted));
 }
 
-/** One line in Docker's form. */
+/** Renders an event as one line in Docker's form. */
 export function render(event: ClusterEvent): string {
   const { type, action, id, at, attributes } = event;
   const json = JSON.stringify({
-    ...(type === 'container' && { status: action, id }), // older clients read these
+    ...(type === 'container' && { status: action, id }), // older clients read these fields
     Type: type,
     Action: action,
     Actor: { ID: id, Attributes: attributes },
     scope: scopeOf(event),
     time: Math.floor(at / 1000),
   });
-  // `timeNano` is beyond the integers of a double.
+  // `timeNano` is appended as text, because it is beyond the integers of a double.
   return `${json.slice(0, -1)},"timeNano":${BigInt(Math.floor(at)) * 1_000_000n}}\n`;
 }

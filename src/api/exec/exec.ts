@@ -6,7 +6,7 @@ import type { ExecRequest, NodeStream, TerminalSize } from '../../model/messages
 
 /** Docker's code for a command that could not start. */
 const notStarted = 126;
-/** The stream ended before the command did. `ssh` uses the same code. */
+/** The exit code when the stream ended before the command did. `ssh` uses the same code. */
 const unknownCode = 255;
 
 export interface ExecClient {
@@ -24,7 +24,7 @@ export class Exec {
   readonly #stream: NodeStream;
   readonly #ended = deferred<boolean>();
   #pid = 0;
-  /** It has started, or the connection broke before the node could say so. */
+  /** Whether the command has started, or the connection broke before the node could say so. */
   #mayHaveRun = false;
   #exitCode: number | null = null;
   #state: 'created' | 'running' | 'exited' = 'created';
@@ -40,7 +40,9 @@ export class Exec {
     return this.#state;
   }
 
-  /** False: its stream ended first, and the command may still run. */
+  /**
+   * Resolves at the end: with false if the stream ended first, so that the command may still run.
+   */
   get ended(): Promise<boolean> {
     return this.#ended.promise;
   }
@@ -49,7 +51,10 @@ export class Exec {
     return this.#pid;
   }
 
-  /** Null until it has ended. Docker's client asks for it when the output has ended. */
+  /**
+   * The exit code, or null until the command has ended. Docker's client asks for the code when the
+   * output has ended.
+   */
   get exitCode(): number | null {
     return this.#exitCode;
   }

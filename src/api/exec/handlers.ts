@@ -70,7 +70,7 @@ const startBody = object<{ readonly Detach: boolean; readonly ConsoleSize: reado
 
 /** How long an exec instance is kept before its start and after its exit. */
 const keptMs = 5 * 60_000;
-/** Beyond this, the oldest finished instance is dropped. */
+/** The most exec instances that are kept. Beyond this, the oldest finished instance is dropped. */
 const execsMax = 1_000;
 
 export function addExecHandlers(app: FastifyInstance, context: ApiContext): void {
@@ -82,7 +82,7 @@ export function addExecHandlers(app: FastifyInstance, context: ApiContext): void
     if (found === undefined) throw new ClusterError('not_found', `No such exec instance: ${pathId(request)}`);
     return found;
   };
-  /** By id of the command. */
+  /** The timers that forget exec instances, by the instance's id. */
   const timers = new Map<string, Cancel>();
   let isClosed = false;
   const forgetLater = ({ id, state }: Exec) => {
@@ -110,11 +110,12 @@ export function addExecHandlers(app: FastifyInstance, context: ApiContext): void
     checkEntry(context, task, body.Privileged);
     const isMain = body.Cmd.length === 0 && isOneOff(task.serviceLabels);
     if (body.Cmd.length === 0 && !isMain) throw invalid('No exec command specified');
-    // No default: clients that watch for other keys themselves must be able to send Ctrl-P.
+    // There are no default detach keys: clients that watch for other keys themselves must be able
+    // to send Ctrl-P.
     const keys = body.DetachKeys === '' ? [] : parseDetachKeys(body.DetachKeys);
     makeRoom(execs);
     const stream = await openStream(context, task);
-    // On a terminal, Ctrl-C must not wait behind megabytes.
+    // A terminal keeps the narrow window, because Ctrl-C must not wait behind megabytes of output.
     if (!body.Tty) stream.widen(clock);
     const attached = [...(body.AttachStdout ? [channels.output] : []), ...(body.AttachStderr ? [channels.errors] : [])];
     const asked = { ...requestOf(task.id, body), ...(isMain && mainProcessOf(task)) };
@@ -170,7 +171,7 @@ function requestOf(taskId: string, body: CreateBody): ExecRequest {
   };
 }
 
-/** Docker sends `[height, width]`. */
+/** Reads a terminal's size, which Docker sends as `[height, width]`. */
 function sizeOf([height = 0, width = 0]: readonly number[]): TerminalSize | undefined {
   return isSize(width) && isSize(height) ? { width, height } : undefined;
 }
@@ -184,7 +185,7 @@ function detailsOf({ id, request: { user, privileged } }: Exec): Record<string, 
 }
 
 interface Attachment {
-  /** They detach the client from a terminal. */
+  /** The keys that detach the client from a terminal. */
   readonly keys: readonly number[];
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
@@ -248,7 +249,7 @@ function makeRoom(execs: Map<string, { readonly exec: Exec }>): void {
     throw new ClusterError('exhausted', `more than ${execsMax} commands run in containers`);
 }
 
-/** Errors: `invalid`. */
+/** Reads a terminal's size from the parameters `w` and `h`. Errors: `invalid`. */
 function readSize(request: FastifyRequest): { readonly width: number; readonly height: number } {
   const [width, height] = [Number(param(request, 'w')), Number(param(request, 'h'))];
   if (!isSize(width) || !isSize(height)) throw invalid('invalid size of a terminal: h and w are numbers');

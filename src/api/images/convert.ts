@@ -14,7 +14,10 @@ import { markLostTags } from './tags.ts';
 interface Gathered {
   readonly RepoTags: string[];
   readonly RepoDigests: string[];
-  /** When the last node got it, or else its service, in seconds since the epoch. */
+  /**
+   * When the last node got the image, in seconds since the epoch. If no node has the image, when
+   * its service was last updated.
+   */
   Created: number;
   Size: number;
   Containers: number;
@@ -48,7 +51,10 @@ export function withKept(list: ImageList, rows: readonly ClusterImageRow[]): Ima
   return { ...list, images: markLostTags(images, rows) };
 }
 
-/** The images on the nodes, and those of services that no node has pulled yet. */
+/**
+ * Returns a document for each image on the nodes, and for each image of services that no node has
+ * pulled yet.
+ */
 export function imageDocuments(view: ClusterView, { images, details = [] }: ImageList): readonly ImageDocument[] {
   const byId = new Map<string, Gathered>();
   const documentOf = (name: string, known: string | undefined) => {
@@ -82,7 +88,10 @@ export function imageDocuments(view: ClusterView, { images, details = [] }: Imag
   }));
 }
 
-/** The answer to `docker image inspect`. Without `details`, no node has told what is in it. */
+/**
+ * Builds the answer to `docker image inspect`. `details` is undefined if no node has reported what
+ * the image contains.
+ */
 export function inspectedImage(image: ImageDocument, details: ImageDetails | undefined) {
   const { Id, RepoTags, RepoDigests, Created, Size, Labels } = image;
   const listed = { Id, RepoTags, RepoDigests, Created: time(Created * 1000), Size };

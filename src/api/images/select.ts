@@ -16,7 +16,10 @@ export function hasImageId(digest: string, text: string): boolean {
   return start !== undefined && digest.startsWith(`sha256:${start}`);
 }
 
-/** By name or id. Of several with one tag, the newest. Errors: `not_found`, as in Docker. */
+/**
+ * Finds an image by name or id. If several images have the same tag, the newest wins. Errors:
+ * `not_found`, as in Docker.
+ */
 export function findImage(images: readonly ImageDocument[], text: string): ImageDocument {
   const { repository, tag, digest } = shownImageName(text);
   const named = images.filter(({ Id, RepoTags, RepoDigests }) =>
@@ -30,7 +33,10 @@ export function findImage(images: readonly ImageDocument[], text: string): Image
   return found;
 }
 
-/** Each keeps only the names that `reference` asks for. */
+/**
+ * Lists the images that match the filters. With the filter `reference`, each image keeps only the
+ * names that match it.
+ */
 export function selectImages(all: readonly ImageDocument[], filters: Filters, clock: Clock): readonly ImageDocument[] {
   const timesOf = (key: string) => filters.get(key).map((text) => findImage(all, text).Created);
   const [since, before] = [timesOf('since'), [...timesOf('before'), untilFilter(filters, clock.now()) / 1000]];
@@ -50,14 +56,16 @@ export function selectImages(all: readonly ImageDocument[], filters: Filters, cl
     .filter(({ RepoTags, RepoDigests }) => RepoTags.length + RepoDigests.length > 0);
 }
 
-/** Short and full, each with and without its tag or digest. */
+/**
+ * Lists the spellings of an image's name: short and full, each with and without its tag or digest.
+ */
 function spellings(name: string): readonly string[] {
   const reference = parseImageReference(name);
   const { registry, repository } = reference;
   return [name, shownImageName(name).repository, canonicalName(reference), `${registry}/${repository}`];
 }
 
-/** Whether the image is listed under this name, as a node stores it. */
+/** Whether the image is listed under `name`, which has the form in which a node stores it. */
 export function isListedAs({ RepoTags, RepoDigests }: ImageDocument, name: string): boolean {
   const { repository, tag, digest } = shownImageName(name);
   if (tag !== undefined) return RepoTags.includes(`${repository}:${tag}`);

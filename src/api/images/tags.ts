@@ -8,7 +8,8 @@ import { shortName } from '../../tasks/images/cluster-images.ts';
 
 /**
  * Marks the images whose tag has moved on. The managers record the tags of pushed images. A tag of
- * a registry belongs to the image that reached the cluster last. A further copy does not count.
+ * a registry belongs to the image that reached the cluster last. Only an image's first copy counts
+ * as its arrival.
  */
 export function markLostTags(images: readonly ImageOnNode[], kept: readonly ClusterImageRow[]): readonly ImageOnNode[] {
   const pushed = new Map(kept.flatMap(({ names, digest }) => names.map((name) => [name, digest] as const)));

@@ -50,7 +50,7 @@ interface LogsCall {
   readonly reply: FastifyReply;
   readonly selector: { readonly serviceId: string } | { readonly taskId: string };
   readonly tty: boolean;
-  /** With the logs of dropped tasks, and with warnings of what is missing. */
+  /** Set if the answer includes the logs of dropped tasks, and warnings of what is missing. */
   readonly hasPast?: true;
 }
 
@@ -110,7 +110,8 @@ function lineRenderer(view: ClusterView, options: RenderOptions): (line: LogLine
 }
 
 /**
- * `k=v,k=v ` for a task. Cached, because the store may remove a task while a client reads its log.
+ * Returns a function that formats the details of a line's task as `k=v,k=v `. The text is cached,
+ * because the store may remove a task while a client reads its log.
  */
 function detailsReader(view: ClusterView): (line: LogLine) => string {
   const known = new BoundedCache<string, string>(tasksMax);

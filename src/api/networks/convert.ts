@@ -33,7 +33,10 @@ export function convertNetwork(network: Network) {
 
 export type NetworkDocument = ReturnType<typeof convertNetwork>;
 
-/** A network in a task's attachments, in SwarmKit's format rather than the engine's. */
+/**
+ * Converts a network for a task's attachments, which use SwarmKit's format rather than the
+ * engine's.
+ */
 export function convertAttachedNetwork(network: Network) {
   const { spec } = network;
   const { Name, Labels, Driver, EnableIPv6, Internal, Attachable, IPAM } = spec;
@@ -57,7 +60,7 @@ export function convertAttachedNetwork(network: Network) {
   };
 }
 
-/** SwarmKit's format calls `IPRange` `Range`. */
+/** Converts an IPAM config to SwarmKit's format, in which `IPRange` is named `Range`. */
 function attachedConfig({ Subnet, IPRange, Gateway }: IpamConfig) {
   return {
     ...defined({ Subnet, Range: IPRange, Gateway }),
@@ -69,8 +72,8 @@ function ipamDriver({ IPAM }: NetworkSpec): string {
 }
 
 /**
- * The allocated subnets. Those in the spec keep their spelling, because clients compare texts and
- * would recreate the network.
+ * Lists the allocated subnets. The subnets that the spec names keep their spelling, because clients
+ * compare texts and would recreate the network.
  */
 function ipamConfigs({ spec, allocation }: Network): readonly IpamConfig[] {
   const asked = spec.IPAM?.Config ?? [];
@@ -98,7 +101,7 @@ function optionsOf({ spec, allocation }: Network): Readonly<Record<string, strin
   return { ...(vni === 0 ? {} : { [vxlanIdOption]: String(vni) }), ...spec.Options };
 }
 
-/** Name and id. */
+/** The name of the ingress network, which is also its id. */
 export const ingressNetwork = 'ingress';
 const predefinedNames = ['bridge', 'host', 'none'];
 
@@ -106,7 +109,10 @@ export function isPredefined(network: NetworkDocument): boolean {
   return predefinedNames.includes(network.Id) || network.Ingress;
 }
 
-/** The link for published ports. It is no object of the store, and no network can take its name. */
+/**
+ * Builds the document of the ingress network, which carries published ports. The ingress network is
+ * no object of the store, and no other network can take its name.
+ */
 export function convertIngress(cluster: Cluster): NetworkDocument {
   const IPAM = { Config: [{ Subnet: clusterNetworkOf(cluster).ingressPool }] };
   const Options = { [vxlanIdOption]: String(ingressVni) };
@@ -115,7 +121,8 @@ export function convertIngress(cluster: Cluster): NetworkDocument {
 }
 
 /**
- * Networks that every node has. With swarm scope they are names that services can be attached to.
+ * Lists the networks that every node has. With swarm scope they are names that services can be
+ * attached to.
  */
 export function predefinedNetworks(scope: 'local' | 'swarm'): readonly NetworkDocument[] {
   return predefinedNames.map((name) => ({

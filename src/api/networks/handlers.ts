@@ -60,7 +60,7 @@ export function addNetworkHandlers(app: FastifyInstance, context: ApiContext): v
   });
 }
 
-/** Uses Docker's error message. */
+/** Refuses to create a network on a worker, with Docker's error message. */
 function refuseWorker({ node }: ApiContext): void {
   if (node.manager() !== undefined || node.info().state !== 'active') return;
   throw new ClusterError(
@@ -69,7 +69,10 @@ function refuseWorker({ node }: ApiContext): void {
   );
 }
 
-/** A node outside a swarm still has its local networks. */
+/**
+ * Returns the view, or undefined if this node is no manager. That is no error, because a node
+ * outside a swarm still has its local networks.
+ */
 function viewIfManager(context: ApiContext): ClusterView | undefined {
   return context.node.manager() === undefined ? undefined : freshView(context);
 }
@@ -91,7 +94,7 @@ function listNetworks(view: ClusterView | undefined, filters: Filters, clock: Cl
   );
 }
 
-/** None until there is a cluster. */
+/** Lists the ingress network, or nothing until there is a cluster. */
 function ingressNetworks(view: ClusterView | undefined): readonly NetworkDocument[] {
   const cluster = view?.cluster();
   return cluster === undefined ? [] : [convertIngress(cluster)];
@@ -122,7 +125,7 @@ function findNetwork(context: ApiContext, reference: string, { scope, verbose }:
   };
 }
 
-/** Removes unused networks. One that a service has started to use is left. */
+/** Removes unused networks. A network that a service has begun to use in the meantime is left. */
 async function prune(context: ApiContext, request: FastifyRequest, filters: Filters): Promise<readonly string[]> {
   const view = freshView(context);
   const until = untilFilter(filters, context.clock.now());

@@ -12,11 +12,12 @@ interface Attached {
   readonly addresses: readonly string[];
 }
 
-/** Tasks in one answer. */
+/** The most tasks in one answer. */
 const attachedMax = 1_000;
 
 /**
- * Nodes with a task on the network, and its services with their virtual addresses, ports and tasks.
+ * Lists the nodes with a task on the network, and the network's services with their virtual
+ * addresses, ports and tasks.
  */
 export function networkDetails(view: ClusterView, network: Network) {
   const attached = [...tasksOn(view, network.id)];
@@ -35,7 +36,7 @@ export function networkDetails(view: ClusterView, network: Network) {
   };
 }
 
-/** The containers of this node, by id, as Docker shows them. */
+/** Returns this node's containers on the network, by id, as Docker shows them. */
 export function containersHere(view: ClusterView, network: Network, nodeId: string) {
   const here = [...tasksOn(view, network.id)].filter(({ task }) => task.nodeId === nodeId);
   const entries = here.flatMap(({ task, addresses }) => {

@@ -37,7 +37,10 @@ function tlsInfo({ issuerName, issuerKey, trustRoot }: NodeCertificate) {
   return { TrustRoot: trustRoot, CertIssuerSubject: issuerName, CertIssuerPublicKey: issuerKey };
 }
 
-/** Fields that Docker lacks: addresses, certificate, network problems, readmission, brake. */
+/**
+ * Returns the fields that Docker lacks: addresses, certificate, network problems, readmission,
+ * brake.
+ */
 function ownFacts({ network, description, networkProblems = [], readmission, status }: Node) {
   const certificate = description?.certificate;
   if ([network, certificate, networkProblems[0], readmission, status.braked].every((fact) => fact === undefined))
@@ -69,7 +72,7 @@ function convertReadmission({ askedAt, allowedUntil }: Readmission) {
   };
 }
 
-/** Undefined for nodes outside the Raft group. */
+/** Returns a node's `ManagerStatus`, or undefined for a node outside the Raft group. */
 export function managerStatus(node: Node, member: RaftMemberInfo | undefined) {
   if (node.manager === undefined && member === undefined) return undefined;
   return {

@@ -61,7 +61,9 @@ export function addNodeHandlers(app: FastifyInstance, context: ApiContext): void
 
 const nodeJson = memoJson(convertNode);
 
-/** Part of the cache key, because reachability changes without a store write. */
+/**
+ * Describes the Raft members for the cache key, because reachability changes without a store write.
+ */
 function signature(members: readonly RaftMemberInfo[]): string {
   return members
     .map((member) => `${member.nodeId}:${String(member.leader)}:${member.reachability}:${member.addr}`)

@@ -14,10 +14,10 @@ import { type ApiContext, manager } from '../context.ts';
 import { flag, param } from '../query.ts';
 import { refuseMember } from '../swarm/member.ts';
 
-/** Ample: the state fits in a manager's memory, and backups are compressed. */
+/** This limit is ample: the state fits in a manager's memory, and backups are compressed. */
 const backupBytesMax = 1 << 30;
 
-/** For a node that is in a cluster already. */
+/** The advice that follows the refusal on a node that is in a cluster already. */
 const waysOn = {
   restore: `A restore of the whole cluster needs a host that is in none. To get only a volume back, use "tscluster volume restore". If you have founded this cluster in place of a lost one, see ${otherBackupsPage}.`,
   rehearsal: 'A rehearsal needs a spare host that is in no cluster.',
@@ -72,7 +72,9 @@ function addressesOf(request: FastifyRequest): AddressRequest {
   return { listenAddr, advertiseAddr, dataPathAddr: param(request, 'dataPathAddr') };
 }
 
-/** Sent in a header, because query strings are often logged. */
+/**
+ * Reads the backup's secret. Clients send it in a header, because query strings are often logged.
+ */
 function secretOf({ headers }: FastifyRequest): string {
   const secret = headers['x-backup-secret'];
   return typeof secret === 'string' ? decodeURIComponent(secret) : '';

@@ -1,6 +1,6 @@
 /**
- * `/v2/`: push and pull of the OCI distribution specification, on this manager's images. Only HTTP
- * is decided here. Blobs stream in both directions.
+ * `/v2/`: push and pull of the OCI distribution specification, on this manager's images. This file
+ * deals only with the HTTP side. Blobs stream in both directions.
  */
 import type { IncomingMessage } from 'node:http';
 import { finished, Readable } from 'node:stream';
@@ -48,14 +48,18 @@ const handlers: Readonly<Record<string, (asked: Asked) => Promise<Answer>>> = {
   'GET tags': listTags,
 };
 
-/** Names contain slashes, and may contain these words: only the end of a path says what it is. */
+/**
+ * Splits a path into repository, kind and reference. The name of a repository contains slashes and
+ * may contain words such as `blobs`, so only the end of a path says what is asked for.
+ */
 const pathPattern = /^(.{1,300})\/(blobs\/uploads|blobs|manifests|tags(?=\/list$))\/([^/]*)$/s;
 const json = { 'content-type': 'application/json' };
 
 export function addRegistryHandlers(app: FastifyInstance, context: ApiContext): void {
   const common = { ...context.respond.common, 'docker-distribution-api-version': 'registry/2.0' };
   const send = (reply: FastifyReply, { status, headers, body }: Answer) => {
-    // Closing a connection with unread bytes resets it, and the client would miss the reason.
+    // The rest of the request is read and dropped. Closing a connection with unread bytes resets
+    // it, and the client would miss the reason.
     reply.request.raw
       .unpipe()
       .on('data', () => {})
@@ -104,7 +108,8 @@ async function serve(context: ApiContext, request: FastifyRequest): Promise<Answ
 async function getBlob({ images, request, reference: digest }: Asked): Promise<Answer> {
   const size = await images.blobSize(digest);
   if (size === undefined) return refusal(404, 'BLOB_UNKNOWN', `this manager has no blob ${digest}`);
-  // Clients resume with this form. HTTP allows the whole blob as the answer to any other.
+  // Clients resume a download with `bytes=N-`. HTTP allows the whole blob as the answer to any
+  // other range.
   const offset = Number(/^bytes=(\d+)-$/.exec(request.headers.range ?? '')?.[1] ?? 0);
   if (offset > 0 && offset >= size) return { status: 416, headers: { 'content-range': `bytes */${size}` } };
   return {
@@ -117,7 +122,7 @@ async function getBlob({ images, request, reference: digest }: Asked): Promise<A
   };
 }
 
-/** With a digest, the request has the whole blob. */
+/** Begins an upload. If the request gives a digest, its body is the whole blob. */
 async function beginUpload(asked: Asked): Promise<Answer> {
   const begun = { ...asked, reference: await asked.images.beginUpload() };
   return param(asked.request, 'digest') === '' ? uploadState(202, begun) : receive(begun);
@@ -140,7 +145,8 @@ async function receive(asked: Asked): Promise<Answer> {
     await images.commitUpload(id, digest);
   } catch (error) {
     void body.return(undefined);
-    // Clients begin again, so a failed upload would only keep its place and its bytes for an hour.
+    // The failed upload is aborted. Clients begin a new one, so the old upload would only keep its
+    // place and its bytes for an hour.
     if (!isKind(error, 'conflict')) await images.abortUpload(id).catch(() => {});
     throw error;
   }
@@ -172,7 +178,10 @@ async function listTags({ images, request, repository }: Asked): Promise<Answer>
   return { status: 200, headers: hasMore ? { ...json, link } : json, body };
 }
 
-/** Reads an extension: the name that a build stands for, and what its registry has there. */
+/**
+ * Reads our own parameters of a push: the registry's image name that a build stands for, and the
+ * digest that the registry has under that name.
+ */
 function readRegistryTag(request: FastifyRequest): RegistryTag | undefined {
   const [name, digest] = [param(request, 'standsFor'), param(request, 'registryDigest')];
   if (name === '') return undefined;
@@ -193,7 +202,8 @@ async function putManifest({ images, request, repository, reference, by }: Asked
   const manifest = { mediaType: request.headers['content-type']?.split(';')[0] ?? '', body: Buffer.concat(parts) };
   const name = defined({ repository, reference, standsFor: readRegistryTag(request) });
   const { digest, warning } = await images.putManifest(name, manifest, by);
-  // Not 503: Docker shows the reason of a 4xx only, and this one says that a retry may succeed.
+  // The status is not 503, because Docker shows the reason only for a 4xx. 429 says that a retry
+  // may succeed.
   if (warning !== undefined) return refusal(429, 'UNAVAILABLE', warning);
   return {
     status: 201,
@@ -201,7 +211,10 @@ async function putManifest({ images, request, repository, reference, by }: Asked
   };
 }
 
-/** A reader that stops early leaves the connection open, for the answer. */
+/**
+ * Streams a request's body, and unpacks it if it is gzipped. A reader that stops early leaves the
+ * connection open, so that the answer can still be sent.
+ */
 async function* bodyOf(raw: IncomingMessage): AsyncGenerator<Buffer> {
   const encoding = raw.headers['content-encoding'] ?? 'identity';
   if (!['identity', 'gzip'].includes(encoding)) throw invalid(`cannot read a body in ${encoding}: use gzip or none`);

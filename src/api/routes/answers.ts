@@ -7,9 +7,12 @@ import { type ApiContext } from '../context.ts';
 export interface ClusterAnswers {
   /** The sums of the nodes that answered. */
   readonly answers: RouteAnswers;
-  /** By route: the tasks that accept connections, from the proxy that reaches fewest. */
+  /**
+   * For each route, the number of tasks that accept connections, as reported by the proxy that
+   * reaches the fewest.
+   */
   readonly accepting: ReadonlyMap<string, number>;
-  /** The other nodes by id, with the reason. */
+  /** The nodes that did not answer, by id, with the reason. */
   readonly unreported: Readonly<Record<string, string>>;
 }
 

@@ -4,10 +4,16 @@ import type { LoggedRequest } from '../../model/routes/log.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 
-/** The request has the proxy's time, and the task the leader's. */
+/**
+ * The allowance for the difference between two clocks: a request has the proxy's time, and a task
+ * the leader's.
+ */
 const clockSkewMs = 1_000;
 
-/** Names the planned stop that a request has outlasted. To a proxy, that looks like a crash. */
+/**
+ * Returns the reason for a failed request, and names the planned stop if the request outlasted one.
+ * To a proxy, such a stop looks like a crash.
+ */
 export function explainFailure({ at, durationMs, reason }: LoggedRequest, task: Task | undefined): string | undefined {
   if (reason === undefined || task?.stopAskedAt === undefined) return reason;
   const { stopAskedAt, endedAt = Infinity, serviceLabels } = task;

@@ -22,7 +22,7 @@ const stepRules = object<DeployStep>(
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
 
-/** Extension: the parameters with which `stack deploy` creates and updates services. */
+/** Reads our own parameters, with which `stack deploy` creates and updates services. */
 export function deployStep(request: FastifyRequest): { readonly step?: DeployStep; readonly commit?: string } {
   const text = param(request, 'step');
   if (text === '') return {};

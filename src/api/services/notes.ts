@@ -12,7 +12,10 @@ import { isOnNode } from '../../tasks/task.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { usageReaderOf } from '../usage/handlers.ts';
 
-/** `explain` is needed most when the leader or a node does not answer. */
+/**
+ * The wait for an answer is short, because `explain` is needed most when the leader or a node does
+ * not answer.
+ */
 const patienceMs = 2_000;
 const nodesMax = 32;
 

@@ -32,7 +32,8 @@ export function scheduleFields(service: Service): Pick<ApiService, 'Schedule' | 
       Runs: status.runs.map(convertRun).reverse(),
       Counts: status.counts,
     },
-    // Docker's client waits for a job to complete, unless its update has.
+    // The update is shown as completed, because Docker's client otherwise waits for the job to
+    // complete.
     UpdateStatus: { State: 'completed', StartedAt: since, CompletedAt: since, Message: 'the job runs on its schedule' },
   };
 }

@@ -26,7 +26,7 @@ export function convertCluster(cluster: Cluster) {
   };
 }
 
-/** With the join tokens: only for `GET /swarm`. */
+/** Converts the cluster with its join tokens, which only `GET /swarm` may show. */
 export function convertSwarm(cluster: Cluster) {
   const { worker, manager } = cluster.rootCa.joinTokens;
   return { ...convertCluster(cluster), JoinTokens: { Worker: worker, Manager: manager } };
@@ -34,7 +34,9 @@ export function convertSwarm(cluster: Cluster) {
 
 let memo: { readonly roots: string; readonly info: ApiTlsInfo } | undefined;
 
-/** Docker's description of the root. During a rotation the issuer is already the next root. */
+/**
+ * Returns Docker's description of the root. During a rotation the issuer is already the next root.
+ */
 function tlsInfo({ certPem, rotation }: RootCa): ApiTlsInfo {
   const issuing = rotation?.certPem ?? certPem;
   const roots = certPem + issuing;

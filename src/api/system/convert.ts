@@ -10,7 +10,7 @@ import { maskCluster } from '../passwords.ts';
 import { apiVersionMax, apiVersionMin } from '../respond.ts';
 import { convertCluster } from '../swarm/convert.ts';
 
-/** The `Swarm` header of `/_ping`. */
+/** Returns the `Swarm` header of `/_ping`. */
 export function swarmHeader(info: NodeInfo): string {
   return info.state === 'active' ? `active/${info.role ?? 'worker'}` : info.state;
 }
@@ -42,7 +42,7 @@ export function convertVersion(info: NodeInfo, version: string) {
 
 export function convertInfo(context: ApiContext, info: NodeInfo, backend: ManagerBackend | undefined) {
   const { running, stopped } = info.containers;
-  // They may be about any stack.
+  // A limited access gets no warnings, because they may be about any stack.
   const warnings = context.limited ? [] : infoProblems(info, backend, context.clock.now()).map(({ text }) => text);
   const { defaultRuntime = 'runc' } = info.runtime;
   return {
@@ -95,7 +95,7 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
   };
 }
 
-/** Those of the cluster and its nodes, except what `node ls` shows in its columns. */
+/** Lists the problems of the cluster and its nodes, except what `node ls` shows in its columns. */
 function infoProblems(info: NodeInfo, backend: ManagerBackend | undefined, now: number): readonly (Found | Problem)[] {
   if (backend === undefined)
     return [...reportedProblems(info.hostname, info.networks?.problems ?? []), ...ownProblems(info)];

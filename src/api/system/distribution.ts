@@ -21,7 +21,8 @@ export function addDistributionHandlers(app: FastifyInstance, context: ApiContex
     const auth = typeof header === 'string' ? header : undefined;
     const reference = path.slice(0, -'/json'.length);
     const found = await resolve(context, reference, auth).catch((error: unknown) => {
-      // Our own client makes several tries for one write, and judges them itself.
+      // The failure is not remembered for our own client, which makes several lookups for one write
+      // and judges their results itself.
       if (param(request, 'remember') === 'false') throw error;
       failedLookups.add(reference);
       if (isRefusal(error) && auth && parseRegistryAuth(auth)) failedLookups.noteLogin(reference, auth, true);
@@ -31,7 +32,8 @@ export function addDistributionHandlers(app: FastifyInstance, context: ApiContex
     return respond.json(reply, found);
   });
 
-  // Whoever may change the service can already have its nodes pull any image with that login.
+  // This lookup uses the service's stored login. That gives no new right: whoever may change the
+  // service can already have its nodes pull any image with that login.
   app.get('/tscluster/services/:id/distribution', async (request, reply) => {
     const service = lookup(freshView(context), 'service', pathId(request));
     checkMayWrite(context);
@@ -39,7 +41,7 @@ export function addDistributionHandlers(app: FastifyInstance, context: ApiContex
     const auth = registryAuthFor(service, image);
     if (auth === undefined) return respond.json(reply, { StoredLogin: 'absent' } satisfies ServiceDistribution);
     const answer = await resolve(context, image, auth).catch((error: unknown): ServiceDistribution => {
-      // The registry's words stay here, because they may quote the login.
+      // The registry's message is not passed on, because it may quote the login.
       if (isRefusal(error)) return { StoredLogin: 'refused' };
       throw error;
     });

@@ -6,11 +6,15 @@ import { boundedOutput, outputField, slowStartMs } from '../../tasks/output.ts';
 import { askContainerNode } from '../containers/node-facts.ts';
 import { type ApiContext, freshView } from '../context.ts';
 
-/** Replicas mostly fail alike, and each costs a question to its node. */
+/**
+ * The most tasks whose nodes are asked. Replicas mostly fail alike, and each task costs a question
+ * to its node.
+ */
 const askedMax = 3;
 
 /**
- * Gives a task that starts slowly, or was stopped for that, its last failed check as its output.
+ * Adds the last failed health check as the output of a task that is slow to start, or that was
+ * stopped while it was still starting.
  */
 export async function addFailedCheck(context: ApiContext, task: Task): Promise<Task> {
   if (!isSlowToStart(task, context.clock.now())) return task;
@@ -20,7 +24,10 @@ export async function addFailedCheck(context: ApiContext, task: Task): Promise<T
   return { ...task, output: boundedOutput({ log: '', healthCheck }) };
 }
 
-/** Does the same for the first few such tasks of an explanation. */
+/**
+ * Adds the last failed health check to the first few tasks of an explanation that are slow to
+ * start.
+ */
 export function explainFailedChecks(
   context: ApiContext,
   explained: readonly TaskExplanation[],

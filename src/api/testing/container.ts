@@ -12,7 +12,7 @@ import type { TestApi } from './fake-node.ts';
 
 export const taskId = 'ik2gw0gkkjfg3zbo7s6jqr9wt';
 
-/** The only container of a new service `web`. */
+/** Creates a service `web`, and starts its only container. */
 export async function runContainer(api: TestApi): Promise<MemoryExecutor> {
   const serviceId = await api.service({ Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } });
   await api.node.addTask(taskId, serviceId);

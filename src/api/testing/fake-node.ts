@@ -199,7 +199,7 @@ export class FakeNode implements NodeBackend {
     await this.store.transact((tx) => tx.create('task', draft));
   }
 
-  /** A network as the allocator leaves it. */
+  /** Adds a network as the allocator leaves it. */
   async addNetwork(id: string, overrides: Partial<Network> = {}) {
     const spec = { Name: id, Labels: {}, Driver: 'overlay' };
     const allocation = { vni: 4097, subnets: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }] };
@@ -329,7 +329,7 @@ export function filters(value: object): string {
   return encodeURIComponent(JSON.stringify(value));
 }
 
-/** The smallest service that is accepted. */
+/** Returns the spec of the smallest service that is accepted. */
 export function web(more: object = {}): object {
   return { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'nginx:latest' } }, ...more };
 }

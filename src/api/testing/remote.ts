@@ -41,7 +41,7 @@ export class World {
     return world;
   }
 
-  /** What `tscluster access create` does. */
+  /** Creates an access, as `tscluster access create` does. */
   async give(Name: string, ReadOnly: boolean, limit?: object): Promise<TlsIdentity> {
     const keyPem = generateKey();
     const body = { ...limit, Name, ReadOnly, SigningRequest: createRequest(keyPem) };
@@ -57,7 +57,7 @@ export class World {
     return { caPem: this.root.certPem, certPem, keyPem };
   }
 
-  /** Resolves with the head of the answer. */
+  /** Sends a request, and resolves with the head of the answer. */
   async open(who: Partial<TlsIdentity>, route: string, payload?: object): Promise<IncomingMessage> {
     const [method = '', path = ''] = route.split(' ');
     const key = who.certPem ?? '';

@@ -23,7 +23,10 @@ const requestsMax = 64;
 
 const readers = new WeakMap<ApiContext, UsageReader>();
 
-/** All routes share one reader, and so its bound on streams. */
+/**
+ * Returns the API's reader of usage. All handlers share one reader, so that its bound on streams
+ * holds for all of them together.
+ */
 export function usageReaderOf(context: ApiContext): UsageReader {
   const reader = readers.get(context) ?? new UsageReader(context.clock, (id) => manager(context).openStream(id));
   readers.set(context, reader);
@@ -57,7 +60,10 @@ export function addUsageHandlers(app: FastifyInstance, context: ApiContext): voi
   });
 }
 
-/** For a service it also selects the nodes of its ended tasks: they have a part of its history. */
+/**
+ * Chooses the nodes to ask, and builds their query. For a service, the nodes of its ended tasks are
+ * asked too, because they have a part of its history.
+ */
 function selection(view: ClusterView, request: FastifyRequest): { nodes: readonly Node[]; query: UsageQuery } {
   const named = <T extends 'service' | 'task' | 'node'>(table: T) =>
     param(request, table) === '' ? undefined : lookup(view, table, param(request, table));
