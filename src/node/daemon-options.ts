@@ -60,7 +60,7 @@ export interface DaemonFlag {
   readonly repeatable?: true;
 }
 
-/** Every setting once: flag, variable and default are documented where they are defined. */
+/** The flag of every setting, with its variable, its default and its help text. */
 export const daemonFlags = {
   dataDir: flag('--data-dir <dir>', 'TSCLUSTER_DATA_DIR', defaultDataDir, 'Directory for the data of this node'),
   socket: flag('--socket <path>', 'TSCLUSTER_SOCKET', defaultSocket, 'Unix socket that the API listens on'),
@@ -166,14 +166,15 @@ function flag(text: string, variable: string, fallback: string, help: string, re
 }
 
 /**
- * The values of flags by setting. Repeatable flags have several; flags that were not given have
- * none.
+ * The values of flags by setting. A repeatable flag has several values, and a flag that was not
+ * given has none.
  */
 export type DaemonFlagValues = Readonly<Partial<Record<keyof DaemonOptions, string | readonly string[]>>>;
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Flags win over variables, variables over defaults; lists in variables are separated by commas.
+ * Reads and checks the daemon's settings. Flags win over variables, variables over defaults; lists
+ * in variables are separated by commas.
  */
 export function parseDaemonOptions(flags: DaemonFlagValues, env: Environment): DaemonOptions {
   const one = (key: keyof DaemonOptions) => {
@@ -253,8 +254,8 @@ function hostAndPort(key: 'listenAddr' | 'apiAddr' | 'metricsAddr', text: string
 }
 
 /**
- * Validates a name for the API certificate. Names in node certificates are rejected: any node could
- * impersonate the API.
+ * Validates a name for the API certificate. A name that node certificates contain is rejected,
+ * because any node could then impersonate the API.
  */
 function apiName(host: string): string {
   if (isNodeName(host)) throw refuse('apiNames', host, 'the certificates of nodes contain this name');
@@ -275,14 +276,17 @@ function mirror(url: string): string {
 
 const registryForm = 'must be host[:port], or a network like 10.0.0.0/8';
 
-/** Like dockerd, it passes over a scheme. */
+/** Parses an insecure registry. As in dockerd, a leading `http://` or `https://` is ignored. */
 function insecureRegistry(text: string): string {
   const host = text.replace(/^https?:\/\/|\/$/gi, '');
   if (/^[^/\s]+(\/\d+)?$/.test(host)) return host;
   throw refuse('insecureRegistries', text, registryForm);
 }
 
-/** Names values without effect. A node that has saved one must still start. */
+/**
+ * Lists warnings of values that have no effect. Such values are not refused, because a node that
+ * has saved one must still start.
+ */
 export function optionWarnings({ insecureRegistries }: DaemonOptions): readonly string[] {
   const isHost = (text: string) => /^[^/@*?#\\]+$/.test(text) && URL.canParse(`https://${text}`);
   return insecureRegistries
@@ -302,7 +306,10 @@ function labels(pairs: readonly string[]): Record<string, string> {
 
 const genericKindsMax = 1_000;
 
-/** `kind=number` is a discrete resource, any other value a named one. A kind cannot be both. */
+/**
+ * Parses the node's generic resources. `kind=number` is a discrete resource, any other value a
+ * named one. A kind cannot be both.
+ */
 function genericResources(pairs: readonly string[]): readonly GenericResource[] {
   const seen = new Map<string, 'counted' | 'named'>();
   if (pairs.length > genericKindsMax)

@@ -3,12 +3,17 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { toBytes } from '../../lib/tar.ts';
 import { quote } from '../../lib/text.ts';
 
-/** `path`: as in `lib/tar.ts`. */
+/**
+ * Quotes a path for a message. `path` has one Latin-1 character for each byte, as in `lib/tar.ts`.
+ */
 export function quoted(path: string): string {
   return quote(toBytes(path).toString(), 500);
 }
 
-/** Names the file, and the system's reason without its call and code. */
+/**
+ * Builds the error for a file that cannot be read or written. The message names the file and the
+ * system's reason, without the system call and the error code.
+ */
 export function cannot(verb: 'read' | 'write', path: string, cause: unknown): ClusterError {
   if (cause instanceof ClusterError) return cause;
   const [, reason = messageOf(cause)] = getSystemErrorMap().get((cause as NodeJS.ErrnoException).errno ?? 0) ?? [];

@@ -1,4 +1,7 @@
-/** Makes a tar archive of files that may change meanwhile. Names are as in `lib/tar.ts`. */
+/**
+ * Makes a tar archive of files that may change meanwhile. Names have one Latin-1 character for each
+ * byte, as in `lib/tar.ts`.
+ */
 import {
   type BigIntStats,
   closeSync,
@@ -15,13 +18,19 @@ import { cannot, hasCode } from './failure.ts';
 
 const chunkBytes = 256 * 1024;
 
-/** The archive of `path`, in which it has the name `name`. It follows no link below `path`. */
+/**
+ * Yields an archive of `path`, which gets the name `name` in the archive. No link below `path` is
+ * followed.
+ */
 export function* pack(path: string, name: string): Generator<Buffer> {
   yield* packEntry(path, name, new Map());
   yield Buffer.alloc(2 * blockBytes);
 }
 
-/** `firstNames`: of the files with several names, by device and inode. */
+/**
+ * Yields the entry for `path` and all entries below it. For each file with several names,
+ * `firstNames` has the name that was packed first, by device and inode.
+ */
 function* packEntry(path: string, name: string, firstNames: Map<string, string>): Generator<Buffer> {
   const bytes = toBytes(path);
   try {
@@ -37,7 +46,7 @@ function* packEntry(path: string, name: string, firstNames: Map<string, string>)
         try {
           yield* packEntry(below(path, child), below(name, child), firstNames);
         } catch (error) {
-          // It was removed after the folder was listed.
+          // The child was removed after the folder was listed.
           if (!hasCode((error as Error).cause, 'ENOENT')) throw error;
         }
       }
@@ -50,7 +59,7 @@ function* packEntry(path: string, name: string, firstNames: Map<string, string>)
 }
 
 function* packFile(path: Buffer, name: string, firstNames: Map<string, string>): Generator<Buffer> {
-  // A link or a pipe may have taken its place.
+  // The flags guard against a link or a pipe that has taken the file's place.
   const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
     const stats = fstatSync(file, { bigint: true });

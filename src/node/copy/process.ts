@@ -1,8 +1,7 @@
 /**
- * The process of one `cp`. It loads all of its code from the host, and then gets the container's
- * root as its own, see `worker/containerd/exec/copy-root.ts`. It prints the `PathStat`, and
- * exchanges the archive with the daemon over a socket. It reports a failure as JSON on standard
- * error.
+ * The process of one `cp`. It loads all of its code from the host, and then changes its root to the
+ * container's, see `worker/containerd/exec/copy-root.ts`. It prints the `PathStat`, and exchanges
+ * the archive with the daemon over a socket. It reports a failure as JSON on standard error.
  */
 
 import { once } from 'node:events';
@@ -20,10 +19,13 @@ import { cannot, hasCode } from './failure.ts';
 import { pack } from './pack.ts';
 import { unpack } from './unpack.ts';
 
-/** As many as the kernel follows. */
+/** The most links in one path, which is as many as the kernel follows. */
 const linksMax = 40;
 
-/** `args`: the job as JSON, and the descriptor that leads to the process that changes the root. */
+/**
+ * Runs one copy, and exits. The arguments are the job as JSON, and the descriptor that leads to the
+ * process that changes the root.
+ */
 export async function runCopy([text = '', descriptor]: readonly string[]): Promise<void> {
   const call = (line: string) => {
     const answer = Buffer.alloc(1);
@@ -33,7 +35,7 @@ export async function runCopy([text = '', descriptor]: readonly string[]): Promi
   };
   try {
     const job = JSON.parse(text) as CopyJob;
-    const socket = connect({ path: job.socket, allowHalfOpen: true }).on('error', () => {}); // its users fail
+    const socket = connect({ path: job.socket, allowHalfOpen: true }).on('error', () => {}); // its reads and writes report errors
     await once(socket, 'connect');
     process.umask(0o022);
     call('enter');
@@ -71,7 +73,10 @@ function statOf(path: string, followsLink: boolean): PathStat {
   }
 }
 
-/** Where `path` leads after all links. As in Docker, its end need not exist. */
+/**
+ * Returns the path to which `path` leads after following all links. As in Docker, the target need
+ * not exist.
+ */
 function resolved(path: string, links = 0): string {
   try {
     return realpathSync.native(toBytes(path), 'latin1');

@@ -1,6 +1,7 @@
 /**
  * Unpacks a tar archive by Docker's rules. It follows the links that it meets on the way to an
- * entry, so only a process whose root is the container's may call it. Names are as in `lib/tar.ts`.
+ * entry, so only a process whose root is the container's may call it. Names have one Latin-1
+ * character for each byte, as in `lib/tar.ts`.
  */
 import {
   chmodSync,
@@ -22,11 +23,13 @@ import { readTar, type TarEntry, toBytes } from '../../lib/tar.ts';
 import { cannot, hasCode, quoted } from './failure.ts';
 
 export interface UnpackOptions {
-  /** Undefined: entries keep the owners that the archive gives them. */
+  /**
+   * The owner for all entries. If undefined, entries keep the owners that the archive gives them.
+   */
   readonly owner: { readonly uid: number; readonly gid: number } | undefined;
   /** Refuses to replace a folder by something else, and the reverse. */
   readonly keepsTypes: boolean;
-  /** The name of an entry until it is complete. */
+  /** The temporary name that an entry has until it is complete. */
   readonly draftName: string;
   /** The system call, which Node.js lacks. */
   mknod(path: Buffer, mode: number, device: number): void;
@@ -34,10 +37,13 @@ export interface UnpackOptions {
 
 const specialModes = { pipe: 0o010000, character: 0o020000, block: 0o060000 };
 const setuidAndSetgid = 0o6000;
-/** Beyond this, a folder has the time of the copy. */
+/** The most folders whose times are restored. Further folders get the time of the copy. */
 const folderTimesMax = 100_000;
 
-/** Errors: `invalid`. Entries before the failed one stay, and none is left in part. */
+/**
+ * Unpacks the archive into `folder`. After a failure, the earlier entries stay, and no entry is
+ * left half written. Errors: `invalid`.
+ */
 export async function unpack(archive: AsyncIterable<Buffer>, folder: string, options: UnpackOptions): Promise<void> {
   const folderTimes = new Map<string, number>();
   for await (const { entry, content } of readTar(archive)) {
@@ -52,12 +58,12 @@ export async function unpack(archive: AsyncIterable<Buffer>, folder: string, opt
     });
     if (entry.type === 'folder' && folderTimes.size < folderTimesMax) folderTimes.set(path, entry.modifiedAt);
   }
-  // Each new entry has changed the time of its folder.
+  // The times of folders are set last, because each new entry has changed the time of its folder.
   for (const [path, time] of folderTimes) {
     try {
       lutimesSync(toBytes(path), time, time);
     } catch {
-      // A later entry has replaced it, or the container has.
+      // A later entry or the container has replaced the folder.
     }
   }
 }
@@ -85,7 +91,7 @@ async function place(path: string, entry: TarEntry, content: AsyncIterable<Buffe
     setAttributes(draft, entry);
     if (changesType) await rm(bytes, { recursive: true });
     renameSync(draft, bytes);
-    // Renaming does nothing where both names are of one file.
+    // The draft is removed, because a rename does nothing if both names are links to the same file.
     if (entry.type === 'hardLink') await rm(draft, { force: true });
   } catch (error) {
     await rm(draft, { force: true, recursive: true }).catch(() => {}); // the first error says more

@@ -21,8 +21,8 @@ export interface ApiIdentityOptions {
 }
 
 /**
- * Caches the identity until the root or a name changes, or half of its lifetime has passed. It is
- * undefined on a worker.
+ * Returns a function that gives the API's identity, or undefined on a worker. The identity is
+ * cached until the root or a name changes, or half of its lifetime has passed.
  */
 export function apiIdentity({ node, clock, names }: ApiIdentityOptions): () => TlsIdentity | undefined {
   let made: { readonly identity: TlsIdentity; readonly from: string; readonly until: number } | undefined;
@@ -50,7 +50,7 @@ export function apiIdentity({ node, clock, names }: ApiIdentityOptions): () => T
 
 export type ApiAddressOptions = Pick<DaemonOptions, 'apiAddr' | 'apiNames' | 'hostname'>;
 
-/** Every name and address of this host, and those that its operator named for clients. */
+/** Lists every name and address of this host, and those that its operator named for clients. */
 export function apiNames({ apiAddr = '', apiNames, hostname }: ApiAddressOptions): readonly string[] {
   const own = [hostOf(apiAddr), hostname, 'localhost', '127.0.0.1', '::1', ...ownAddresses()];
   return [...new Set([...apiNames, ...own])].filter((name) => name !== '' && !isWildcard(name));

@@ -3,7 +3,10 @@ import type { Log } from '../../lib/log.ts';
 
 const linesPerCheck = 100;
 
-/** Truncates stderr above `bytesMax` if it is a file, because nothing rotates it. */
+/**
+ * Wraps a log so that stderr is emptied when it is a file and grows beyond `bytesMax`, because
+ * nothing rotates that file.
+ */
 export function boundedLog(log: Log, bytesMax: number): Log {
   let lines = 0;
   const truncateIfFull = () => {

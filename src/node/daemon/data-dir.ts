@@ -1,4 +1,6 @@
-/** The door to the data directory: one daemon at a time, and only files that it can read. */
+/**
+ * Opens the data directory: for one daemon at a time, and only if this version can read its files.
+ */
 
 import { join } from 'node:path';
 import { DirectoryLocked, nodeFileSystem } from 'raft-ts/wal';
@@ -10,15 +12,17 @@ import { readJson } from '../../worker/system/files.ts';
 import { convertFiles } from '../legacy/files.ts';
 
 /**
- * The format of all files in the directory, kept in its file `format`. It rises when an earlier
- * version would misread one of them. The first two releases have no such file, and count as 1.
+ * The format of all files in the directory, kept in its file `format`. The number rises when an
+ * earlier version would misread one of the files. The first two releases have no such file, and
+ * count as 1.
  */
 export const dataFormat = 2;
 
 /**
  * Locks the directory, and converts what an earlier version left. Returns the unlock function.
  * Errors: `failed_precondition` if a live process holds the lock, or a newer version wrote the
- * files. Their readers would drop what they do not understand, so none may run before this.
+ * files. No file of the directory may be read before this call, because its reader would drop what
+ * it does not understand.
  */
 export async function openDataDir(dataDir: string): Promise<() => Promise<void>> {
   const unlock = await lockDataDir(dataDir);
@@ -35,7 +39,10 @@ export async function openDataDir(dataDir: string): Promise<() => Promise<void>>
   }
 }
 
-/** Two daemons would remove each other's containers and networks. */
+/**
+ * Locks the data directory, and returns the unlock function. Two daemons would remove each other's
+ * containers and networks.
+ */
 export async function lockDataDir(dataDir: string): Promise<() => Promise<void>> {
   try {
     return await nodeFileSystem.lock(join(dataDir, 'lock'));

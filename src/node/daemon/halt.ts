@@ -7,7 +7,10 @@ import { createFileTaskDb } from '../../worker/agent/tasks/task-db-file.ts';
 import type { Executor } from '../../worker/executor/port.ts';
 import type { RouteProxy } from '../../worker/network/network-driver.ts';
 
-/** Tells no manager: they already count from the daemon's end. */
+/**
+ * Stops this node's containers. No manager is told, because the managers already count the node's
+ * absence from the daemon's end.
+ */
 export async function haltAlone(
   executor: Executor,
   proxy: RouteProxy | undefined,

@@ -3,7 +3,7 @@ import type { Outbound } from '../../worker/outbound/outbound.ts';
 
 const answerBytesMax = 1024 ** 2;
 
-/** With the host's CAs, proxy and resolver. */
+/** Returns an `Internet` that connects with the host's CAs, proxy and resolver. */
 export function internetThrough(outbound: Outbound): Internet {
   return {
     addresses: (host) => outbound.addresses(host),

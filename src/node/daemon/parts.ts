@@ -7,7 +7,10 @@ import type { Log } from '../../lib/log.ts';
 const stopLimitMs = 10_000;
 
 export interface Parts {
-  /** Registers how a part stops. Throws once the process is ending: start nothing more then. */
+  /**
+   * Registers how a part stops. Throws once the process is ending: the caller must then start
+   * nothing more.
+   */
   add(stop: () => Promise<void>): void;
 }
 
@@ -18,7 +21,10 @@ export interface PartsOptions {
   readonly log: Log;
 }
 
-/** Settles once all parts have stopped. Rejects with the error from `start` or `ended`, if any. */
+/**
+ * Runs the parts until the process should end, and settles once all parts have stopped. Rejects
+ * with the error from `start` or `ended`, if any.
+ */
 export async function runParts(start: (parts: Parts) => Promise<void>, options: PartsOptions): Promise<void> {
   const { ended, clock, log } = options;
   const stops: (() => Promise<void>)[] = [];

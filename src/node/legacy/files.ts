@@ -1,7 +1,8 @@
 /**
  * Converts the files of the first release (9e4b1e2). Each step only adds to one file, and replaces
- * it atomically. So a power cut loses nothing, and that release still starts with these files. It
- * may then write its forms again, which is why the steps look at the content and not at a number.
+ * it atomically. So a power cut loses nothing, and that release still starts with these files. That
+ * release may then write its own forms again, which is why the steps look at a file's content and
+ * not at a format number.
  */
 
 import { existsSync } from 'node:fs';
@@ -13,7 +14,10 @@ import type { Random } from '../../lib/random.ts';
 import { createSealer, type DataKey, newDataKey } from '../../pki/sealer.ts';
 import { readJson } from '../../worker/system/files.ts';
 
-/** Leaves a file that it does not recognise to that file's reader. */
+/**
+ * Converts the identity and the network's state. A file that is not recognised is left for its
+ * reader to judge.
+ */
 export async function convertFiles(dataDir: string, random: Random): Promise<void> {
   const identityPath = join(dataDir, 'identity.json');
   const identity = await readJson<{ format?: unknown; raft?: { dataKeys?: unknown } } | null>(identityPath);
@@ -27,7 +31,9 @@ export async function convertFiles(dataDir: string, random: Random): Promise<voi
     await writeAtomically(statePath, JSON.stringify({ ...state, tasks: state.endpoints }));
 }
 
-/** The data keys were in `dek.json`, sealed with the key in `kek`. */
+/**
+ * Reads the data keys as the first release kept them: in `dek.json`, sealed with the key in `kek`.
+ */
 async function dataKeysIn(raftDir: string, random: Random): Promise<readonly DataKey[]> {
   if (!existsSync(join(raftDir, 'log'))) return [newDataKey(1, random)]; // nothing was sealed yet
   const [kekPath, dekPath] = [join(raftDir, 'kek'), join(raftDir, 'dek.json')];
@@ -45,7 +51,10 @@ async function dataKeysIn(raftDir: string, random: Random): Promise<readonly Dat
   }
 }
 
-/** With autolock, no data key may stay readable on disk. */
+/**
+ * Removes the first release's key files, because with autolock no data key may stay readable on
+ * disk.
+ */
 export async function removeKeyFiles(raftDir: string): Promise<void> {
   for (const name of ['kek', 'dek.json']) await rm(join(raftDir, name), { force: true });
 }

@@ -22,7 +22,7 @@ interface AdmissionOptions {
   readonly route: Route | undefined;
 }
 
-/** A certificate from the first of the given managers that answers. */
+/** Gets a certificate from the first of the given managers that answers. */
 export async function admission(
   request: JoinRequest,
   { csrPem, token, clock, route }: AdmissionOptions,

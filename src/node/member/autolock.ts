@@ -12,7 +12,7 @@ export interface AutolockOptions {
   readonly log: Log;
   readonly identity: () => StoredIdentity;
   readonly save: (identity: StoredIdentity) => Promise<void>;
-  /** A new certificate with a new key. */
+  /** Gets a new certificate with a new key. */
   readonly renew: () => Promise<void>;
   /** Serialises `work` with other identity changes. Skips it once the manager has stopped. */
   readonly serially: (work: () => Promise<void>) => void;
@@ -29,12 +29,13 @@ export class Autolock {
   start(): void {
     this.#options.manager.onCluster(() => void this.#follow());
     void this.#follow();
-    void this.#replaceFiles(); // a change of keys that a crash cut short
+    void this.#replaceFiles(); // resumes a change of keys that a crash cut short
   }
 
   /**
-   * Asks for the current key, because a returning manager replays old states first. An old state
-   * never undoes a newer one.
+   * Seals the keys on disk as the cluster's unlock key demands. It asks for the current cluster
+   * object, because a returning manager replays old states first. An old state never undoes a newer
+   * one.
    */
   async #follow(): Promise<void> {
     const { manager, random, identity, save, renew, serially, log } = this.#options;
@@ -57,8 +58,9 @@ export class Autolock {
   }
 
   /**
-   * Runs outside the serial queue, because it may wait for a Raft entry. If interrupted, it resumes
-   * after the next start.
+   * Rewrites the log and the snapshots with the newest data key, and then drops the older keys.
+   * This runs outside the serial queue, because it may wait for a Raft entry. If interrupted, it
+   * resumes after the next start.
    */
   async #replaceFiles(): Promise<void> {
     const { manager, identity, save, serially, log } = this.#options;
@@ -76,7 +78,7 @@ export class Autolock {
       const { raft, ...rest } = identity();
       if (raft === undefined) return;
       await save({ ...rest, raft: { ...raft, dataKeys: raft.dataKeys.filter(({ id }) => id >= key.id) } });
-      void this.#replaceFiles(); // turned off and on again meanwhile
+      void this.#replaceFiles(); // autolock may have been turned off and on again meanwhile
     });
   }
 }

@@ -48,7 +48,7 @@ import type { VxlanPorts } from './vxlan-ports.ts';
 export interface ClusterNodeOptions extends MembershipOptions {
   readonly listenAddr: string;
   readonly advertiseAddr: string;
-  /** Absent: this node has no networks in the kernel. */
+  /** Absent if this node has no networks in the kernel. */
   readonly vxlanPorts?: VxlanPorts;
   /** Facts of the machine that do not change. */
   readonly machine: Omit<NodeInfo, keyof MemberInfo | 'state'>;
@@ -62,9 +62,9 @@ export class ClusterNode implements NodeBackend {
   readonly #options: ClusterNodeOptions;
   readonly #identities: IdentityStore;
   #member: Membership | undefined;
-  /** An `init`, `join`, `leave` or `unlock` is under way. */
+  /** Whether an `init`, `join`, `leave` or `unlock` is under way. */
   #isBusy = false;
-  /** The membership has stopped, and its containers still run. */
+  /** Whether the membership has stopped while its containers still run. */
   #isStopped = false;
 
   constructor(options: ClusterNodeOptions) {
@@ -246,7 +246,8 @@ export class ClusterNode implements NodeBackend {
     // Exclusive, or the cleanup could delete the identity of a concurrent `init` or `join`.
     return this.#exclusively(async () => {
       const backup = await member.finalBackup();
-      // A restored or upgraded member has no note yet, and its sockets outlast it for a moment.
+      // The port is recorded as this node's, because a restored or upgraded member has no such
+      // record yet, and its sockets stay open for a moment after it has left.
       await this.#options.vxlanPorts?.noteUsed(member.info().networks?.state.self?.dataPathPort);
       this.#member = undefined;
       await member.leave().finally(() => this.#forget());
@@ -255,8 +256,8 @@ export class ClusterNode implements NodeBackend {
   }
 
   /**
-   * Starts a locked manager. Its agent starts again, as in a new process: containers notice
-   * nothing.
+   * Starts a locked manager. The agent starts again as it would in a new process, which the
+   * containers do not notice.
    */
   async unlock(key: string): Promise<void> {
     const member = this.#member;
@@ -316,7 +317,8 @@ export class ClusterNode implements NodeBackend {
     try {
       await this.#run(identity, { isNew: true, ...start });
     } catch (error) {
-      // A group of two could not remove the second voter once it is gone.
+      // A joining manager leaves the Raft group first, because a group of two could not remove the
+      // second voter once that voter is gone.
       if (!isAlone) await this.#member?.manager?.leave();
       await this.stop();
       if (!isAlone) await withdraw(identity, this.#options);
@@ -356,12 +358,12 @@ export class ClusterNode implements NodeBackend {
   }
 }
 
-/** Ms since the epoch. */
+/** Returns when the identity's certificate expires, in ms since the epoch. */
 function expiryOf(identity: StoredIdentity): number {
   return Date.parse(new X509Certificate(identity.certPem).validTo);
 }
 
-/** The host's routes. Empty on failure: directly attached networks are known anyway. */
+/** Lists the host's routes, or none on failure: the directly attached networks are known anyway. */
 async function knownRoutes({ log }: ClusterNodeOptions): Promise<readonly HostNetwork[]> {
   try {
     return await hostRoutes();
@@ -371,7 +373,10 @@ async function knownRoutes({ log }: ClusterNodeOptions): Promise<readonly HostNe
   }
 }
 
-/** They may be a real cluster's only copy, and a rehearsal's tasks would start on them. */
+/**
+ * Refuses a rehearsal on a host that has volumes. They may be a real cluster's only copy, and the
+ * rehearsal's tasks would start on them.
+ */
 async function refuseVolumes({ worker, dataDir }: ClusterNodeOptions): Promise<void> {
   const names = ((await worker.executor.volumes?.list(false)) ?? []).map(({ name }) => name);
   if (names.length === 0) return;

@@ -5,7 +5,7 @@ import { messageOf } from '../../lib/errors.ts';
 import type { SegmentFiles } from '../../manager/events/segments.ts';
 import { readOrUndefined } from '../../worker/system/files.ts';
 
-/** The event log's files in `directory`, which only root may read. */
+/** Gives access to the event log's files in `directory`, which only root may read. */
 export function eventFiles(directory: string): SegmentFiles {
   const pathOf = (name: number) => join(directory, `${name}.jsonl`);
   return {

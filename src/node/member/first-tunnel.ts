@@ -13,8 +13,9 @@ const handshakeLimitMs = 20_000;
 const lookMs = 100;
 
 /**
- * One peer is enough: a node that has died unnoticed must not keep others out. Errors:
- * `failed_precondition`; `deadline` if no records arrive.
+ * Waits until traffic passes through the tunnel. Traffic with one peer is enough, because a node
+ * that has died unnoticed must not keep new nodes out. Errors: `failed_precondition`; `deadline` if
+ * no network records arrive.
  */
 export async function proveTunnel(
   tunnel: NodeTunnel,
@@ -34,7 +35,7 @@ export async function proveTunnel(
 /** Says why the tunnel is not proven yet. Errors: `failed_precondition` if waiting cannot help. */
 async function checkTraffic(tunnel: NodeTunnel, networks: AppliedNetworks | undefined): Promise<string | undefined> {
   const { self, peers = [] } = networks?.state ?? {};
-  if (self?.tunnel?.wanted !== 'encrypted') return undefined; // the cluster has changed its mind
+  if (self?.tunnel?.wanted !== 'encrypted') return undefined; // the cluster no longer wants encryption
   const obstacle = tunnel.report()?.obstacle;
   if (obstacle !== undefined) throw refusal(obstacle);
   const others = [...peers.values()].filter(

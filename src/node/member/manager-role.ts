@@ -48,14 +48,14 @@ export interface ManagerRoleOptions {
   /** Queues `work` behind pending changes. Skips it once the membership has ended. */
   readonly serially: (work: () => Promise<void>) => void;
   readonly ended: AbortSignal;
-  /** The cluster has a later Raft group than that of this manager. */
+  /** Called when the cluster has a later Raft group than that of this manager. */
   readonly onLaterGroup: (group: Group) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** The daemon cannot continue: stop the process. */
+  /** Called when the daemon cannot continue, and the process must stop. */
   readonly onFatal: (error: Error) => void;
-  /** This node's manager has lost the leadership. */
+  /** Called when this node's manager has lost the leadership. */
   readonly onDeposed: () => void;
 }
 
@@ -127,8 +127,8 @@ export class ManagerRole implements ProblemSource {
     const { dataDir, identity, random, serially } = this.#options;
     if (bootstrap === undefined) forgetLostLog(this.#options);
     if (identity.current.raft === undefined) {
-      await assertFree(identity.current.listenAddr); // before the others count on this manager
-      await removeRaftFiles(dataDir); // a log belongs to one id
+      await assertFree(identity.current.listenAddr); // before the other managers count on this one
+      await removeRaftFiles(dataDir); // a log belongs to one Raft id
       const { raftId: id, members, recoveredAt } = await this.#join();
       const raft = { id, members, dataKeys: [newDataKey(1, random)], ...defined({ recoveredAt }) };
       identity.current = { ...identity.current, raft };
@@ -196,13 +196,17 @@ export class ManagerRole implements ProblemSource {
       file = await this.#backups.keep(sealBackup(cluster, store.snapshot(), clock.now()));
       log.warn('a backup has what this manager knew before the recovery', { file });
     } finally {
-      // The way into the new group must not wait for a receiver.
+      // The notification is not awaited, because joining the new group must not wait for its
+      // receiver.
       void notifyOfLostState({ view: store.view, nodeId: self.nodeId, file }, this.#options);
       await close();
     }
   }
 
-  /** Errors: `failed_precondition` when the file cannot be written. */
+  /**
+   * Backs up the state before this manager leaves, if its copy may be the last one. Errors:
+   * `failed_precondition` when the file cannot be written.
+   */
   async finalBackup(): Promise<FinalBackup | undefined> {
     const token = this.#manager?.backend.view.cluster()?.rootCa.joinTokens.manager;
     if (token === undefined) return undefined;
@@ -271,7 +275,10 @@ export class ManagerRole implements ProblemSource {
     });
   }
 
-  /** The group has removed this member's id. The node joins as a new member, with an empty log. */
+  /**
+   * Joins the group as a new member with an empty log, after the group has removed this member's
+   * id.
+   */
   async #startAnew(obsolete: LocalManager): Promise<void> {
     if (this.#manager !== obsolete) return;
     await this.remove();
@@ -319,16 +326,19 @@ export class ManagerRole implements ProblemSource {
   }
 }
 
-/** Log and snapshots of the manager. */
+/** Returns the folder with the manager's log and snapshots. */
 export function raftPath(dataDir: string): string {
   return join(dataDir, 'raft');
 }
 
-/** A member without its log has forgotten its votes: under its old id it could vote twice. */
+/**
+ * Drops the Raft id of a member whose log is gone, so that it joins as a new member. Without its
+ * log it has forgotten its votes, and under its old id it could vote twice.
+ */
 function forgetLostLog({ dataDir, identity, log }: ManagerRoleOptions): void {
   const { raft: known, ...rest } = identity.current;
   if (known === undefined || hasLog(dataDir)) return;
-  if (!hasOtherManagers(identity.current)) return; // nobody can let it join again
+  if (!hasOtherManagers(identity.current)) return; // no other manager could let it join again
   log.warn('the raft log is gone: joining again as a new member', { raftId: known.id });
   identity.current = rest;
 }
@@ -342,7 +352,10 @@ function hasOtherManagers({ managers, advertiseAddr }: StoredIdentity): boolean 
   return managers.some(({ addr }) => addr !== advertiseAddr);
 }
 
-/** Renames before deleting, so that a crash or a power cut leaves no partial log. */
+/**
+ * Removes the manager's log and snapshots. The folder is renamed before it is deleted, so that a
+ * crash or a power cut leaves no partial log.
+ */
 export async function removeRaftFiles(dataDir: string): Promise<void> {
   const aside = `${raftPath(dataDir)}.gone`;
   await rm(aside, { recursive: true, force: true });

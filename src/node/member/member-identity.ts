@@ -21,12 +21,15 @@ export class MemberIdentity {
     if (next !== undefined) this.current = next;
   }
 
-  /** Id, cluster and role, as the certificate says. */
+  /** The node's id, cluster and role, as its certificate says. */
   get subject(): ReturnType<typeof subjectOf> {
     return subjectOf(new X509Certificate(this.current.certPem));
   }
 
-  /** `removed` takes precedence over `locked`: a removed node no longer needs its keys. */
+  /**
+   * The state of the membership. `removed` takes precedence over `locked`: a removed node no longer
+   * needs its keys.
+   */
   get membership(): 'member' | 'removed' | 'locked' {
     if (this.current.removed === true) return 'removed';
     return this.current.sealed === undefined ? 'member' : 'locked';

@@ -18,13 +18,16 @@ export type AddressInfo = Pick<NodeInfo, 'nodeAddr' | 'dataPathAddr' | 'addressN
 const noNetworksMessage =
   'this node has not set up its networks yet, so it cannot tell whether they work: run "tscluster info" later, and see the daemon\'s log if this stays';
 const networksLimitMs = 10_000;
-/** Many requests ask for `info`, and listing a host's addresses reads every container's link. */
+/**
+ * How long the doubts about addresses are cached. Many requests ask for `info`, and listing a
+ * host's addresses reads every container's link.
+ */
 const doubtsKeptMs = 5_000;
 
 export class OwnAddresses {
   readonly #options: OwnAddressesOptions;
   #doubts: { readonly until: number; readonly list: readonly Doubt[] } | undefined;
-  /** A command has waited for the networks in vain. */
+  /** Whether a command has waited for the networks in vain. */
   #isLate = false;
 
   constructor(options: OwnAddressesOptions) {
@@ -51,8 +54,9 @@ export class OwnAddresses {
   }
 
   /**
-   * Where this node reaches the one that advertises `addr`. A worker never means itself: behind one
-   * router, it may advertise the same address as a manager.
+   * Returns the address at which this node reaches the node that advertises `addr`. Only a manager
+   * takes its own advertised address for itself: a worker behind the same router as a manager may
+   * advertise the same address.
    */
   target(addr: string): string {
     const { advertiseAddr, listenAddr } = this.#options.identity.current;
@@ -60,8 +64,9 @@ export class OwnAddresses {
   }
 
   /**
-   * Waits a while for the networks to use new addresses, so that `init` and `join` can show what
-   * the sync finds, a firewall for instance. The first records may still have the old address.
+   * Waits a while for the networks to use new addresses, so that `init` and `join` can show the
+   * problems that the networks' setup finds, a firewall for instance. The first records may still
+   * have the old address.
    */
   async settle(): Promise<void> {
     const { identity } = this.#options;

@@ -23,11 +23,15 @@ export interface OwnCertificateOptions {
   /** Persists the identity, then activates it. */
   readonly use: (next: TlsIdentity) => Promise<void>;
   /**
-   * A manager accepted the certificate in a session, so it is valid regardless of the local clock.
+   * Whether a manager has accepted the certificate in a session, which makes it valid regardless of
+   * the local clock.
    */
   readonly isAccepted: () => boolean;
   readonly isManager: () => boolean;
-  /** A certificate that this node signs for itself. Undefined: it does not have the root's key. */
+  /**
+   * Signs a certificate for this node itself. Returns undefined if the node does not have the
+   * root's key.
+   */
   readonly signOwn: (csrPem: string) => Pick<TlsIdentity, 'certPem' | 'caPem'> | undefined;
   readonly dialer: Dialer;
   /** Addresses of managers, the most likely to answer first. */
@@ -43,7 +47,7 @@ export interface OwnCertificateOptions {
 const checkIntervalMs = 10_000;
 const renewalRetryMs = 60_000;
 const changeRetryMs = 2_000;
-/** The most by which a clock is ahead that takes local time for UTC, with room to spare. */
+/** The most by which a clock can be ahead if it takes local time for UTC, with room to spare. */
 const zoneErrorMaxMs = 24 * 3600_000;
 
 export class OwnCertificate {
@@ -73,7 +77,10 @@ export class OwnCertificate {
     this.#cancelRetry();
   }
 
-  /** Why this node cannot take part in its cluster now; empty: it can. */
+  /**
+   * Explains why this node cannot take part in its cluster now, or returns an empty string if it
+   * can.
+   */
   trouble(): string {
     const { clock, current } = this.#options;
     if (this.#counts()) return '';
@@ -83,15 +90,18 @@ export class OwnCertificate {
     return `the clock of this host says ${now}, but the certificate of this node is valid from ${first} to ${last}: its containers continue, and the node returns when the clock is corrected or a manager renews the certificate${answer}`;
   }
 
-  /** The managers ask only once, so this retries until it succeeds or is superseded. */
+  /**
+   * Changes the certificate and the roots as the managers desire. They ask only once, so this
+   * retries until it succeeds or a later request replaces this one.
+   */
   follow(desired: DesiredCertificate): void {
     this.#desired = desired;
     this.#options.serially(() => this.#catchUp());
   }
 
   /**
-   * A new certificate for a new key, from whichever manager leads. Only within `serially`. Errors:
-   * `unavailable`.
+   * Gets a new certificate for a new key from whichever manager leads. Call this only within
+   * `serially`. Errors: `unavailable`.
    */
   async renew(): Promise<void> {
     const keyPem = generateKey();
@@ -130,8 +140,9 @@ export class OwnCertificate {
   }
 
   /**
-   * Whether this is a manager whose clock was set back to just before its certificate. Its session
-   * lasts, but nobody can connect to it. One that it signs now is valid whichever time is right.
+   * Whether this is a manager whose clock was set back to shortly before its certificate becomes
+   * valid. Such a manager keeps its session, but nobody can connect to it. A certificate that it
+   * signs now is valid whichever of the two times is right.
    */
   #isEarlyManager(): boolean {
     const { clock, current, isManager } = this.#options;

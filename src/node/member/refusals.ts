@@ -1,4 +1,7 @@
-/** Why a node refuses to change its membership. Clients match the sentences that are Docker's. */
+/**
+ * Why a node refuses to change its membership. Some of these sentences are Docker's, and clients
+ * match on them.
+ */
 import { ClusterError } from '../../lib/errors.ts';
 
 const messages = {

@@ -8,7 +8,7 @@ import { ingressLink, linkPrefix } from '../../worker/network/host/names.ts';
 import { isTunnelLink } from '../../worker/network/kernel/tunnel-link.ts';
 import { run } from '../../worker/system/run.ts';
 
-/** A link that this node, or an earlier daemon, made itself. */
+/** Whether this daemon or an earlier one made the link itself. */
 function isOwnLink(name: string): boolean {
   return (
     name === ingressLink ||
@@ -18,14 +18,14 @@ function isOwnLink(name: string): boolean {
 }
 
 export interface HostAddress {
-  /** Of the interface. */
+  /** The name of the interface. */
   readonly name: string;
   readonly address: string;
-  /** With the length of its network. */
+  /** The address with its network's prefix length. */
   readonly cidr: string;
 }
 
-/** The addresses of this host's interfaces that are up, without IPv6's link-local ones. */
+/** Lists the addresses of this host's interfaces that are up, without IPv6's link-local ones. */
 export function interfaceAddresses(): readonly HostAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
@@ -34,17 +34,17 @@ export function interfaceAddresses(): readonly HostAddress[] {
   );
 }
 
-/** Whether others may reach this host there. */
+/** Whether other hosts may reach this host at the address. */
 export function isReachable({ name }: HostAddress): boolean {
   return name.split(':')[0] !== 'lo';
 }
 
-/** The IPv4 addresses of this host that others may reach. */
+/** Lists the IPv4 addresses of this host that others may reach. */
 export function hostAddresses(): readonly HostAddress[] {
   return interfaceAddresses().filter((one) => isReachable(one) && isIP(one.address) === 4);
 }
 
-/** The addresses of both families that others may reach this host at. */
+/** Lists the addresses of both families that others may reach this host at. */
 export function ownAddresses(): readonly string[] {
   return interfaceAddresses()
     .filter(isReachable)
@@ -55,11 +55,12 @@ export function ownAddresses(): readonly string[] {
 const routesBytesMax = 1024 ** 2;
 const routesTimeoutMs = 5000;
 /**
- * Some VPNs split the default route into a few wide prefixes. No private network is wider than /8.
+ * Routes with a shorter prefix than this are ignored. Some VPNs split the default route into a few
+ * wide prefixes. No private network is wider than /8.
  */
 const partOfWorldMin = 8;
 
-/** The networks that this host has IPv4 routes to. Fails where `ip` does. */
+/** Lists the networks to which this host has IPv4 routes. Fails if `ip` fails. */
 export async function hostRoutes(): Promise<readonly HostNetwork[]> {
   const output = await run('ip', ['-4', '-j', 'route', 'show', 'table', 'main'], { limitMs: routesTimeoutMs });
   if (output.length > routesBytesMax) throw new ClusterError('exhausted', `${output.length} bytes of routes`);
@@ -87,12 +88,12 @@ function listOf(output: string): readonly unknown[] {
   }
 }
 
-/** `host`, `:port`, `host:port` or empty, completed to what gRPC binds to. */
+/** Completes `host`, `:port`, `host:port` or an empty string to the address that gRPC binds to. */
 export function listenAddress(listen: string): string {
   return joinAddress(hostOf(listen) || '0.0.0.0', portOf(listen) ?? 2377);
 }
 
-/** A remote `host` or `host:port`, with the default port. Errors: `invalid`. */
+/** Completes a remote `host` or `host:port` with the default port. Errors: `invalid`. */
 export function remoteAddress(remote: string): string {
   const host = hostOf(remote);
   if (host === '' || /[\s/]/.test(remote))
@@ -100,7 +101,9 @@ export function remoteAddress(remote: string): string {
   return joinAddress(host, portOf(remote) ?? 2377);
 }
 
-/** Errors: `failed_precondition` when no program can listen on `addr`. */
+/**
+ * Checks that `addr` is free. Errors: `failed_precondition` when no program can listen on `addr`.
+ */
 export function assertFree(addr: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const server = createServer();

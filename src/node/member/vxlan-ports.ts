@@ -17,14 +17,17 @@ export class VxlanPorts {
   readonly #prefix: string;
   readonly #log: Log;
 
-  /** `prefix` is that of the node's network namespaces. */
+  /** `prefix` begins the names of the node's network namespaces. */
   constructor(dataDir: string, prefix: string, log: Log) {
     this.#dataDir = dataDir;
     this.#prefix = prefix;
     this.#log = log;
   }
 
-  /** Errors: `failed_precondition` if a node would cut another program's traffic. */
+  /**
+   * Refuses a data path port that another program uses, because the node would cut that program's
+   * traffic. Errors: `failed_precondition`.
+   */
   async refuseForeign(use: VxlanUse): Promise<void> {
     const input = `data=$1 prefix=$2\n${vxlanScript}\n`;
     const output = await run('sh', ['-s', '--', this.#dataDir, this.#prefix], { input });
@@ -32,7 +35,10 @@ export class VxlanPorts {
     if (obstacle !== undefined) throw new ClusterError('failed_precondition', obstacle);
   }
 
-  /** Lets a later `init` or `join` on this port pass, as repairs need. Never throws. */
+  /**
+   * Records that this node has used the port, so that a later `init` or `join` on it is not
+   * refused, which repairs need. Never throws.
+   */
   async noteUsed(port: number | undefined): Promise<void> {
     if (port === undefined) return;
     await writeFile(join(this.#dataDir, usedPortFile), `${port}\n`, { mode: 0o600 }).catch((error: unknown) =>

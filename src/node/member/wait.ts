@@ -3,13 +3,16 @@ import { pollUntil } from '../../lib/poll.ts';
 
 export interface Waiting {
   readonly clock: Clock;
-  /** The membership has ended. */
+  /** Aborts when the membership has ended. */
   readonly ended: AbortSignal;
 }
 
 const lookMs = 25;
 
-/** Waits for the agent. False: the time is up, or the node stops. */
+/**
+ * Waits for a condition that the agent brings about. Returns false if the time is up or the node
+ * stops first.
+ */
 export async function waitUntil({ clock, ended }: Waiting, limitMs: number, isTrue: () => boolean): Promise<boolean> {
   await pollUntil(clock, { limitMs, everyMs: lookMs }, () => isTrue() || ended.aborted);
   return isTrue();

@@ -1,4 +1,7 @@
-/** Errors of a damaged or full disk, with the file and the step that loses nothing more. */
+/**
+ * Explains the errors of a damaged or full disk. Each message names the file, and the remedy that
+ * loses no further data.
+ */
 import { LogCorrupt, NewerFormat, SealBroken } from 'raft-ts/wal';
 import { ClusterError } from '../../lib/errors.ts';
 import { shellArgument } from '../../lib/text.ts';
@@ -7,7 +10,7 @@ import { freeToSpare, spareFolder } from './spare-room.ts';
 
 const runbook = 'See "The daemon does not start" in the runbook';
 
-/** `error` and what caused it, outermost first. */
+/** Lists `error` and its causes, outermost first. */
 function causesOf(error: unknown): readonly NodeJS.ErrnoException[] {
   return error instanceof Error ? [error, ...causesOf(error.cause)] : [];
 }
@@ -15,8 +18,9 @@ function causesOf(error: unknown): readonly NodeJS.ErrnoException[] {
 type Places = Pick<DaemonOptions, 'dataDir' | 'containerd' | 'containerdNamespace'>;
 
 /**
- * The way out of a full disk. Their order matters: systemd would restart the daemon, the daemon
- * would restart the writer, and the writer would take the spare room.
+ * Lists the steps that free a full disk. Their order matters: otherwise systemd would restart the
+ * daemon, the daemon would restart the service that fills the disk, and that service would take the
+ * spare room.
  */
 function listSteps({ dataDir, containerd, containerdNamespace }: Places): string {
   return String.raw`1. See what fills it. The loop shows the files inside each container, with its service:
@@ -36,7 +40,10 @@ function listSteps({ dataDir, containerd, containerdNamespace }: Places): string
   tscluster service start SERVICE`;
 }
 
-/** Any other error is returned as it is. */
+/**
+ * Adds the remedy to the error of a full, read-only or failing disk. Any other error is returned as
+ * it is.
+ */
 export function explainDisk<E>(error: E, places: Places): E | ClusterError {
   const { dataDir } = places;
   const failed = causesOf(error).find(({ code = '' }) => ['ENOSPC', 'EDQUOT', 'EROFS', 'EIO'].includes(code));
@@ -55,7 +62,10 @@ export interface RaftFiles {
   readonly hasOthers: boolean;
 }
 
-/** For errors of a manager's log and snapshots. Any other error is returned as it is. */
+/**
+ * Adds the remedy to an error about a manager's damaged log or snapshots. Any other error is
+ * returned as it is.
+ */
 export function explainDamage<E>(error: E, { directory, hasOthers }: RaftFiles): E | ClusterError {
   const [damage] = causesOf(error).flatMap((cause) => {
     if (cause instanceof NewerFormat) return [];

@@ -9,8 +9,9 @@ import { readState } from '../../manager/backups/state-archive.ts';
 import type { RunMark } from '../../model/backups/backup.ts';
 
 /**
- * `at`: the id of a run, or empty for the newest. `mustBeWhole` refuses a run that has lost
- * snapshots. Errors: `not_found`, `invalid`, `failed_precondition`, and the repository's.
+ * Fetches the cluster's state from a backup run. `at` is the run's id, or empty for the newest run.
+ * `mustBeWhole` refuses a run that has lost snapshots. Errors: `not_found`, `invalid`,
+ * `failed_precondition`, and the repository's.
  */
 export async function fetchState(
   repository: Repository,

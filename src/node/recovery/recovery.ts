@@ -25,7 +25,7 @@ import { newDataKey } from '../../pki/sealer.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
 import type { Dialer } from '../../rpc/port.ts';
 
-/** The identity with which a manager continues alone. */
+/** Returns the identity with which a manager continues alone. */
 export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number): StoredIdentity {
   assert(raft !== undefined, 'only a manager has a Raft group that it can go on with');
   const { nodeId } = subjectOf(new X509Certificate(identity.certPem));
@@ -45,8 +45,8 @@ function managerAddrs(nodes: readonly Node[]): readonly string[] {
 }
 
 /**
- * The recovered manager's first write as leader. Idempotent. Other managers keep their node objects
- * and rejoin automatically.
+ * Returns the recovered manager's first write as leader, which records the recovery and is
+ * idempotent. Other managers keep their node objects and rejoin automatically.
  */
 export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
   return async (store) => {
@@ -61,7 +61,8 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
       tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
       // Only a restore makes a new node.
       if (tx.get('node', nodeId) === undefined) {
-        // Its host may have been in the cluster before, and still have volumes.
+        // The new node counts as unreported, because its host may have been in the cluster before,
+        // and still have volumes.
         tx.create('node', { ...newNode(nodeId, 'manager', 'active', tx.now), isUnreported: true });
         suspendBackups(tx);
       }
@@ -75,7 +76,7 @@ export interface Restoring {
   readonly clock: Clock;
   readonly random: Random;
   readonly addresses: Pick<StoredIdentity, 'listenAddr' | 'advertiseAddr'>;
-  /** Where the files of its Raft group belong. */
+  /** The folder for the files of the new Raft group. */
   readonly directory: string;
 }
 
@@ -116,9 +117,9 @@ export async function restoredManager(
 }
 
 /**
- * A restored manager takes over every node that it reaches. A trial restore beside the live cluster
- * would therefore undo all changes since the backup. Errors: `failed_precondition` when a manager
- * among `nodes` answers.
+ * Refuses a restore while the backup's cluster is alive. A restored manager takes over every node
+ * that it reaches. A trial restore beside the live cluster would therefore undo all changes since
+ * the backup. Errors: `failed_precondition` when a manager among `nodes` answers.
  */
 export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer): Promise<void> {
   const addrs = managerAddrs(nodes);
@@ -133,7 +134,7 @@ export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer):
   );
 }
 
-/** One call may time out on a busy manager. */
+/** A manager is called several times, because one call may time out on a busy manager. */
 const callsMax = 3;
 
 async function isAnswering(dialer: Dialer, addr: string): Promise<boolean> {

@@ -10,7 +10,10 @@ import type { Log } from '../../lib/log.ts';
 import { run } from '../../worker/system/run.ts';
 
 const spare = { bytes: 32e6, inodes: 200 };
-/** With less, the daemon needs what is left. */
+/**
+ * The free room that a disk needs before the spare room is set aside. With less, the daemon needs
+ * what is left.
+ */
 export const freeToSpare = { bytes: 128e6, inodes: 1_000 };
 const checkMs = 2_000;
 
@@ -23,7 +26,10 @@ export class SpareRoom {
   readonly #folder: string;
   readonly #log: Log;
   readonly #closed = new AbortController();
-  /** Present while the daemon lives on the spare room. */
+  /**
+   * Resolves when the spare room is set aside again. Present only while the daemon uses the spare
+   * room.
+   */
   #refilled: Promise<void> | undefined;
 
   constructor(dataDir: string, log: Log) {
@@ -50,7 +56,10 @@ export class SpareRoom {
     this.#log.warn(this.#describeWait());
   }
 
-  /** Holds a start back while the room is in use: the task that filled the disk would take it. */
+  /**
+   * Holds a container's start back while the spare room is in use, because the task that filled the
+   * disk would take that room.
+   */
   async admit(signal: AbortSignal, explain: (why: string) => void): Promise<void> {
     if (this.#refilled === undefined) return;
     explain(this.#describeWait());
@@ -65,7 +74,10 @@ export class SpareRoom {
     return `the disk of ${this.#dataDir} was full: no container starts until ${freeToSpare.bytes / 1e6} MB and ${freeToSpare.inodes} inodes are free. See "A disk is full" in the runbook`;
   }
 
-  /** Counts the blocks that are reserved for root. btrfs has no number of inodes. */
+  /**
+   * Whether the disk has enough free room. The blocks that are reserved for root count as free.
+   * Inodes are not checked on btrfs, which reports no number of them.
+   */
   #hasRoom(): Promise<boolean> {
     return statfs(this.#dataDir).then(
       ({ bfree, bsize, files, ffree }) =>

@@ -20,7 +20,7 @@ export interface BackupsOptions {
   readonly log: Log;
   /** Checks a backup's header. False if it is from another cluster or predates a key change. */
   readonly isUsable: (head: Buffer) => boolean;
-  /** Errors: `unavailable` while there is no majority. */
+  /** Makes a backup. Errors: `unavailable` while there is no majority. */
   readonly make: () => Promise<AsyncIterable<Uint8Array>>;
 }
 
@@ -52,7 +52,7 @@ export class Backups {
     this.#cancel = this.#options.clock.timer(checkIntervalMs, () => void this.#check());
   }
 
-  /** A backup that is being written is completed, unless the process ends. */
+  /** Stops the schedule. A backup that is being written is completed, unless the process ends. */
   stop(): void {
     this.#isRunning = false;
     this.#cancel();
@@ -63,12 +63,12 @@ export class Backups {
     if (this.#isRunning) this.start();
   }
 
-  /** A failure becomes the `problem`. */
+  /** Writes a backup if one is due. A failure is not thrown, but becomes the `problem`. */
   keepIfDue(): Promise<void> {
     return this.#writes.run(() => this.#writeIfDue()).catch((error) => this.#failed(error));
   }
 
-  /** Returns the path of the new backup. */
+  /** Writes a backup, and returns its path. */
   keep(chunks: AsyncIterable<Uint8Array>): Promise<string> {
     return this.#writes.run(() => this.#write(chunks));
   }
@@ -87,7 +87,8 @@ export class Backups {
     const stamp = new Date(clock.now()).toISOString().slice(0, 19).replaceAll(':', '-');
     const path = join(directory, `${stamp}Z.backup`);
     await writeAtomically(path, chunks, { shared: true });
-    // After the clock was set back, the new file has the earliest name.
+    // The new file is kept out of the removal, because it has the earliest name after the clock was
+    // set back.
     const others = (await this.#names()).filter((name) => !name.startsWith(stamp));
     for (const name of others.slice(0, 1 - keptMax)) await rm(join(directory, name), { force: true });
     return path;
@@ -109,7 +110,10 @@ export class Backups {
   }
 }
 
-/** A backup from the future is not recent: the clock was wrong when it was written. */
+/**
+ * Whether a backup is younger than the interval. A backup from the future is not recent: the clock
+ * was wrong when it was written.
+ */
 function isRecent(name: string, now: number): boolean {
   const [, hour, minute, second] = namePattern.exec(name) ?? [];
   const madeAt = Date.parse(`${hour}:${minute}:${second}Z`);

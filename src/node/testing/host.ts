@@ -15,8 +15,8 @@ import { MemoryExecutor } from '../../worker/executor/memory.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
 
 /**
- * A node with its own directory and port on the loopback interface; `restart` is the daemon started
- * again.
+ * Creates a node with its own directory and port on the loopback interface; `restart` acts as a
+ * restart of its daemon.
  */
 export async function host(ip = '127.0.0.1', port?: number, internet?: Internet) {
   const dataDir = await mkdtemp(join(tmpdir(), 'cluster-node-'));
@@ -84,7 +84,7 @@ export const addresses = { listenAddr: '', advertiseAddr: '' };
 export const hurried: Clock = { ...realClock, timer: (ms, run) => realClock.timer(ms === 15_000 ? 1_000 : ms, run) };
 export const initRequest = { ...addresses, availability: '', spec: {} };
 
-/** Only a guard against hangs. */
+/** This limit only guards against hangs. */
 const limitMs = 120_000;
 
 export async function until(what: () => boolean): Promise<void> {

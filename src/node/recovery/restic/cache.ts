@@ -8,19 +8,22 @@ import { join } from 'node:path';
 import { checkRoom } from '../../../worker/storage/confined.ts';
 import { runUnqueued } from '../../../worker/system/run.ts';
 
-/** 10,000 snapshots take about a tenth of it. */
+/** 10,000 snapshots take about a tenth of this limit. */
 const cacheBytesMax = 1e9;
 
 /**
- * Lends the cache's folder to restic calls. A daemon has one for all repositories, since it must
- * not be emptied under a running restic.
+ * Lends the cache's folder to restic calls. A daemon has one instance for all repositories, since
+ * the folder must not be emptied under a running restic.
  */
 export class ResticCache {
   readonly #dataDir: string;
   readonly #folder: string;
   readonly #bytesMax: number;
   #borrowers = 0;
-  /** The cache is lent no more, and is emptied after the last call that has it. */
+  /**
+   * While this is set, the cache is not lent, and is emptied after the last call that still uses
+   * it.
+   */
   #isSpoilt = false;
 
   constructor(dataDir: string, bytesMax = cacheBytesMax) {
@@ -29,7 +32,10 @@ export class ResticCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** Returns the folder, which needs a `release`. Undefined: restic has to do without. */
+  /**
+   * Lends the folder, which the caller must `release`. Returns undefined if restic has to do
+   * without a cache.
+   */
   async take(): Promise<string | undefined> {
     await checkRoom(this.#dataDir, 0).catch(() => (this.#isSpoilt = true));
     if (this.#isSpoilt) {
@@ -55,7 +61,8 @@ export class ResticCache {
   }
 
   async #bytes(): Promise<number> {
-    // It fails if another restic renames a file meanwhile, and that one's release measures again.
+    // `du` fails if another restic renames a file meanwhile. The release by that other call then
+    // measures again.
     return 1024 * Number.parseInt(await runUnqueued('du', ['-sk', '--', this.#folder]).catch(() => '0'), 10);
   }
 

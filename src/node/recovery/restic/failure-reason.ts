@@ -1,8 +1,8 @@
-/** Keeps the reason out of all that restic writes to its standard error. Pure. */
+/** Extracts the reason for a failure from all that restic writes to its standard error. Pure. */
 
 import { hideCredentials, type ResticEnv } from '../../../model/backups/restic-env.ts';
 
-/** Beside the first, which often has the cause. */
+/** How many of the last lines are kept besides the first line, which often has the cause. */
 const lastLinesMax = 3;
 const charsMax = 400;
 /** A frame of a Go stack is two lines: a function with its package, and a place in a file. */
@@ -22,7 +22,8 @@ export class Complaints {
   }
 
   add(output: string): void {
-    // Before anything is cut, because the rest of a password would not be recognised.
+    // Credentials are hidden before anything is cut, because a part of a password would not be
+    // recognised.
     for (const line of hideCredentials(unwrapJson(output), this.#env).split('\n')) {
       const text = line
         .replace(/^(Fatal|.* retrying after \S+): /, '')
@@ -34,7 +35,10 @@ export class Complaints {
   }
 }
 
-/** Takes the message out of a line of JSON, in which later versions complain with `--json`. */
+/**
+ * Takes the message out of a line of JSON. With `--json`, later versions of restic write their
+ * errors in that form.
+ */
 function unwrapJson(line: string): string {
   const [, quoted] = /^\{.*"message":("(?:[^"\\]|\\.)*")/.exec(line) ?? [];
   return quoted === undefined ? line : String(JSON.parse(quoted));

@@ -22,30 +22,38 @@ import { Complaints } from './failure-reason.ts';
 export interface ResticCall {
   readonly args: readonly string[];
   readonly input?: AsyncIterable<Uint8Array>;
-  /** It fails when no byte has passed for this long. */
+  /** The call fails when no byte has passed for this long. */
   readonly quietMaxMs: number;
-  /** Its reading counts too: it fetches all snapshots, indexes or locks without a word. */
+  /**
+   * Set if restic's own reading counts as progress too, because it fetches all snapshots, indexes
+   * or locks without any output.
+   */
   readonly readsSilently?: true;
   readonly isNice?: true;
-  /** Absent: it uses no cache. */
+  /** If absent, restic uses no cache. */
   readonly cacheDir?: string | undefined;
-  /** Gets what a restic that has succeeded has complained of, if anything. */
+  /** Receives restic's complaints, if it has succeeded in spite of any. */
   readonly onComplaint?: (text: string) => void;
   readonly signal: AbortSignal;
 }
 
 const wrapper = embed('src/node/recovery/embedded/run-restic.pl');
 
-/** Of the daemon's own variables. */
+/** Matches the daemon's environment variables that restic inherits. */
 const inherited = /^(PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY)$/i;
-/** After the wrapper's own time for an interrupted restic. */
+/**
+ * When the process is killed: after the time that the wrapper itself gives an interrupted restic.
+ */
 const killAfterMs = 7_000;
-/** Less is what an idle restic reads, or one that retries. The time bounds one that never ends. */
+/**
+ * The limits for counting restic's reading as progress. An idle or retrying restic reads less than
+ * `bytesMin` between two looks. `maxMs` bounds a restic that never ends.
+ */
 const reading = { bytesMin: 16_384, looksPerLimit: 4, maxMs: 3_600_000 };
 
 /**
- * Yields its standard output. Errors: `deadline`, `failed_precondition`; those of `input` and
- * `signal`.
+ * Runs restic, and yields its standard output. Errors: `deadline`, `failed_precondition`; those of
+ * `input` and `signal`.
  */
 export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock): AsyncGenerator<Buffer> {
   if (findProgram('restic') === undefined) throw new ClusterError('failed_precondition', notInstalled('restic'));
@@ -81,13 +89,17 @@ export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock)
   }
 }
 
-/** restic stops when `signal` aborts. */
+/**
+ * Starts restic through its wrapper, and returns the socket to the wrapper. restic stops when
+ * `signal` aborts.
+ */
 async function connect(
   { args, isNice, cacheDir }: ResticCall,
   onLine: (line: string) => void,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<{ readonly socket: Socket; readonly running: Running }> {
-  // Only root may enter it, and a full disk does not prevent it.
+  // Only root may enter the socket's folder, and in `/dev/shm` a full disk does not prevent its
+  // creation.
   const folder = await mkdtemp(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'tscluster-restic-'));
   const server = createServer({ allowHalfOpen: true, highWaterMark: gatheredBytes });
   try {

@@ -1,4 +1,4 @@
-/** A repository by way of the distribution's restic, from 0.14 on. */
+/** Implements a repository with the distribution's restic, version 0.14 or later. */
 
 import { dirname } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
@@ -17,12 +17,15 @@ import type { ResticCache } from './cache.ts';
 import { type ResticCall, runRestic } from './process.ts';
 
 const listLimitMs = 100_000;
-/** It prints nothing while it repacks. */
+/** The limit for a prune is long, because restic prints nothing while it repacks. */
 const pruneLimitMs = 6 * 3_600_000;
 const roomCheckMs = 250;
-/** Each snapshot is a request of its own, and restic's default is five at a time. */
+/**
+ * The number of connections for reading. Each snapshot is a request of its own, and restic's
+ * default is five at a time.
+ */
 const readConnections = 32;
-/** They travel on the command line. */
+/** The most snapshot ids in one `forget`, because they go on the command line. */
 const forgetIdsMax = 1_000;
 
 const listing = { quietMaxMs: listLimitMs, readsSilently: true } as const;
@@ -30,7 +33,7 @@ const transfer = { quietMaxMs: stallLimitMs, readsSilently: true } as const;
 
 export interface ResticOptions {
   readonly clock: Clock;
-  /** The daemon's. A repository on the same disk must not fill it. */
+  /** The daemon's data directory. A repository on the same disk must not fill that disk. */
   readonly dataDir: string;
   readonly cache?: ResticCache | undefined;
 }
@@ -60,7 +63,7 @@ export class Restic implements Repository {
   }
 
   async checkWritable(signal: AbortSignal): Promise<void> {
-    // It takes the same lock as a backup, which is a file that it writes.
+    // This command takes the same lock as a backup, and restic writes a file for that lock.
     await textOf(this.#run({ args: ['cat', 'config'], ...listing, signal }));
   }
 
@@ -87,7 +90,7 @@ export class Restic implements Repository {
     if (!hasComplained || cache === undefined) return list;
     const read = new Set(list.map(({ id }) => id));
     if ((await this.ids(signal)).every((id) => read.has(id))) return list;
-    // What it has left out may be damaged only in the cache.
+    // The snapshots that restic has left out may be damaged only in the cache.
     await cache.discard();
     return parseSnapshots(await textOf(this.#run(call)));
   }
@@ -111,13 +114,15 @@ export class Restic implements Repository {
   }
 
   async forget(ids: readonly string[], signal: AbortSignal): Promise<void> {
-    // Storage that deletes nothing keeps this shared lock, which then prevents the exclusive one.
-    // That would stay too, and block every backup.
+    // The check takes a shared lock. Storage that deletes nothing keeps that lock, which then
+    // prevents the exclusive lock of `forget`. An exclusive lock would stay too, and block every
+    // backup.
     await this.checkWritable(signal);
     for (let at = 0; at < ids.length; at += forgetIdsMax)
       await this.#removeSnapshots(ids.slice(at, at + forgetIdsMax), signal);
-    // The limit bounds its time, and the room that it needs in a repository that may be full. It
-    // has no cache, which it would fill with the trees of other programs' snapshots.
+    // The size limit bounds the prune's time, and the room that it needs in a repository that may
+    // be full. The prune gets no cache, because it would fill the cache with the trees of other
+    // programs' snapshots.
     const args = ['prune', '--quiet', '--max-repack-size=2g'];
     await textOf(this.#run({ args, isNice: true, quietMaxMs: pruneLimitMs, signal }));
   }
@@ -151,7 +156,7 @@ export class Restic implements Repository {
     try {
       yield* this.#run({ ...call, cacheDir });
     } catch (error) {
-      // The cache may be the cause.
+      // A damaged cache may be the cause of the failure.
       if (!keepsCache && isKind(error, 'failed_precondition')) await cache?.discard();
       throw error;
     } finally {
@@ -164,7 +169,7 @@ export class Restic implements Repository {
     const { clock, dataDir } = this.#options;
     const folder = getLocalFolder(this.#env);
     if (folder === undefined) return;
-    // By a program, because the folder may be on a server that hangs.
+    // A program reads the devices, because the folder may be on a server that hangs.
     const devices = await runUnqueued('stat', ['-L', '-c', '%d', '--', folder, dataDir]).catch(() => '');
     if (new Set(devices.trim().split('\n')).size !== 1 || devices === '') return;
     for (; ; await sleep(clock, roomCheckMs, signal))
