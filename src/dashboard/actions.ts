@@ -20,19 +20,22 @@ import { describeUpdate } from './plan-text.ts';
 import type { Plan } from './protocol.ts';
 
 export interface Action extends Plan {
-  /** Errors: `conflict` when the object has changed since. */
+  /** Makes the change. Errors: `conflict` when the object has changed since the preview. */
   apply(): Promise<unknown>;
 }
 
 interface Request {
   readonly kind: string;
-  /** Of a service, stack, node or volume. */
+  /** The id of a service, stack, node or volume. */
   readonly id: string;
   /** The number of replicas, the image, the revision, or the node to move to. */
   readonly value: string;
 }
 
-/** Writes nothing. Errors: `invalid`, and those that the change itself would cause. */
+/**
+ * Prepares a change and its preview, without writing anything. Errors: `invalid`, and those that
+ * the change itself would cause.
+ */
 export function prepareAction(client: Client, request: Request): Promise<Action> {
   const { kind, id, value } = request;
   if (kind === 'drain' || kind === 'activate') return nodeAction(client, request);
@@ -49,7 +52,10 @@ export async function networkNames(client: Client): Promise<ReadonlyMap<string, 
   return new Map((await client.networks.list()).map(({ Id, Name }) => [Id, Name]));
 }
 
-/** For a change that has no spec to compare: it is applied if a second preview says the same. */
+/**
+ * Prepares a change that has no spec to compare. The change is applied only if a second preview
+ * says the same as the first.
+ */
 async function repeatable(noun: string, prepare: () => Promise<Action>): Promise<Action> {
   const shown = await prepare();
   const apply = async () => {
@@ -112,14 +118,20 @@ async function move(client: Client, volume: string, node: string): Promise<Actio
   return { effects: [`${asSentence(Message)}.`], warnings: [], apply: () => client.volumes.move(volume, { node }) };
 }
 
-/** As in `service rollback --to`, the number of replicas stays. */
+/**
+ * Returns the spec of an earlier revision. As in `service rollback --to`, the number of replicas
+ * stays.
+ */
 async function earlierSpec(client: Client, { ID, Spec }: ApiService, number: number): Promise<ServiceSpec> {
   const found = (await client.services.history(ID)).find(({ Revision }) => Revision === number);
   if (found === undefined) throw invalid(`Service ${Spec.Name} keeps no revision ${number}.`);
   return { ...found.Spec, Mode: Spec.Mode };
 }
 
-/** Returns the spec that a rollback to the previous one installs, and notes if that is another. */
+/**
+ * Returns the spec that a rollback to the previous spec installs. If the rollback skips the
+ * previous revision, this adds a notice.
+ */
 async function skipUnserved(
   client: Client,
   service: ApiService,

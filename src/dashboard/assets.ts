@@ -16,7 +16,10 @@ const types: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
-/** By URL path. Errors: `failed_precondition` when the page is not built. */
+/**
+ * Reads the page's files, and returns them by URL path. Errors: `failed_precondition` when the page
+ * is not built.
+ */
 export async function readAssets(): Promise<ReadonlyMap<string, Asset>> {
   const dir = installedPath('dist/page');
   const names = await readdir(dir).catch((cause: unknown) => {
@@ -32,7 +35,10 @@ export async function readAssets(): Promise<ReadonlyMap<string, Asset>> {
   return assets;
 }
 
-/** `nonce` admits the style sheets that xterm.js writes while it runs. */
+/**
+ * Returns the page's Content-Security-Policy. `nonce` admits the style sheets that xterm.js writes
+ * while it runs.
+ */
 export function contentPolicy(nonce: string): string {
   return [
     "default-src 'none'",

@@ -49,7 +49,7 @@ export class Logins {
     this.#token = newSecret(random);
   }
 
-  /** Returns the secret of a new link. The link before it stops working. */
+  /** Returns the secret of a new link. The previous link stops working. */
   invite(): string {
     this.#link = { secret: newSecret(this.#random), expiresAt: this.#clock.now() + linkLifetimeMs };
     return this.#link.secret;

@@ -1,4 +1,7 @@
-/** The lists of what no event stream keeps up to date, in the words of the CLI's `ls` commands. */
+/**
+ * The lists of those objects that no event stream keeps up to date. They use the words of the CLI's
+ * `ls` commands.
+ */
 import type { ApiService, Client } from '../client/index.ts';
 import { humanSize } from '../lib/text.ts';
 import { secretSettings } from '../model/cluster/secret-settings.ts';
@@ -23,7 +26,9 @@ import { shortenCommit } from '../presentation/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../presentation/volumes.ts';
 import type { Cell, Listing, ListKind } from './protocol.ts';
 
-/** `measure`: also what the nodes have to count first. */
+/**
+ * Reads one list. With `measure`, the list also has the figures that the nodes have to count first.
+ */
 type Lister = (client: Client, options: { readonly now: number; readonly measure: boolean }) => Promise<Listing>;
 
 export const lists: Readonly<Record<ListKind, Lister>> = {
@@ -69,7 +74,8 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         },
       })),
     );
-    // The screen follows moves by itself, and more often.
+    // The warnings of moves are left out, because the screen follows moves by itself, and more
+    // often.
     return { rows, notes: warn((Warnings ?? []).filter((text) => !Moves.includes(text))) };
   },
   async images(client) {
@@ -113,7 +119,10 @@ function rateTasks({ RunningTasks, AcceptingTasks = RunningTasks, DesiredTasks }
   return AcceptingTasks < DesiredTasks ? 'warning' : 'ok';
 }
 
-/** Tells the images of one name apart. Each form says what it is, since both are hexadecimal. */
+/**
+ * Returns the commit or else the digest, which tells the images of one name apart. Each form says
+ * what it is, since both are hexadecimal.
+ */
 function describeVersion(digest: string, commit: string | undefined): string {
   return commit === undefined ? shortenDigest(digest) : `commit ${shortenCommit(commit)}`;
 }
@@ -122,7 +131,7 @@ function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {
   return NodeDown === true || Claim?.State === 'missing';
 }
 
-/** Never their content. */
+/** Lists the secrets or the configs, never with their content. */
 async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listing> {
   const [all, services] = await Promise.all([client[kind].list(), client.services.list()]);
   const labels = kind === 'secrets' ? (await client.info()).Swarm.Cluster?.Spec?.Labels : undefined;

@@ -2,8 +2,9 @@ import { isRecord } from '../lib/record.ts';
 import { printableText } from '../lib/text.ts';
 
 /**
- * Everything that the page gets goes through here. It escapes markup by itself, but would obey a
- * mark in a label or an error that reverses the text after it.
+ * Serialises a value for the page, with all strings made printable. Everything that the page gets
+ * goes through here. The page escapes markup by itself, but would obey a Unicode mark in a label or
+ * an error that reverses the text after it.
  */
 export function pageJson(value: unknown): string {
   return JSON.stringify(value, (_key, item: unknown) => {

@@ -16,7 +16,7 @@ interface Update {
   readonly from: ServiceSpec;
   readonly to: ServiceSpec;
   readonly rollback: boolean;
-  /** Their names by id. */
+  /** The names of the networks, by id. */
   readonly networks?: ReadonlyMap<string, string>;
 }
 
@@ -52,7 +52,10 @@ export function changesOf(from: ServiceSpec, to: ServiceSpec, networks: Update['
   return diffSpecs(from, to, networks).map(withoutEnvironment).map(changeText);
 }
 
-/** The CLI hides what looks like a password. A page may hang on a wall, so it gets none. */
+/**
+ * Hides the value of an environment variable. The CLI hides only what looks like a password, but a
+ * page may be shown on a wall screen, so it gets no value at all.
+ */
 export function withoutEnvironment(change: FieldChange): FieldChange {
   const { Field, Old, New } = change;
   if (!Field.startsWith('environment.')) return change;

@@ -1,4 +1,7 @@
-/** What the page and its server exchange. Both come from one package, so it has no versions. */
+/**
+ * What the page and its server exchange. Both come from one package, so the protocol has no
+ * versions.
+ */
 
 import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
 import type { BackupRun } from '../model/messages/backups.ts';
@@ -10,7 +13,7 @@ import type { FieldChange } from '../model/services/spec-diff.ts';
 import type { Level, Status } from '../presentation/health.ts';
 import type { Patch } from '../presentation/state.ts';
 
-/** The id of at most one object. Empty: the whole cluster. */
+/** The id of at most one object. An empty selection means the whole cluster. */
 export type Selection = { readonly service?: string; readonly task?: string; readonly node?: string };
 
 export type ActionKind =
@@ -32,14 +35,16 @@ export type ActionKind =
 export const listKinds = ['routes', 'volumes', 'images', 'networks', 'secrets', 'configs'] as const;
 export type ListKind = (typeof listKinds)[number];
 
-/** Of a table. Filters read `text`. Rows sort by `order`, `at` or `level`, then by `text`. */
+/**
+ * A cell of a table. Filters read `text`. Rows sort by `order`, `at` or `level`, then by `text`.
+ */
 export interface Cell {
   readonly text: string;
   readonly order?: number;
   /** A time, which is shown as an age. */
   readonly at?: number;
   readonly level?: Level;
-  /** Shown as links. */
+  /** Services that the cell shows as links. */
   readonly services?: readonly { readonly id: string; readonly name: string }[];
 }
 
@@ -47,7 +52,7 @@ export interface Listing {
   readonly rows: readonly {
     readonly id: string;
     readonly name: string;
-    /** By heading. */
+    /** The row's cells, by their column's heading. */
     readonly cells: Readonly<Record<string, Cell | string>>;
     readonly canMove?: boolean;
     /** The volume's files are out of reach, and it has a backup. */
@@ -63,7 +68,10 @@ export interface About {
   /** False with read-only access. */
   readonly canChange: boolean;
   readonly routes: readonly ApiRoute[];
-  /** Undefined: none are set up. `secret` is a name. */
+  /**
+   * The settings of scheduled backups, or undefined if none are set up. `secret` is the secret's
+   * name.
+   */
   readonly backups: { readonly secret: string; readonly schedule: string; readonly keep: string } | undefined;
 }
 
@@ -77,9 +85,9 @@ export interface Plan {
 
 export interface ServiceDetails {
   readonly explanation: ServiceExplanation;
-  /** Running tasks that have the current spec. */
+  /** The number of running tasks that have the current spec. */
   readonly upToDate: number;
-  /** All tasks that have it, ended ones too. */
+  /** The ids of all tasks that have the current spec, including those that have ended. */
   readonly currentTaskIds: readonly string[];
   readonly definition: readonly FieldChange[];
   /** Newest first. `since`: ms since the epoch. */
@@ -113,21 +121,27 @@ export interface Calls {
     result: { readonly lines: readonly LogLine[]; readonly warnings: readonly string[] };
   };
   about: { params: Record<string, never>; result: About };
-  /** Repeats a recent report, unless that is the one made at `not`. */
+  /**
+   * Runs `doctor`, or repeats a recent report. `not` is the time of a report that must not be
+   * repeated.
+   */
   doctor: { params: { not: string }; result: { readonly at: number; readonly problems: readonly Problem[] } };
   list: { params: { kind: ListKind }; result: Listing };
-  /** Newest first. It is not among the lists, so that a search does not open the repository. */
+  /**
+   * The backup runs, newest first. They are not among the lists, so that a search does not open the
+   * repository.
+   */
   backups: {
     params: Record<string, never>;
     /** `ofOthers` tells of the backups that other clusters have in the repository. */
     result: { readonly runs: readonly BackupRun[]; readonly ofOthers: string | undefined };
   };
-  /** Of all routes, newest first. */
+  /** The latest requests of all routes, newest first. */
   requests: {
     params: { readonly status: string };
     result: { readonly requests: readonly ApiLoggedRequest[]; readonly warnings: readonly string[] };
   };
-  /** Of the rows of all lists. */
+  /** The names of the rows of all lists. */
   names: { params: Record<string, never>; result: readonly { readonly kind: ListKind; readonly name: string }[] };
   /** The moves of tasks or volumes that are under way or have failed. */
   moves: { params: { of: 'tasks' | 'volumes' }; result: readonly Status[] };
@@ -137,7 +151,7 @@ export interface Calls {
   problems: { params: { id: string }; result: readonly string[] };
   usage: { params: Selection; result: ClusterUsage };
   plan: { params: { kind: ActionKind; id: string; value: string }; result: Plan & { readonly id: string } };
-  /** Takes the id of a plan. */
+  /** Applies the plan with this id. */
   apply: { params: { id: string }; result: null };
 }
 

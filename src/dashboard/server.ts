@@ -46,12 +46,14 @@ export class Dashboard {
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
   }
 
-  /** Port 0 is any free one. */
+  /** Listens on 127.0.0.1. Port 0 means any free port. */
   async listen(port: number): Promise<void> {
     await once(this.#http.listen(port, '127.0.0.1'), 'listening');
   }
 
-  /** A link that works once. Browsers send its fragment to nobody. */
+  /**
+   * Returns a link that works once. Its secret is in the fragment, which browsers send to nobody.
+   */
   newLink(): string {
     return `http://127.0.0.1:${(this.#http.address() as AddressInfo).port}/#login=${this.#logins.invite()}`;
   }
@@ -119,7 +121,10 @@ function notFound(): never {
   throw new Refusal(404, 'No such page');
 }
 
-/** A 401 of the manager must not look like our own, which signs the page out. */
+/**
+ * Returns the HTTP status for an error. A 401 of the manager becomes 403, so that it does not look
+ * like our own 401, which signs the page out.
+ */
 function statusOf(error: unknown): number {
   if (error instanceof Refusal) return error.status;
   if (error instanceof DaemonError) return error.status === 401 ? 403 : error.status;

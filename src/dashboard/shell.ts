@@ -12,7 +12,7 @@ import type { ShellControl } from './protocol.ts';
 const undrawnBytesMax = 256 * 1024;
 const unreadBytesMax = 4 * 1024 * 1024;
 
-/** Returns the exit code, or null when the manager does not know it. */
+/** Runs the command, and returns its exit code, or null when the manager does not know it. */
 export async function runShell(
   client: Client,
   page: WebSocket,
@@ -57,7 +57,8 @@ async function relay(
   page.on('message', (data: Buffer, isBinary) => {
     try {
       if (!isBinary) obey(JSON.parse(data.toString()) as ShellControl);
-      // Pausing the page instead would also stop its reports, for which the command may wait.
+      // Too much unread input ends the command. Pausing the page's socket instead would also stop
+      // its reports of drawn bytes, for which the command may wait.
       else if (command.writableLength > unreadBytesMax) throw new Error('The command does not read its input');
       else command.write(data);
     } catch (error) {

@@ -15,7 +15,8 @@ import { runShell } from './shell.ts';
 
 const pastEventsMax = 500;
 /**
- * Without `start` and `die`: in a whole cluster, the containers of one update would hide the rest.
+ * The actions that the events of a whole cluster show. `start` and `die` are left out, because the
+ * containers of one update would hide the rest.
  */
 const clusterActions = 'create update remove exec_start exec_die archive-path extract-to-dir forward'.split(' ');
 
@@ -26,9 +27,10 @@ interface Request {
   readonly connect: () => Client;
 }
 
-/** Never throws: a failure is the last message. */
+/** Serves one stream until it ends. Never throws: a failure is sent as the last message. */
 export async function serveStream(socket: WebSocket, { name, params, clock, connect }: Request): Promise<void> {
-  // A client has few connections. Streams that shared one would leave none for calls.
+  // Each stream gets its own client. A client has few connections, and streams that shared one
+  // would leave none for calls.
   const client = connect();
   const closed = new AbortController();
   const { signal } = closed;

@@ -34,7 +34,7 @@ export async function signIn(): Promise<boolean> {
   return (await post('session')).ok;
 }
 
-/** Throws an Error whose message is fit to be shown. */
+/** Calls the dashboard's server. Throws an Error whose message is fit to be shown. */
 export async function call<Name extends keyof Calls>(
   name: Name,
   params: Calls[Name]['params'],
@@ -50,7 +50,10 @@ export function openSocket(name: string, params: Readonly<Record<string, string>
 }
 
 interface Follower<T> {
-  /** `isFirst`: the stream has begun again, and repeats what it sent before. */
+  /**
+   * Receives an item. `isFirst` means that the stream has begun again, and repeats what it sent
+   * before.
+   */
   onItem(item: T, isFirst: boolean): void;
   onError(message: string): void;
 }

@@ -87,7 +87,10 @@ export function App() {
   );
 }
 
-/** Keeps the last answer while the manager is away, so that open dialogs and shells stay. */
+/**
+ * Returns the answer of `about`, and keeps the last one while the manager is away, so that open
+ * dialogs and shells stay.
+ */
 function useLastAbout({ services, error }: ClusterState): About | undefined {
   const last = useRef<About>(undefined);
   last.current = useCall('about', {}, `${useTick(10_000)} ${services.size} ${error}`).data ?? last.current;

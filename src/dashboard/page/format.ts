@@ -7,7 +7,7 @@ export function agoText(spanMs: number): string {
   return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h ago` : `${Math.floor(minutes / (24 * 60))} days ago`;
 }
 
-/** `14:05:09`, in the user's time zone. */
+/** Formats a time as `14:05:09`, in the user's time zone. */
 export function timeText(at: number): string {
   return new Date(at).toTimeString().slice(0, 8);
 }
@@ -22,7 +22,7 @@ export function linkTo(kind: 'service' | 'task' | 'node' | 'stack', id: string):
   return `#/${kind}s/${encodeURIComponent(id)}`;
 }
 
-/** A part of the address, which may have been typed by hand. */
+/** Decodes a part of the page's address, which may have been typed by hand. */
 export function decoded(part: string): string {
   return new URLSearchParams(`part=${part}`).get('part') ?? '';
 }

@@ -29,7 +29,7 @@ function useWhileVisible(start: () => Cancel, inputs: readonly unknown[]): void 
   useLayoutEffect(() => (hidden ? undefined : start()), [hidden, ...inputs]);
 }
 
-/** A number that grows every `stepMs`. */
+/** Returns a number that grows every `stepMs`. */
 export function useTick(stepMs: number): number {
   const [tick, setTick] = useState(0);
   useWhileVisible(() => clock.timer(stepMs, () => setTick(tick + 1)), [tick]);
@@ -56,7 +56,10 @@ export interface Answer<T> {
   readonly error?: string;
 }
 
-/** Calls again when `revision` changes: one call at a time, and at most one a second. */
+/**
+ * Returns the answer of a call, and repeats the call when `revision` changes. It makes one call at
+ * a time, and at most one a second.
+ */
 export function useCall<Name extends keyof Calls>(
   name: Name,
   params: Calls[Name]['params'],
@@ -81,19 +84,24 @@ export function useCall<Name extends keyof Calls>(
 
 export const AboutContext = createContext<About | undefined>(undefined);
 
-/** Undefined until the manager has answered. */
+/** Returns the facts about the cluster, or undefined until the manager has answered. */
 export function useAbout(): About | undefined {
   return useContext(AboutContext);
 }
 
-/** Drops an answer that is old, as in a tab that was hidden, until the next one arrives. */
+/**
+ * Returns the selection's usage. An old answer, such as that of a tab that was hidden, is withheld
+ * until the next one arrives.
+ */
 export function useUsage(selection: Selection): Answer<Calls['usage']['result']> {
   const answer = useCall('usage', selection, useTick(usageStepMs));
   const receivedAt = useMemo(() => clock.now(), [answer]);
   return clock.now() - receivedAt > presentUsageMs ? {} : answer;
 }
 
-/** The newest items of a stream, oldest first by `timeOf`. Each gets a key for lists. */
+/**
+ * Returns the newest items of a stream, oldest first by `timeOf`. Each item gets a key for lists.
+ */
 export function useFeed<Name extends 'logs' | 'events'>(
   name: Name,
   selection: Selection,

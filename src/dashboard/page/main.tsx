@@ -15,6 +15,6 @@ function SignedOut() {
   );
 }
 
-// A link that is pasted into an open tab changes only the fragment.
+// A link that is pasted into an open tab changes only the fragment, so the page reloads to sign in.
 window.addEventListener('hashchange', () => linkSecret() !== undefined && location.reload());
 render((await signIn()) ? <App /> : <SignedOut />, document.body);

@@ -11,7 +11,7 @@ import { Dialog, Problem } from './basics.tsx';
 interface Props {
   kind: ActionKind;
   target: { id: string; name: string };
-  /** Without a label the value is fixed. */
+  /** The dialog's input field. Without a label, no field is shown and the value is fixed. */
   field?: { label?: string; value: string; choices?: readonly string[] };
   onDone?(): void;
 }
@@ -35,11 +35,12 @@ const verbs: Readonly<Record<ActionKind, string>> = {
 
 const buttons: Partial<typeof verbs> = { image: 'Update image', run: 'Run now', revision: 'Return to this' };
 
-/** A plan for an image asks a registry, so it waits until the user has stopped typing. */
+/** A plan for an image asks a registry, so the page waits until the user has stopped typing. */
 const typingMs = 400;
 
 export function Action(props: Props) {
-  // An open dialog keeps its meaning when the cluster changes behind it.
+  // An open dialog keeps the props with which it was opened, so that its meaning stays when the
+  // cluster changes behind it.
   const [opened, setOpened] = useState<Props>();
   if (!useAbout()?.canChange) return null;
   return (
@@ -120,7 +121,7 @@ function Field({ label, value, choices, onChange }: NonNullable<Props['field']> 
   );
 }
 
-/** Never returns the plan for an earlier input. */
+/** Asks for the plan of the current input, and never returns the plan for an earlier input. */
 function usePlan(params: Calls['plan']['params'], attempt: number): Answer<Calls['plan']['result']> {
   const key = JSON.stringify([params, attempt]);
   const [answer, setAnswer] = useState<Answer<Calls['plan']['result']> & { key?: string }>({});

@@ -55,7 +55,7 @@ export function Ago({ at }: { at: number }) {
   );
 }
 
-/** A dash when the object does not exist. */
+/** Links to a service or a node, or shows a dash when the object does not exist. */
 export function Link({ kind, to }: { kind: 'service' | 'node'; to: { id: string; name: string } | undefined }) {
   return to === undefined ? <span class="muted">–</span> : <a href={linkTo(kind, to.id)}>{to.name}</a>;
 }
@@ -66,7 +66,7 @@ export function useTitle(title: string): void {
   }, [title]);
 }
 
-/** Its children are the screen's actions. */
+/** Draws the head of a screen. The children are the screen's actions. */
 export function Header({
   title,
   parent,
@@ -100,7 +100,7 @@ export function Section({ title, note, children }: Parent & { title: string; not
   );
 }
 
-/** Empty values are left out. */
+/** Draws named values. Empty values are left out. */
 export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChildren>> }) {
   return (
     <dl class="facts">
@@ -117,7 +117,10 @@ export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChild
   );
 }
 
-/** The overview is at `base`, and each of `others` below it. */
+/**
+ * Draws the tabs of a screen. The summary is at the address `base`, and each tab of `others` is
+ * below that address.
+ */
 export function Tabs({ base, others, current }: { base: string; others: readonly string[]; current: string }) {
   return (
     <nav class="tabs" aria-label="Details">
@@ -146,7 +149,10 @@ export function matches(filter: string, ...texts: readonly string[]): boolean {
   return texts.some((text) => text.toLowerCase().includes(filter.trim().toLowerCase()));
 }
 
-/** The browser keeps the focus inside, closes it on Escape, and then gives the focus back. */
+/**
+ * Draws a modal dialog. The browser keeps the focus inside, closes the dialog on Escape, and then
+ * gives the focus back.
+ */
 export function Dialog({ label, onClose, children }: Parent & { label: string; onClose(): void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {

@@ -11,7 +11,10 @@ import { Action } from './action.tsx';
 import { Section } from './basics.tsx';
 import { Table } from './table.tsx';
 
-/** A field belongs to the last group that matches, and is shown without what matched. */
+/**
+ * The groups of fields. A field belongs to the last group whose pattern matches, and is shown
+ * without the matched prefix.
+ */
 const groups = Object.entries({
   Container: /^/,
   'Scale and schedule': /^deploy\.(?=mode|replicas|max_concurrent)|^x-(?=schedule|autoscale)/,
@@ -29,7 +32,10 @@ const groups = Object.entries({
   Restarts: /^deploy\.restart_policy\./,
   Labels: /^(?=(deploy\.)?labels\.)/,
 });
-/** What the head of the screen shows, and defaults that nobody looks for. */
+/**
+ * Matches the fields that are left out: those that the head of the screen shows, and defaults that
+ * nobody looks for.
+ */
 const obvious = [
   /^(deploy\.(name|runtime)|isolation|forced restarts)=|labels\.com\.docker\.stack\./,
   /(\.mode=default|endpoint_mode=vip|\.propagation=rprivate|driver_config\.name=local)$/,

@@ -10,7 +10,10 @@ import { Badge, Empty, Filter, matches, Problem } from './basics.tsx';
 
 const dayFormat = new Intl.DateTimeFormat('en', { weekday: 'long', month: 'long', day: 'numeric' });
 
-/** What happened and who caused it, newest first. The timeline of a task reads from its start. */
+/**
+ * Shows what happened and who caused it, newest first. Only a task's timeline is shown oldest
+ * first.
+ */
 export function Events({ state, selection, latest }: { state: ClusterState; selection: Selection; latest?: number }) {
   const { items, error } = useFeed('events', selection, timeOf);
   const [filter, setFilter] = useState('');
@@ -32,7 +35,7 @@ export function Events({ state, selection, latest }: { state: ClusterState; sele
         </div>
       )}
       <Problem text={error} />
-      {/* A stream does not say that it has no more, so none may mean none so far. */}
+      {/* A stream never says that it has no more events, so an empty list may still fill. */}
       {rows.length === 0 && error === '' && (
         <Empty>{items.length === 0 ? 'Waiting for events…' : 'No event matches the filter.'}</Empty>
       )}

@@ -12,11 +12,14 @@ import { ProblemList } from './problems.tsx';
 
 interface Props {
   state: ClusterState;
-  /** The names of the nodes whose memory is full. No problem says that. */
+  /** The names of the nodes whose memory is full. No entry in the list of problems says so. */
   lackMemory: readonly string[];
 }
 
-/** Read-only access may not run `doctor`. */
+/**
+ * Shows the cluster's health. The findings of `doctor` are left out for read-only access, which may
+ * not run it.
+ */
 export function Health(props: Props) {
   return useAbout()?.canChange ? <Examined {...props} /> : <Problems {...props} measured={[]} />;
 }

@@ -13,7 +13,7 @@ interface Props {
   selection: Selection;
 }
 
-/** From one midnight to another, in days from today. */
+/** A period from one midnight to another, each given in days from today. */
 type Days = readonly [from: number, to: number];
 
 const periods: Readonly<Record<string, Days>> = { Today: [0, 1], Yesterday: [-1, 0], 'Last 7 days': [-7, 1] };
@@ -33,7 +33,10 @@ export function Logs(props: Props) {
   );
 }
 
-/** Follows the end. Scrolling up pauses it, so that lines stay while somebody reads them. */
+/**
+ * Shows the log and follows its end. Scrolling up pauses the view, so that lines stay in place
+ * while somebody reads them.
+ */
 function LiveLogs({ state, selection }: Props) {
   const { items, error } = useFeed('logs', selection, ({ at }) => at);
   const [filter, setFilter] = useState('');
@@ -68,7 +71,10 @@ function LiveLogs({ state, selection }: Props) {
   );
 }
 
-/** Asks only when its form is sent, since each search makes the nodes read their files. */
+/**
+ * Shows the form that searches past logs. It asks only when the form is sent, since each search
+ * makes the nodes read their files.
+ */
 function LogSearch({ days: [from, to], ...props }: Props & { days: Days }) {
   const [typed, setTyped] = useState({ since: formatMidnight(from), until: formatMidnight(to), text: '' });
   const [asked, setAsked] = useState({ ...typed, number: 0 });
@@ -141,7 +147,10 @@ function nameTask(state: ClusterState, id: string): string {
   return task === undefined ? id.slice(0, 12) : taskName(state, task);
 }
 
-/** Gives the value of a `datetime-local` field. Not every day has 24 hours. */
+/**
+ * Formats a day's midnight as the value of a `datetime-local` field. It counts calendar days,
+ * because not every day has 24 hours.
+ */
 function formatMidnight(daysFromToday: number): string {
   const day = new Date(clock.now());
   return `${formatMoment(day.setDate(day.getDate() + daysFromToday)).slice(0, 10)}T00:00`;

@@ -46,7 +46,10 @@ export function Requests() {
   );
 }
 
-/** Names a listed task by its slot, and a dropped one by its short id, to leave the path room. */
+/**
+ * Draws what answered a request. A listed task is named by its slot, and a dropped task by its
+ * short id, which leaves room for the path.
+ */
 function drawAnswerer({ Task = 'the proxy', Reason }: ApiLoggedRequest) {
   const name = Task.replace(/\.\w{25}$/, '').replace(/^(\w{12})\w{13}$/, '$1');
   const view = (

@@ -2,7 +2,10 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TaskRow } from '../../../presentation/state.ts';
 import { Empty } from './basics.tsx';
 
-/** Runs nothing until the user asks, so that no link can start a command. */
+/**
+ * Shows a shell in a task. It runs nothing until the user asks, so that no link can start a
+ * command.
+ */
 export function Shell({ task }: { task: TaskRow }) {
   const [command, setCommand] = useState('sh');
   const [session, setSession] = useState<{ command: string }>();

@@ -14,14 +14,14 @@ type Shown = Cell & { readonly view?: ComponentChildren };
 interface Props<T> {
   label: string;
   rows: readonly T[];
-  /** Cells by heading. */
+  /** The function that makes each column's cells, by the column's heading. */
   columns: Readonly<Record<string, (row: T) => Shown | string>>;
   action?: ((row: T) => ComponentChildren) | undefined;
   filter?: string;
   empty?: ComponentChildren;
 }
 
-/** The cell that opens its row. */
+/** Returns the cell with an object's name, which links to the object's screen. */
 export function nameCell(kind: Parameters<typeof linkTo>[0], { id, name }: { id: string; name: string }): Shown {
   return {
     text: name,
@@ -33,7 +33,7 @@ export function nameCell(kind: Parameters<typeof linkTo>[0], { id, name }: { id:
   };
 }
 
-/** A screen that is one table. Its children stand above it. */
+/** Draws a screen that consists of one table. The children stand above the table. */
 export function List<T extends { readonly id: string }>({
   actions,
   children,

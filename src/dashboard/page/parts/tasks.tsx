@@ -31,8 +31,8 @@ export function usageColumns(rates: Readonly<Record<string, UsageRates>> = {}) {
 }
 
 /**
- * Returns when the task got its shown state. That of a task on a dead node dates from the node's
- * death.
+ * Returns when the task got its shown state. The state of a task on a dead node dates from the
+ * node's death.
  */
 function findStateStart({ problems }: ClusterState, task: TaskRow): number {
   const death = problems.find(({ code, subject }) => code === 'node-down' && subject.id === task.nodeId);
@@ -67,7 +67,10 @@ export function TaskTable({
   );
 }
 
-/** `tasks` wait for the same thing. One node stands for all that the same filter refuses. */
+/**
+ * Explains the wait of `tasks`, which all wait for the same thing. Of the nodes that the same
+ * filter refuses, only one is named.
+ */
 export function Waiting({ tasks, withAdvice = false }: { tasks: readonly TaskExplanation[]; withAdvice?: boolean }) {
   const task = tasks.find(({ Nodes }) => Nodes !== undefined) ?? tasks[0];
   if (task === undefined) return null;
@@ -104,7 +107,7 @@ export function Waiting({ tasks, withAdvice = false }: { tasks: readonly TaskExp
   );
 }
 
-/** How a task failed, with the output that the managers have kept of it. */
+/** Shows how a task failed, with the part of its output that the managers have kept. */
 export function Failure({
   state,
   task,

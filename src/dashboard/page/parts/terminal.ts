@@ -9,9 +9,12 @@ import './terminal-styles.ts';
 interface Options {
   readonly task: string;
   readonly command: string;
-  /** Gets a sentence on how the command ended. */
+  /** Receives a sentence on how the command ended. */
   readonly onEnd: (text: string) => void;
-  /** The user wants the focus back: a terminal takes Tab and Escape for itself. */
+  /**
+   * Called when the user wants the focus back. That needs a key of its own, because a terminal
+   * takes Tab and Escape for itself.
+   */
   readonly onLeave: () => void;
 }
 

@@ -11,13 +11,16 @@ interface Measure {
   readonly name: string;
   readonly read: (rates: UsageRates) => number;
   readonly text: (value: number) => string;
-  /** Labels the axis. Absent: `text`. */
+  /** Formats the labels of the axis. If absent, `text` does. */
   readonly tick?: (value: number) => string;
   /** The smallest top of the scale, so that an idle task does not look busy. */
   readonly floor: number;
 }
 
-/** The scale doubles from its floor, so it meets 100%, which is one core. */
+/**
+ * Formats a label of the CPU axis. The scale doubles from its floor, so it meets 100%, which is one
+ * core.
+ */
 const formatTick = (share: number): string => `${share * 100}%`;
 
 const measures: readonly Measure[] = [
@@ -81,7 +84,10 @@ function Chart({ measure, usage }: { measure: Measure; usage: ClusterUsage | und
   );
 }
 
-/** What is used, above what tasks have reserved. The scheduler looks only at the latter. */
+/**
+ * Draws a bar for what is used, above a bar for what tasks have reserved. The scheduler looks only
+ * at the reservations.
+ */
 export function Meter({ used, reserved }: { used: Gauge | undefined; reserved?: Gauge | undefined }) {
   const bar = (name: string, { share, isFull, level, text }: Gauge) => (
     <span class={`meter ${level}`}>

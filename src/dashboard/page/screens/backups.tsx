@@ -53,7 +53,7 @@ function Setup() {
 }
 
 function Repository() {
-  // Each call starts restic on a manager.
+  // The list is read only once a minute, because each call starts restic on a manager.
   const { data, error } = useCall('backups', {}, useTick(60_000));
   if (error !== undefined) return <Problem text={`The repository could not be read: ${error}`} />;
   if (data === undefined) return <Empty>Reading the repository…</Empty>;
@@ -95,8 +95,8 @@ function Runs({ runs }: { runs: readonly BackupRun[] }) {
 }
 
 /**
- * Lists each volume with its newest backup, also one that no node has any more. `runs` come newest
- * first.
+ * Lists each volume with its newest backup, including a volume that no node has any more. `runs`
+ * come newest first.
  */
 function SavedVolumes({ runs }: { runs: readonly BackupRun[] }) {
   const saved = runs.flatMap((run) => run.Volumes.map((volume) => ({ run, volume })));

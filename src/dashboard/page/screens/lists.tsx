@@ -16,14 +16,14 @@ type Row = Listing['rows'][number];
 interface Props {
   kind: ListKind;
   filter: string;
-  /** When it changes, the list is read again. */
+  /** When this value changes, the list is read again. */
   revision?: string;
   notes?: Listing['notes'] | undefined;
   action?: Parameters<typeof List<Row>>[0]['action'];
 }
 
 export function ListScreen({ kind, filter, revision, notes, action }: Props) {
-  // Nodes walk their disks for these two.
+  // Volumes and images are read less often, because the nodes walk their disks for them.
   const tick = useTick(kind === 'volumes' || kind === 'images' ? 60_000 : 10_000);
   const { data, error } = useCall('list', { kind }, `${tick} ${revision}`);
   const rows = sortedByName(data?.rows ?? []);

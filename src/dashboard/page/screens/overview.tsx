@@ -17,11 +17,14 @@ import { Meter } from '../parts/usage.tsx';
 const tilesMax = 500;
 const addressesMax = 8;
 const legend = { ok: 'Running', busy: 'Changing', warning: 'Waiting or unknown', critical: 'Failed', idle: 'Replaced' };
-/** None is red or amber, which mean trouble, or the grey of the legend. */
+/** The colours of services. None is red or amber, which mean trouble, or the grey of the legend. */
 const palette = [0.66, 0.83, 0.5].flatMap((light) =>
   [255, 160, 345, 118, 302, 208].map((hue) => `oklch(${light} 0.13 ${hue})`),
 );
-/** By name, in the order of first appearance: a new service does not recolour the others. */
+/**
+ * Each service's place in the palette, by name. Places are given in the order of first appearance,
+ * so a new service does not recolour the others.
+ */
 const colors = new Map<string, number>();
 
 function colorOf(name = '') {
@@ -84,7 +87,10 @@ export function Overview({ state }: { state: ClusterState }) {
   );
 }
 
-/** Of the nodes that report. Disks do not add up: the fullest one matters. */
+/**
+ * Shows the total usage of the nodes that report. Disks are not added up, because only the fullest
+ * one matters.
+ */
 function Totals({ nodes, usage }: { nodes: readonly NodeRow[]; usage: ClusterUsage | undefined }) {
   const known = nodes.flatMap((node) =>
     usage?.nodes[node.id] ? { ...node, rates: usage.nodes[node.id] ?? noUsage } : [],
@@ -170,7 +176,7 @@ function ServiceList({ services }: Pick<ClusterState, 'services'>) {
   return <ul class="service-list">{sorted.map(row)}</ul>;
 }
 
-/** Dims the tiles of other services with one style rule, which draws no card again. */
+/** Dims the tiles of other services with one style rule, so that no card has to be drawn again. */
 function useHighlight(serviceId: string): void {
   useLayoutEffect(() => {
     if (serviceId === '') return undefined;
@@ -186,9 +192,9 @@ function useHighlight(serviceId: string): void {
 interface CardProps {
   state: ClusterState;
   node: NodeRow;
-  /** Such as `CPU, Disk`. */
+  /** The resources that are full, such as `CPU, Disk`. */
   full: string;
-  /** What is full is not only the CPU. */
+  /** Whether the memory or the disk is full, and not only the CPU. */
   isShort: boolean;
   tasks: readonly TaskRow[];
 }
@@ -196,7 +202,8 @@ interface CardProps {
 class NodeCard extends Component<CardProps> {
   override shouldComponentUpdate(next: CardProps): boolean {
     const { state, node, tasks, full } = this.props;
-    // Of a service a card shows only the name, which never changes.
+    // A card shows only the name of a service, which never changes, so only a service's existence
+    // is compared.
     const differs = (task: TaskRow, at: number) =>
       task !== next.tasks[at] || state.services.has(task.serviceId) !== next.state.services.has(task.serviceId);
     if (node !== next.node || full !== next.full) return true;
@@ -224,7 +231,10 @@ class NodeCard extends Component<CardProps> {
   }
 }
 
-/** Tiles are no tab stops, since there may be thousands. The node's screen lists the same tasks. */
+/**
+ * Draws a tile for each task. Tiles are no tab stops, since there may be thousands. The node's
+ * screen lists the same tasks.
+ */
 function Tiles({ state, tasks }: Pick<CardProps, 'state' | 'tasks'>) {
   const named = sortedByName(tasks.slice(0, tilesMax).map((task) => ({ task, name: taskName(state, task) })));
   return (

@@ -24,7 +24,10 @@ interface Props {
 }
 
 const cardsMax = 3;
-/** A service that crashes now and then looks healthy in between. */
+/**
+ * How long a failure counts as recent. A service that crashes now and then looks healthy in
+ * between.
+ */
 const recentMs = 10 * 60_000;
 
 export function ServiceScreen({ state, service, tab }: Props & { tab: string }) {
@@ -67,7 +70,8 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
 
 function Summary({ state, service, tasks, data }: Props & { tasks: TaskRow[]; data: ServiceDetails | undefined }) {
   const usage = useUsage({ service: service.id });
-  // A supervisor ends with 0 when its server dies.
+  // In a failing site, a task that ended with 0 counts as a failure too, because a supervisor ends
+  // with 0 when its server dies.
   const isFailingSite = service.problems.some(
     ({ code, level }) => ['site-down', 'keeps-ending'].includes(code) && level !== 'advice',
   );

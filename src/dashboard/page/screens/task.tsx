@@ -42,7 +42,7 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
       <Problem text={state.error === '' ? error : ''} />
       {tab === '' && <Summary state={state} task={task} details={data} />}
       {tab === 'logs' && <Logs state={state} selection={{ task: task.id }} />}
-      {/* A look at the logs must not end the shell. */}
+      {/* The shell is only hidden, so that a look at the logs does not end it. */}
       <div hidden={tab !== 'shell'}>{canChange && <Shell task={task} />}</div>
     </>
   );
