@@ -45,12 +45,14 @@ function updateStatus(service: ApiService, ctx: Context): string {
   const status = service.UpdateStatus;
   if (status === undefined || status === null || status.State === undefined || status.State === '') return '';
   const now = ctx.clock.now();
+  const cause = service.TsCluster?.RollbackCause;
   return heading(
     'UpdateStatus',
     line('State', status.State, 1) +
       line('Started', status.StartedAt === undefined ? undefined : ago(status.StartedAt, now), 1) +
       line('Completed', status.CompletedAt === undefined ? undefined : ago(status.CompletedAt, now), 1) +
-      line('Message', status.Message, 1),
+      line('Message', status.Message, 1) +
+      line('Rollback Cause', cause === status.Message ? undefined : cause, 1),
   );
 }
 

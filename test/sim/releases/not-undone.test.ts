@@ -81,6 +81,101 @@ describe('a rollback that leaves a failed migration running', () => {
   });
 });
 
+describe('a rollback during a further attempt of the failed migration', () => {
+  const stillRuns =
+    /an attempt of the migration shop_migrate still runs, and may yet change the schema.* "tscluster service stop shop_migrate"/;
+
+  /** Opens a stack whose migration `long:2` fails once, and then takes 100 s to succeed. */
+  async function openLockedStack(more: object = {}) {
+    const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration), ...more });
+    rig.exits.long = [100_000, 0];
+    const completions: string[] = [];
+    let attempts = 0;
+    rig.observer = {
+      noteStart: (_, image) =>
+        image === 'long:2' && attempts++ === 0 ? rig.refuse(image, 'migrate') : rig.refused.clear(),
+      noteCompletion: (_, image) => void completions.push(image),
+    };
+    return { rig, completions };
+  }
+
+  test.each(['stack rollback shop', 'service rollback shop_web'])(
+    'names the commands that stop the attempt and start its fix (%s)',
+    async (how) => {
+      const { rig, completions } = await openLockedStack();
+      await rig.deploy({ migrate: 'long:2', web: 'web:2' });
+      await rig.world.pass(12_000);
+      const { code, text } = await rig.run(how);
+      expect([code, text, rig.listRunning()]).toEqual([0, expect.stringMatching(stillRuns), ['long:2', 'web:1']]);
+      await rig.run(stopMigration);
+      expect((await rig.run('stack restart shop')).started).toEqual(['web:1']);
+      await rig.run(stopMigration);
+      await rig.deploy({ migrate: 'once:3', web: 'web:3' });
+      expect(text).toContain('run "tscluster service start shop_migrate"');
+      await rig.run('service start shop_migrate');
+      await rig.world.pass(100_000);
+      expect([completions, rig.listRunning()]).toEqual([['once:3'], ['web:3']]);
+    },
+  );
+
+  test('names the command that stops an attempt which outlasts the wait of --rollback-on-failure', async () => {
+    const { rig, completions } = await openLockedStack({ slow: describeServer('slow:1', {}, { monitor: '10s' }) });
+    const images = { migrate: 'long:2', web: 'web:2', slow: 'slow:2' };
+    expect((await rig.deploy(images, '--rollback-on-failure --timeout 30s')).text).toMatch(stillRuns);
+    await rig.run(stopMigration);
+    const { code, text } = await rig.run('stack rollback shop');
+    await rig.world.pass(100_000);
+    expect([code, completions, rig.listRunning()]).toEqual([0, [], ['slow:1', 'web:1']]);
+    expect(text).not.toMatch(stillRuns);
+  });
+});
+
+describe('the advice on a migration that a rollback leaves unfinished', () => {
+  test.each(['service start shop_migrate', 'stack start shop', 'stack restart shop'])(
+    'names %s, which starts the stopped migration again',
+    async (line) => {
+      const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration) });
+      rig.refuse('once:2', 'migrate');
+      const text = await failAndRollBack(rig, { migrate: 'once:2' }, 'stack rollback shop');
+      expect(text).toContain(line.replace(/ shop$/, ''));
+      await rig.run(stopMigration);
+      rig.refused.clear();
+      expect((await rig.deploy()).started).toEqual([]);
+      expect((await rig.run(line)).started).toContain('once:2');
+    },
+  );
+
+  test.each([
+    ['has failed', false],
+    ['is stopped', true],
+  ])('lets a job that has never run start, whose migration %s', async (state, isStopped) => {
+    const cron = describeScheduledJob(afterMigration);
+    const rig = await Rig.open({ migrate: describeMigration({ restart: 'no' }), cron });
+    await rig.deploy({ migrate: 'bad:2', cron: 'once:102' });
+    if (isStopped) await rig.run(stopMigration);
+    const { text } = await rig.run('stack rollback shop');
+    expect(text).toContain(
+      `Not undone: the migration shop_migrate ${state}, and the code of shop_cron cannot start without it: deploy a working migration`,
+    );
+    expect(text).toMatch(/job scheduled: .*; its next run cannot start: service shop_migrate/);
+    expect([text.includes('--to'), text.includes('service start shop_migrate')]).toEqual([false, isStopped]);
+    const completions = recordCompletions(rig);
+    await rig.deploy({ migrate: 'once:1', cron: 'once:101' });
+    if (isStopped) await rig.run('service start shop_migrate');
+    await rig.world.pass(125_000);
+    expect(completions).toEqual(['once:1', 'once:101']);
+  });
+
+  test('names no earlier revision of a new service, which starts after a working migration', async () => {
+    const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration) });
+    rig.services.added = describeServer('added:2', afterMigration);
+    const text = await failAndRollBack(rig, { migrate: 'bad:2', web: 'web:2' }, 'stack rollback shop');
+    expect(text).toContain('The code of shop_added waits for it: deploy a working migration\n');
+    expect((await rig.deploy({ migrate: 'once:3' })).code).toBe(0);
+    expect(rig.listRunning()).toEqual(['added:2', 'web:2']);
+  });
+});
+
 test('a rollback that takes a scheduled job back by two releases advises a deploy that levels the stack', async () => {
   const cron = describeScheduledJob({ ...afterMigration, 'x-schedule': '*/5 * * * *' });
   const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration), cron });
@@ -136,6 +231,23 @@ describe('a name that still means the content that was taken back', () => {
       expect([code, started]).toEqual([0, []]);
     },
   );
+
+  test.each(['worker', 'added'])('is listed if the deploy has moved the secret to the service %s', async (key) => {
+    const rig = await Rig.open({
+      web: describeServer('web:1', { secrets: ['pw'] }),
+      worker: describeServer('worker:1'),
+    });
+    rig.writeFile('pw', 'wrong');
+    rig.refuse('wrong', key);
+    Object.assign(rig.services, {
+      web: describeServer('web:2'),
+      [key]: describeServer(`${key}:2`, { secrets: ['pw'] }),
+    });
+    expect(listNamed(await failAndRollBack(rig, {}, 'stack rollback shop'))).toEqual(['secret update shop_pw']);
+    expect((await rig.run('secret update shop_pw -', 'first')).code).toBe(0);
+    await rig.update('worker', '--secret-add shop_pw');
+    expect(['web', 'worker'].flatMap((one) => rig.listServing(one))).toEqual(['web:1 first', 'worker:1 first']);
+  });
 
   test('is listed for a mistyped password that only one of two services has noticed', async () => {
     const [web, worker] = ['web:1', 'worker:1'].map((image) => describeServer(image, { secrets: ['pw'] }));
