@@ -1,4 +1,4 @@
-import { ConnectionError, DaemonError } from '../client/errors.ts';
+import { ConnectionError, DaemonError, emptyNameText } from '../client/errors.ts';
 import { messageOf } from '../lib/errors.ts';
 import { printableLines } from '../lib/text.ts';
 
@@ -30,4 +30,11 @@ function sayCluster(message: string): string {
   return message
     .replace(/\b(a|[Tt]he|this|your|node to) swarm(?=[ .,:]|$)/g, '$1 cluster')
     .replace(/^swarm (?=is |could )/i, 'The cluster ');
+}
+
+/**
+ * Returns `text`, which says that nothing has this name, or the true cause if the name is empty.
+ */
+export function describeNotFound(name: string, text: string): string {
+  return name === '' ? emptyNameText : text;
 }

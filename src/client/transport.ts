@@ -18,7 +18,7 @@ import { errorTrailer, warningsHeader } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, type Endpoint, formatAddress, type SshAddress } from './address.ts';
 import { blameCertificate } from './certificate.ts';
-import { CertificateError, ConnectionError, DaemonError } from './errors.ts';
+import { CertificateError, ConnectionError, DaemonError, emptyNameText } from './errors.ts';
 
 export const apiVersion = '1.50';
 
@@ -129,7 +129,7 @@ export abstract class Transport {
  */
 function refuseEmptyName(path: string): string {
   if (!/^[^?]*\/(\/|$)/.test(path)) return path;
-  throw new ClusterError('not_found', 'the name or ID is empty: in a script, check that its variable is set');
+  throw new ClusterError('not_found', emptyNameText);
 }
 
 export type Observer = Pick<Endpoint, 'onNotice' | 'onContact'>;

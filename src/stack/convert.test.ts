@@ -227,6 +227,10 @@ describe('a service', () => {
     ['restart: "no"', undefined],
   ])('%s', (body, policy) => expect(web(body)?.TaskTemplate.RestartPolicy).toEqual(policy));
 
+  test('the restart condition "constructor" is refused like any unknown one', () => {
+    expect(() => web('deploy: {restart_policy: {condition: constructor}}')).toThrow('invalid RestartCondition');
+  });
+
   test.each([
     ['', { Condition: 'on-failure' }],
     [', deploy: {restart_policy: {max_attempts: 3}}', { Condition: 'on-failure', MaxAttempts: 3 }],

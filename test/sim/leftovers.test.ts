@@ -127,7 +127,8 @@ test('a deploy warns of each uploaded script and config whose #! line ends with 
 test('an empty name gets its true error, and changes nothing', async () => {
   const scene = await Scene.make();
   const verbs = ['service rm', 'node rm', 'secret rm', 'config rm', 'volume rm', 'network rm', 'access rm'];
-  for (const verb of [...verbs, 'service inspect', 'service restart', 'volume inspect', 'image rm']) {
+  const searches = ['stack rm', 'stack ps', 'stack logs', 'stack rollback', 'service logs'];
+  for (const verb of [...verbs, ...searches, 'service inspect', 'service restart', 'volume inspect', 'image rm']) {
     const { code, stderr } = await scene.shell.run(`${verb} ''`);
     expect([verb, code, stderr]).toEqual([verb, 1, expect.stringContaining('the name or ID is empty')]);
   }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { Context } from '../context.ts';
-import { describeError } from '../describe-error.ts';
+import { describeError, describeNotFound } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { addLogOptions, type Options, printLogs, readQuery } from '../service/logs/logs.ts';
 import { stackFilters } from './filters.ts';
@@ -15,7 +15,7 @@ export function define(command: Command, ctx: Context): void {
 async function showLogs(ctx: Context, stack: string, options: Options): Promise<void> {
   const query = readQuery(ctx, options);
   const all = await (await ctx.client()).services.list(stackFilters(stack, undefined));
-  if (all.length === 0) throw new CliError(`nothing found in stack: ${stack}`);
+  if (all.length === 0) throw new CliError(describeNotFound(stack, `nothing found in stack: ${stack}`));
   const targets = all
     .filter(({ Spec }) => Spec.TaskTemplate.LogDriver?.Name !== 'none')
     .map(({ ID, Spec }) => ({

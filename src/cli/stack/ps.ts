@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
 import type { Context } from '../context.ts';
+import { describeNotFound } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { resolveNode } from '../node/self.ts';
 import { collectFilter, formatHelp } from '../options.ts';
@@ -30,6 +31,6 @@ async function listTasks(ctx: Context, stack: string, options: Options): Promise
   const resolved =
     nodes === undefined ? {} : { node: await Promise.all(nodes.map((name) => resolveNode(client, name))) };
   const tasks = await client.tasks.list({ ...filters, ...resolved });
-  if (tasks.length === 0) throw new CliError(`nothing found in stack: ${stack}`);
+  if (tasks.length === 0) throw new CliError(describeNotFound(stack, `nothing found in stack: ${stack}`));
   await printTasks(ctx, tasks, options);
 }

@@ -6,7 +6,7 @@ import { stackLabel } from '../../model/services/labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { isLost } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
-import { describeError } from '../describe-error.ts';
+import { describeError, describeNotFound } from '../describe-error.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readNode, readTask } from '../read-task.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
@@ -51,7 +51,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   const { own, kept } = volumes ? await findVolumes(client, stack, services) : { own: [], kept: [] };
   const removals = [...(await find(client, stack, services)), ...own];
   if (removals.length === 0) {
-    ctx.stderr.write(`Nothing found in stack: ${stack}\n`);
+    ctx.stderr.write(`${describeNotFound(stack, `Nothing found in stack: ${stack}`)}\n`);
     ctx.fail(1);
     return;
   }

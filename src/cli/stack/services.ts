@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
 import type { Context } from '../context.ts';
+import { describeNotFound } from '../describe-error.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { printServices, type ServiceListOptions } from '../output/services.ts';
 import { stackFilters } from './filters.ts';
@@ -17,7 +18,7 @@ export function define(command: Command, ctx: Context): void {
       const services = await client.services.list(stackFilters(stack, options.filter), {
         status: options.quiet !== true,
       });
-      if (services.length === 0) ctx.stderr.write(`Nothing found in stack: ${stack}\n`);
+      if (services.length === 0) ctx.stderr.write(`${describeNotFound(stack, `Nothing found in stack: ${stack}`)}\n`);
       else printServices(ctx, services, options);
     });
 }

@@ -211,6 +211,7 @@ describe('flags that cannot be right', () => {
     [['-p', 'eth0:80:80', 'i'], 125, 'invalid host_ip (eth0): value must be an IP address'],
     [['-p', 'target=80,source=magic', 'i'], 125, 'must be one of preserve, masquerade, local'],
     [['--mount', 'type=bind,src=/a', 'i'], 125, 'target is required'],
+    [['--mount', 'type=bind,src=/a,dst=/b,bind-recursive=constructor', 'i'], 125, 'invalid value for bind-recursive'],
     [
       ['--mount', 'type=bind,src=/a,dst=/b,volume-nocopy', 'i'],
       125,

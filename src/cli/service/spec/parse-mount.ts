@@ -128,7 +128,7 @@ function readRecursion(draft: Draft, value: string): void {
     writable: 'ReadOnlyNonRecursive',
     readonly: 'ReadOnlyForceRecursive',
   };
-  const key = keys[value];
+  const key = Object.hasOwn(keys, value) ? keys[value] : undefined;
   if (key === undefined) {
     throw invalid(
       `invalid value for bind-recursive: ${value} (must be "enabled", "disabled", "writable", or "readonly")`,
