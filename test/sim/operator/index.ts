@@ -227,7 +227,9 @@ export class Operator {
     ];
   }
 
-  /** In half of the runs a host dies last of all, so that no random command mends what that breaks. */
+  /**
+   * In half of the runs a host dies last of all, so that no random command mends what that breaks.
+   */
   async lastCommands(): Promise<void> {
     this.#outside.heal();
     for (const work of this.#underWay) await work;
@@ -302,7 +304,7 @@ export class Operator {
     await this.#backups.check(services.flatMap(volumesOf), (volume) => this.#remedies.mountDisk(volume));
   }
 
-  /** In an eighth of the runs, once all is saved: removes a living node, and follows the advice. */
+  /** In one run of twenty, once all is saved: removes a living node, and follows the advice. */
   async removeWrongHost(): Promise<void> {
     if (!this.#removesWrongHost || !(await this.#hosts.removeLivingHost(this.#services.commonHost))) return;
     await this.startAll();
