@@ -266,6 +266,20 @@ describe('explain: other states', () => {
     expect(explainTask(world.store.view, task, world.clock.time).WaitsFor).toContain('or else to be replaced');
   });
 
+  test.each([
+    [{}, 'nothing: node n1 has left the cluster'],
+    [{ 'tscluster.failover-delay': '30s' }, 'node n1, which has left the cluster, to be replaced'],
+  ])('a task does not wait for the return of a node that has left: %j', async (Labels, text) => {
+    const world = await worldOf({});
+    await world.spec('web', { Labels });
+    const [task] = world.running('web');
+    await world.node('n1', { state: 'down' });
+    const node = world.store.view.get('node', 'n1');
+    const description = { ...node.description, hasLeft: true };
+    await world.store.transact((tx) => tx.update('node', { ...node, description }));
+    expect(explainTask(world.store.view, task, world.clock.time).WaitsFor).toBe(text);
+  });
+
   test('a service that waits for its nodes says until when', async () => {
     const world = await worldOf({});
     await world.spec('web', { Labels: { 'tscluster.failover-delay': '30s' } });

@@ -38,9 +38,20 @@ export function offerRemoval(view: ClusterView, node: Node, effect = ''): Way {
 export function adviseOnSilentNodes(view: ClusterView, nodes: readonly Node[]): readonly Advice[] {
   const node = nodes.find(({ status }) => status.state === 'down');
   if (node === undefined) return [];
+  if (node.description?.hasLeft) return [adviseOnLeftNode(view, node)];
   const start = `start node ${hostnameOf(node)}`;
   const text = `${start}, or if it is gone for good, ${describeRemoval(view, node)}`;
   return [{ text, ways: [offerStart(node, start), offerRemoval(view, node)] }];
+}
+
+/**
+ * Says how to end a wait for a node whose host has left. Neither a start nor a new join ends such a
+ * wait, because the host comes back as another node. `effect` is as in {@link offerRemoval}.
+ */
+export function adviseOnLeftNode(view: ClusterView, node: Node, effect = ''): Advice {
+  const cause = `node ${hostnameOf(node)} has left the cluster, so`;
+  const way = { ...offerRemoval(view, node), text: `${cause} remove it${effect}` };
+  return { text: `${cause} ${describeRemoval(view, node)}${effect}`, ways: [way] };
 }
 
 /**

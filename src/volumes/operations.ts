@@ -13,7 +13,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { Move } from '../model/volumes/move.ts';
 import { listHeldNodeIds, type VolumeHold } from '../model/volumes/volume-hold.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
-import { describeRemoval, offerRemoval, offerStart } from '../tasks/node-removal.ts';
+import { adviseOnLeftNode, describeRemoval, offerRemoval, offerStart } from '../tasks/node-removal.ts';
 import { describeMove, listActiveMoves, locateFiles } from './moves.ts';
 
 /** A move or a hold, in the one form that callers need. */
@@ -113,6 +113,7 @@ function listNodesAwaitedByMove(view: ClusterView, { from, to, phase, isRecovere
 function adviseOnDeadNode(view: ClusterView, { from, to, isRecovered }: Move, dead: Node): Advice {
   const keepsAll = dead.id === to && !isRecovered && !isDead(view.get('node', from));
   const effect = keepsAll ? `, and node ${getHostname(view, from)} keeps all data` : '';
+  if (dead.description?.hasLeft) return adviseOnLeftNode(view, dead, effect);
   const start = `node ${hostnameOf(dead)} is down: start it`;
   const text = `${start}, or ${describeRemoval(view, dead)}${effect}`;
   return { text, ways: [offerStart(dead, start), offerRemoval(view, dead, effect)] };

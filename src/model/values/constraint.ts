@@ -136,6 +136,11 @@ export function nodeValue({ key }: Constraint, node: NodeFacts): string | undefi
 const nodeLabels = 'node.labels.';
 const engineLabels = 'engine.labels.';
 
+/** Returns the name of the node label that the constraint reads, or undefined for another key. */
+export function getLabelName({ key }: Constraint): string | undefined {
+  return key.toLowerCase().startsWith(nodeLabels) ? key.slice(nodeLabels.length) : undefined;
+}
+
 /**
  * Returns the function that reads a key's value from a node, or undefined for an unknown key.
  * `exact` is the key in its original case, which matters for a label's name.

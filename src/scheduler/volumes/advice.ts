@@ -4,7 +4,7 @@
  */
 
 import type { Task } from '../../model/objects.ts';
-import { type Advice, type Advised, addAdvice } from '../../model/problem-text.ts';
+import { type Advice, type Advised, addAdvice, markLossy } from '../../model/problem-text.ts';
 import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
@@ -26,6 +26,7 @@ import { isTiedToOtherStack, type MoveContext, needsOtherNode } from './move-pla
 import {
   advise,
   adviseActivation,
+  adviseLabels,
   adviseLoss,
   offerDeletion,
   offerFewerConstraints,
@@ -113,7 +114,8 @@ function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: V
   const { view, index } = context;
   const homeInfo = index.get(home.node.id);
   // In a forecast, only the index has the change of the node.
-  const update = offerFewerConstraints(consumer, homeInfo?.node ?? home.node);
+  const homeNode = homeInfo?.node ?? home.node;
+  const update = offerFewerConstraints(consumer, homeNode);
   const isFull = homeInfo?.isReady === true && !needsOtherNode(view, consumer.task, homeInfo);
   // Offer a move only in these cases. Any other task would have asked for the move itself.
   const targets =
@@ -122,6 +124,7 @@ function adviseOnRefusal(context: MoveContext, consumer: VolumeConsumer, home: V
       : [];
   const move = targets.slice(0, targetsMax).map(({ node }) => offerVolumeMove(context, home.volume, node));
   return [
+    ...adviseLabels(view, consumer, homeNode, 'to run it with its data'),
     ...adviseActivation(view, home.node),
     ...advise('to run it with its data, make the node fit, or use', update),
     ...advise('to move the volume with all its tasks', move.find(Boolean)),
@@ -201,7 +204,9 @@ export function explainOtherCopy(
   const listing = advise('to see what it holds', look);
   // While the home is out of reach, this copy may be all that is left.
   const deletion = isOutOfReach(view, home) ? [] : adviseDeletion(view, other, 'it');
-  return addAdvice(text, [...listing, ...back, ...deletion]);
+  // The return to a copy is offered only once its node meets the constraints.
+  const labels = adviseLabels(view, consumer, node, 'as a first step to return to that copy').map(markLossy);
+  return addAdvice(text, [...listing, ...labels, ...back, ...deletion]);
 }
 
 /** Returns the text about slots that share a node, with the move that separates them. */

@@ -33,6 +33,7 @@ import { isReady } from '../node-info.ts';
 import type { MoveContext } from './move-plan.ts';
 import {
   adviseActivation,
+  adviseLabels,
   adviseLoss,
   adviseOnRoom,
   mayRestore,
@@ -247,6 +248,7 @@ function adviseOnObstacles(view: ClusterView, consumer: VolumeConsumer, node: No
     .map((volume) => getCopy(view, node, volume))
     .find((copy) => copy.reported && !isWhole(copy));
   return [
+    ...adviseLabels(view, consumer, node, 'as a first step').map(markLossy),
     ...adviseActivation(view, node).map(markLossy),
     ...adviseLoss('as a first step, to allow it on another node', offerFewerConstraints(consumer, node)),
     ...adviseLoss('if you need none of the partial copy that is in its way', partial && offerDeletion(view, partial)),

@@ -8,7 +8,7 @@ import type { BackupRecord } from '../../model/backups/backup.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Node } from '../../model/objects.ts';
 import { type Advice, markLossy, offerCommand } from '../../model/problem-text.ts';
-import { listUnmetConstraints, quoteConstraint } from '../../model/values/constraint.ts';
+import { listUnmetConstraints, nodeValue, quoteConstraint, readConstraints } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
 import { isKept, isOnNode } from '../../tasks/task.ts';
@@ -17,6 +17,7 @@ import type { VolumeCopy } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { usesAny } from '../../volumes/moves.ts';
 import { listBlockingOperations, listOperations } from '../../volumes/operations.ts';
+import { offerLabelChange } from '../label-change.ts';
 import type { MoveContext } from './move-plan.ts';
 import { findLackOfRoom, findRestoreRefusal } from './restore-target.ts';
 import { planTaskMove, type TaskMovePlan } from './task-move.ts';
@@ -104,6 +105,17 @@ export function offerTask(view: ClusterView, { spec, task }: VolumeConsumer): st
 export function adviseActivation(view: ClusterView, node: Node): readonly Advice[] {
   const command = `tscluster node update --availability active ${nodeReference(view, node)}`;
   return node.spec.Availability === 'active' ? [] : advise(`to let node ${hostnameOf(node)} take tasks`, command);
+}
+
+/**
+ * Says how a node gets the labels that the slot asks for. A host that has joined again has none.
+ * A label with another value is left alone, because other services may depend on that value.
+ */
+export function adviseLabels(view: ClusterView, { spec }: VolumeConsumer, node: Node, goal: string): readonly Advice[] {
+  const unmet = readConstraints(listUnmetConstraints(spec.TaskTemplate.Placement, [node]));
+  const unset = unmet.filter((constraint) => nodeValue(constraint, node) === '');
+  const purpose = `${goal}, give node ${hostnameOf(node)} the labels that ${spec.Name} asks for`;
+  return advise(purpose, offerLabelChange(view, node, unset));
 }
 
 /** Returns one piece of advice, or none if there is no command for it. */
