@@ -35,7 +35,8 @@ export async function runCopy([text = '', descriptor]: readonly string[]): Promi
   };
   try {
     const job = JSON.parse(text) as CopyJob;
-    const socket = connect({ path: job.socket, allowHalfOpen: true }).on('error', () => {}); // its reads and writes report errors
+    // The error event is ignored, because the copy's reads and writes fail with the same error.
+    const socket = connect({ path: job.socket, allowHalfOpen: true }).on('error', () => {});
     await once(socket, 'connect');
     process.umask(0o022);
     call('enter');
