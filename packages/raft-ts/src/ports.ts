@@ -35,7 +35,8 @@ export interface LogStore {
   open(): Promise<OpenedLog>;
   append(batch: LogBatch): Promise<void>;
   /**
-   * The entries up to and including `upTo` are no longer needed: a durable snapshot covers them.
+   * Lets the store drop the entries up to and including `upTo`, because a durable snapshot covers
+   * them.
    */
   compact(upTo: Index): Promise<void>;
   close(): Promise<void>;
@@ -49,21 +50,27 @@ export interface SnapshotSink {
    */
   readonly offset?: number;
   /**
-   * CRC-32C of the first `offset` bytes. With it the receiver checks the whole payload, without it
-   * only the rest.
+   * CRC-32C of the first `offset` bytes. With this checksum the receiver checks the whole payload,
+   * and without it only the remaining bytes.
    */
   readonly checksum?: number;
-  /** Resolves when the sink is ready for the next chunk. This is the receiver's back-pressure. */
+  /**
+   * Writes a chunk, and resolves when the sink is ready for the next chunk. This is the receiver's
+   * back-pressure.
+   */
   write(chunk: Uint8Array): Promise<void>;
   /** Makes the snapshot durable. Returns its meta with the local id. */
   commit(): Promise<SnapshotMeta>;
-  /** Ends the transfer. A resumable sink keeps what is durable for the next one. */
+  /** Ends the transfer. A resumable sink keeps what is durable for the next transfer. */
   abort(): Promise<void>;
 }
 
 /** How to receive a snapshot. */
 export interface ReceiveOptions {
-  /** Continues an interrupted transfer of the same snapshot. Otherwise what it left is removed. */
+  /**
+   * Continues an interrupted transfer of the same snapshot. Without this option, the bytes that
+   * such a transfer left are removed.
+   */
   readonly resume?: boolean;
 }
 
@@ -73,8 +80,8 @@ export interface SnapshotStore {
   create(meta: Omit<SnapshotMeta, 'id'>, chunks: AsyncIterable<Uint8Array>): Promise<SnapshotMeta>;
   open(id: string): Promise<{ readonly meta: SnapshotMeta; readonly chunks: AsyncIterable<Uint8Array> }>;
   /**
-   * `meta.id` is the sender's id. A store that can resume makes ids from the content: snapshots
-   * with the same id, term and index have the same bytes.
+   * Begins to receive a snapshot. `meta.id` is the sender's id. A store that can resume makes ids
+   * from the content: snapshots with the same id, term and index have the same bytes.
    */
   receive(meta: SnapshotMeta, options?: ReceiveOptions): Promise<SnapshotSink>;
   /** Removes all but the newest `keep` snapshots, but never `pinned`, to which the log refers. */
@@ -84,7 +91,7 @@ export interface SnapshotStore {
 /** Encrypts what goes to the disk. It must keep no state between records. */
 export interface Sealer {
   seal(plain: Uint8Array): Uint8Array;
-  /** Throws for bytes that no known key has sealed. */
+  /** Decrypts a record. Throws for bytes that no known key has sealed. */
   open(sealed: Uint8Array): Uint8Array;
 }
 
@@ -93,7 +100,10 @@ export interface Sealer {
  * the same state.
  */
 export interface StateMachine<Result = unknown> {
-  /** Deterministic. Returns the results in the order of `entries`. An error stops the node. */
+  /**
+   * Applies the entries, which must be deterministic, and returns the results in their order. An
+   * error stops the node.
+   */
   apply(entries: readonly Entry[]): readonly Result[];
   /**
    * Captures the state after the last applied entry. This must be cheap; reading `chunks` may
@@ -102,7 +112,7 @@ export interface StateMachine<Result = unknown> {
   snapshot(): AsyncIterable<Uint8Array>;
   /** Replaces the whole state. */
   restore(meta: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
-  /** A membership change was applied. `context` comes from its proposer. */
+  /** Called when a membership change was applied. `context` comes from its proposer. */
   configured?(conf: ConfState, context: Uint8Array | undefined): void;
 }
 
@@ -110,8 +120,8 @@ export interface StateMachine<Result = unknown> {
 export interface IncomingSnapshot extends AsyncIterable<Uint8Array> {
   /**
    * Asks the sender to omit the first `offset` bytes, which are here already. Call it before the
-   * first chunk is read. `checksum` is their CRC-32C. Undefined where the transport always sends
-   * everything.
+   * first chunk is read. `checksum` is their CRC-32C. The method is absent where the transport
+   * always sends everything.
    */
   resumeAt?(offset: number, checksum?: number): void;
 }
@@ -121,7 +131,10 @@ export interface IncomingSnapshot extends AsyncIterable<Uint8Array> {
  * them.
  */
 export interface Transport {
-  /** Never blocks. Beyond its limits it drops messages, and reports the peer as unreachable. */
+  /**
+   * Sends messages, and never blocks. Beyond its limits the transport drops messages, and reports
+   * the peer as unreachable.
+   */
   send(to: NodeId, batch: readonly Message[]): void;
   /**
    * Sends a snapshot, no faster than the receiver stores it. Resolves when the receiver has stepped
@@ -141,7 +154,7 @@ export interface Transport {
 
 /** Clock, timers and random numbers, real or simulated. */
 export interface Runtime {
-  /** Monotonic milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   now(): number;
   /** Calls `run` once after `delayMs`. The returned function cancels it. */
   setTimer(delayMs: number, run: () => void): () => void;

@@ -30,7 +30,10 @@ export function writeEntry(w: Writer, entry: Entry): void {
   w.uint(1, entry.term);
 }
 
-/** Copies the payload, so that a stored entry does not keep the whole message in memory. */
+/**
+ * Reads an entry. The payload is copied, so that a stored entry does not keep the whole message in
+ * memory.
+ */
 export function readEntry(r: Reader): Entry {
   let term = 0;
   let index = 0;
@@ -132,19 +135,22 @@ function decoderOf<T>(read: (r: Reader) => T): (bytes: Uint8Array) => T {
   return (bytes) => read(new Reader(bytes));
 }
 
-/** See raft.proto, here and below. All decoders skip fields that they do not know. */
+/**
+ * Encodes an entry. raft.proto has the schemas for this and the following functions. All decoders
+ * skip fields that they do not know.
+ */
 export const encodeEntry = encoderOf(writeEntry);
-/** Throws `CodecError`. */
+/** Decodes an entry. Throws `CodecError`. */
 export const decodeEntry = decoderOf(readEntry);
-/** See raft.proto. */
+/** Encodes a hard state; see raft.proto. */
 export const encodeHardState = encoderOf(writeHardState);
-/** Throws `CodecError`. */
+/** Decodes a hard state. Throws `CodecError`. */
 export const decodeHardState = decoderOf(readHardState);
-/** See raft.proto. */
+/** Encodes a configuration; see raft.proto. */
 export const encodeConfState = encoderOf(writeConfState);
-/** Throws `CodecError`. */
+/** Decodes a configuration. Throws `CodecError`. */
 export const decodeConfState = decoderOf(readConfState);
-/** See raft.proto. */
+/** Encodes a snapshot's reference; see raft.proto. */
 export const encodeSnapshotMeta = encoderOf(writeSnapshotMeta);
-/** Throws `CodecError`. */
+/** Decodes a snapshot's reference. Throws `CodecError`. */
 export const decodeSnapshotMeta = decoderOf(readSnapshotMeta);

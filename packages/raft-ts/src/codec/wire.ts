@@ -30,7 +30,7 @@ export class Writer {
     return this.#buffer.length - this.#start;
   }
 
-  /** The written bytes. Do not use the writer afterwards. */
+  /** Returns the written bytes. Do not use the writer afterwards. */
   finish(): Uint8Array {
     return this.#buffer.subarray(this.#start);
   }
@@ -54,12 +54,12 @@ export class Writer {
     this.#buffer[at] = low;
   }
 
-  /** Omitted when zero, as proto3 does. */
+  /** Writes a number, and omits it when it is zero, as proto3 does. */
   uint(field: number, value: number): void {
     if (value !== 0) this.presentUint(field, value);
   }
 
-  /** Written even when zero: a field with presence. */
+  /** Writes a number even when it is zero, for a field with presence. */
   presentUint(field: number, value: number): void {
     this.varint(value);
     this.varint(field * 8 + WireType.Varint);
@@ -80,7 +80,7 @@ export class Writer {
     this.bytes(field, utf8Encoder.encode(value));
   }
 
-  /** Always written, even when the nested message is empty. */
+  /** Writes a nested message, even an empty one. */
   message(field: number, write: () => void): void {
     const before = this.size;
     write();
@@ -161,7 +161,7 @@ export class Reader {
     return this.uint(field) !== 0;
   }
 
-  /** A view of the input, not a copy. */
+  /** Reads a field of bytes. The result is a view of the input, not a copy. */
   bytes(field: Field): Uint8Array {
     expectType(field, WireType.Bytes);
     const length = this.#length();
@@ -185,7 +185,10 @@ export class Reader {
     return new Reader(this.#bytes, this.#at - length, this.#at);
   }
 
-  /** Appends to `into`. Reads packed and single values, as a protobuf reader must. */
+  /**
+   * Appends the numbers of a repeated field to `into`. Both packed and single values are accepted,
+   * as a protobuf reader must accept them.
+   */
   numbers(field: Field, into: number[]): void {
     if (field.type === WireType.Varint) {
       into.push(this.varint());

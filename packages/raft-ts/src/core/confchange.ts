@@ -5,7 +5,7 @@
 import { RaftFault } from './errors.ts';
 import type { ConfChange, ConfOp, ConfState, NodeId } from './types.ts';
 
-/** No members. A node that joins later begins with it. */
+/** The configuration without members. A node that joins later begins with it. */
 export const emptyConf: ConfState = { voters: [], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
 /** The next configuration, or why there is none. */
@@ -26,17 +26,20 @@ export function normalConf(conf: ConfState): ConfState {
   };
 }
 
-/** Two majorities are needed, one of the old voters and one of the new [thesis §4.3]. */
+/**
+ * Whether the configuration is joint, and so needs two majorities: one of the old voters and one of
+ * the new [thesis §4.3].
+ */
 export function isJoint(conf: ConfState): boolean {
   return conf.outgoing.length > 0;
 }
 
-/** All nodes to which the leader replicates. */
+/** Lists all nodes to which the leader replicates. */
 export function members(conf: ConfState): NodeId[] {
   return sorted([...conf.voters, ...conf.outgoing, ...conf.learners, ...conf.learnersNext]);
 }
 
-/** Why the configuration is not valid; undefined if it is. */
+/** Returns why the configuration is not valid, or undefined if it is valid. */
 export function checkConf(conf: ConfState): string | undefined {
   const voting = new Set([...conf.voters, ...conf.outgoing]);
   if (conf.learners.some((id) => voting.has(id))) return 'a learner is also a voter';
@@ -106,7 +109,8 @@ export function simpleChange(conf: ConfState, ops: readonly ConfOp[]): ConfResul
 }
 
 /**
- * The first half of a change of several voters: both voter sets decide from here on [thesis §4.3].
+ * Enters a joint configuration, which is the first half of a change of several voters. Both voter
+ * sets decide from here on [thesis §4.3].
  */
 export function enterJoint(conf: ConfState, ops: readonly ConfOp[], autoLeave: boolean): ConfResult {
   if (isJoint(conf)) return { ok: false, why: 'config is already joint' };
@@ -116,7 +120,10 @@ export function enterJoint(conf: ConfState, ops: readonly ConfOp[], autoLeave: b
   return finish(draft, autoLeave);
 }
 
-/** The second half: removes the old voters, and makes `learnersNext` learners. */
+/**
+ * Leaves the joint configuration, which is the second half of the change: removes the old voters,
+ * and turns `learnersNext` into learners.
+ */
 export function leaveJoint(conf: ConfState): ConfResult {
   if (!isJoint(conf)) return { ok: false, why: "can't leave a non-joint config" };
   const draft = draftOf(conf, []);
@@ -125,7 +132,10 @@ export function leaveJoint(conf: ConfState): ConfResult {
   return finish(draft, false);
 }
 
-/** The configuration after `change`, or why there is none. It is the same on every node. */
+/**
+ * Returns the configuration after `change`, or why there is none. The result is the same on every
+ * node.
+ */
 export function changeConf(conf: ConfState, change: ConfChange): ConfResult {
   if (change.ops.length === 0) return leaveJoint(conf);
   if (change.transition === 'auto' && change.ops.length === 1) return simpleChange(conf, change.ops);
@@ -146,7 +156,8 @@ function putVarint(out: number[], value: number): void {
 }
 
 /**
- * Layout: version, transition, number of ops, (op, id)…, 0 or 1 for a context, context to the end.
+ * Encodes a membership change. The layout is: version, transition, number of ops, (op, id)…, 0 or 1
+ * for a context, context to the end.
  */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const head: number[] = [codecVersion, transitions.indexOf(change.transition)];
@@ -202,7 +213,10 @@ class Reader {
   }
 }
 
-/** Throws RaftFault: a committed entry that cannot be read must stop the node. */
+/**
+ * Decodes a membership change. Throws RaftFault for bad bytes, because a committed entry that
+ * cannot be read must stop the node.
+ */
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   const reader = new Reader(bytes);
   const version = reader.byte();
@@ -219,7 +233,10 @@ export function decodeConfChange(bytes: Uint8Array): ConfChange {
   return { transition, ops };
 }
 
-/** For bytes from the network, which may be anything. */
+/**
+ * Decodes a membership change, or returns undefined for bad bytes. This is for bytes from the
+ * network, which may be anything.
+ */
 export function tryDecodeConfChange(bytes: Uint8Array): ConfChange | undefined {
   try {
     return decodeConfChange(bytes);

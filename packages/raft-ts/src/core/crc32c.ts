@@ -27,7 +27,7 @@ const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as readonly [
   Uint32Array,
 ];
 
-/** Continues `seed`, the CRC of what came before. */
+/** Computes the CRC of `bytes`. `seed` is the CRC of the bytes that came before them. */
 export function crc32c(bytes: Uint8Array, seed = 0): number {
   let crc = ~seed;
   let at = 0;

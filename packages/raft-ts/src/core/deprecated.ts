@@ -1,6 +1,6 @@
 /**
- * The core as the package exports it: with the options and methods of its first release. They are
- * adapters on top of the core, which knows none of them.
+ * The core as the package exports it: with the options and methods of its first release. These are
+ * adapters on top of the core proper, which knows none of them.
  */
 import { encodeConfChange, tryDecodeConfChange } from './confchange.ts';
 import { must } from './errors.ts';
@@ -10,7 +10,7 @@ import type * as Types from './types.ts';
 import type { ConfChange, ConfState, DropReason, EntryId, Forward, Index, Message, NodeId } from './types.ts';
 import { EntryKind } from './types.ts';
 
-/** How a core behaves. It never changes. */
+/** The settings of a core. They never change. */
 export interface CoreConfig extends Types.CoreConfig {
   /** @deprecated A leader that is removed always steps down. */
   readonly stepDownOnRemoval?: boolean;
@@ -32,7 +32,10 @@ export interface Ready extends Types.Ready {
   readonly confirmedRound?: number;
 }
 
-/** `at` is the id of the batch's first entry. `forwarded`: it is on its way to `leader`. */
+/**
+ * The outcome of a proposal. `at` is the id of the batch's first entry. `forwarded` means that the
+ * proposal is on its way to `leader`.
+ */
 export type Proposed =
   | { readonly ok: true; readonly at: EntryId }
   | { readonly ok: false; readonly reason: DropReason; readonly leader: NodeId | 0; readonly forwarded?: true };
@@ -63,7 +66,10 @@ export class RaftCore extends Core {
     return this.#forwardIfRefused(super.proposeConfChange(change), proposal);
   }
 
-  /** `'skip'` is deprecated: the host passes over the change, on every node alike. */
+  /**
+   * Puts a committed membership change in force. With the deprecated `'skip'`, the host passes over
+   * the change, which it must do on every node alike.
+   */
   override applyConfChange(change: ConfChange | 'skip', at: EntryId): ConfState {
     if (change !== 'skip') return super.applyConfChange(change, at);
     const s = inspect(this);
@@ -71,7 +77,10 @@ export class RaftCore extends Core {
     return s.appliedConf;
   }
 
-  /** `'best'` is deprecated: of the voters that answered last, the one with the longest log. */
+  /**
+   * Hands the leadership to `to`. The deprecated `'best'` chooses, among the voters that answered
+   * recently, the one with the longest log.
+   */
   override transferLeadership(to: NodeId | 'best'): 'started' | DropReason {
     if (to !== 'best') return super.transferLeadership(to);
     const { id: self, tracker } = inspect(this);
@@ -86,7 +95,8 @@ export class RaftCore extends Core {
   }
 
   /**
-   * A follower whose leader is gone votes at once. False if nothing changed.
+   * Makes a follower forget its leader, so that it votes at once when the leader is gone. Returns
+   * false if nothing changed.
    * @deprecated
    */
   forgetLeader(): boolean {
@@ -97,7 +107,7 @@ export class RaftCore extends Core {
   }
 
   /**
-   * Always 0, "no lease now", at which a host calls `readIndex`.
+   * Always returns 0, which means "no lease now", so that the host calls `readIndex`.
    * @deprecated
    */
   leaseIndex(): Index {
@@ -139,7 +149,7 @@ export interface SyncReady extends Pick<Ready, 'state' | 'reads' | 'readsFailed'
  * @deprecated Use `RaftCore`.
  */
 export class SyncRaft {
-  /** For everything but `takeReady`, `appended` and `applied`. */
+  /** The core, for every call except `takeReady`, `appended` and `applied`. */
   readonly core: RaftCore;
   #taken: Ready | undefined;
 
@@ -147,12 +157,12 @@ export class SyncRaft {
     this.core = new RaftCore(config, log, from);
   }
 
-  /** False between `ready` and `advance`. */
+  /** Whether there is pending work. Always false between `ready` and `advance`. */
   hasReady(): boolean {
     return this.#taken === undefined && this.core.hasReady();
   }
 
-  /** The pending work, which may be none. */
+  /** Returns the pending work, which may be none. */
   ready(): SyncReady {
     must(this.#taken === undefined, 'ready was called before advance');
     this.#taken = this.core.takeReady();
@@ -168,7 +178,7 @@ export class SyncRaft {
     };
   }
 
-  /** The work of the last Ready is done. */
+  /** Reports that the work of the last Ready is done. */
   advance(): void {
     must(this.#taken !== undefined, 'advance was called without a Ready');
     const { append, apply } = this.#taken;

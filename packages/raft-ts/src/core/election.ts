@@ -4,7 +4,7 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePrecandidate } fro
 import type { CoreState } from './state.ts';
 import type { EntryId, NodeId, Vote, VoteAck } from './types.ts';
 
-/** `transfer`: the leader has asked this node to take over. */
+/** Why a node campaigns. `transfer` means that the leader has asked this node to take over. */
 export type Campaign = 'timeout' | 'transfer';
 
 export function campaign(s: CoreState, why: Campaign): void {
@@ -18,7 +18,10 @@ export function campaign(s: CoreState, why: Campaign): void {
   else startVote(s, why);
 }
 
-/** Only a voter may campaign, and not while a snapshot is on its way to its disk. */
+/**
+ * Whether this node may campaign. Only a voter may, and not while a snapshot is on its way to its
+ * disk.
+ */
 export function isPromotable(s: CoreState): boolean {
   return s.tracker.isVoter(s.id) && s.log.unstable.snapshot === undefined;
 }
@@ -37,7 +40,10 @@ function startPreVote(s: CoreState): void {
   tally(s);
 }
 
-/** Our own vote counts once it is durable (`onOwnVoteDurable`). */
+/**
+ * Becomes a candidate, and asks for votes. Our own vote counts only once it is durable
+ * (`onOwnVoteDurable`).
+ */
 function startVote(s: CoreState, why: Campaign): void {
   becomeCandidate(s);
   requestVotes(s, { pre: false, transfer: why === 'transfer' });
@@ -73,8 +79,8 @@ function tally(s: CoreState): void {
 
 /**
  * Whether this node has heard from a leader other than `candidate` within the last election
- * timeout. A new election would only disturb then [thesis §6.2]. A leader that asks for votes has
- * stepped down.
+ * timeout. In that case a new election would only disturb the group [thesis §6.2]. A leader that
+ * asks for votes has stepped down.
  */
 export function followsOther(s: CoreState, candidate: NodeId): boolean {
   const hasOther = s.lead !== 0 && s.lead !== candidate;
@@ -113,9 +119,9 @@ export function onVoteAck(s: CoreState, m: VoteAck): void {
 }
 
 /**
- * Votes and their answers carry the commit index. Without it, a membership change could keep the
- * node with the longest log from campaigning, when only nodes that cannot win know that the change
- * is committed.
+ * Advances the commit index to the one that a vote or its answer carries. Without this, a
+ * membership change could keep the node with the longest log from campaigning, when only nodes that
+ * cannot win know that the change is committed.
  */
 function commitByVote(s: CoreState, committed: EntryId): void {
   if (s.role === 'leader' || committed.index <= s.log.commit || !s.log.matches(committed)) return;

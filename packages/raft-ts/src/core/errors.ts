@@ -4,8 +4,8 @@ export class RaftFault extends Error {
 }
 
 /**
- * Asserts a local invariant, also in production. No message from the network may make one fail:
- * `refusal.ts` drops what no correct peer sends.
+ * Asserts a local invariant, also in production. No message from the network may make such an
+ * assertion fail: `refusal.ts` drops what no correct peer sends.
  */
 export function must(condition: boolean, message: string): asserts condition {
   if (!condition) throw new RaftFault(message);

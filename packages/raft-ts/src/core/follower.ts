@@ -20,7 +20,8 @@ export function onAppend(s: CoreState, m: Append): void {
   const { lastIndex } = log;
   const changed = log.merge(m.prev, m.entries);
   if (changed !== undefined && changed <= lastIndex) s.trace('conflict', { index: changed, last: lastIndex });
-  // Not our own last index: the leader has not verified the entries after `match`.
+  // `match` is not our own last index, because the leader has not verified the entries after
+  // `match`.
   const match = m.prev.index + m.entries.length;
   if (log.commitTo(Math.min(m.commit, match))) s.trace('commit', { index: log.commit });
   s.sendAfterAppend({ match, ...head });
@@ -32,8 +33,9 @@ export function onHeartbeat(s: CoreState, m: Heartbeat): void {
 }
 
 /**
- * A node also accepts a snapshot whose configuration does not name it. An entry after the snapshot
- * added the node, and it cannot campaign before it has applied that entry.
+ * Handles the leader's snapshot. A node also accepts a snapshot whose configuration does not name
+ * it. An entry after the snapshot added the node, and it cannot campaign before it has applied that
+ * entry.
  */
 export function onSnapshot(s: CoreState, m: InstallSnapshot): void {
   const { log } = s;

@@ -12,9 +12,9 @@ interface Sent {
 export class Inflights {
   readonly #maxCount: number;
   readonly #maxBytes: number;
-  /** Ascending by `last`. */
+  /** The messages without an answer, ascending by `last`. */
   #sent: Sent[] = [];
-  /** Sum over `#sent`. */
+  /** The sum of the bytes in `#sent`. */
   #bytes = 0;
 
   constructor(maxCount: number, maxBytes: number) {
@@ -26,7 +26,10 @@ export class Inflights {
     return this.#sent.length;
   }
 
-  /** One message may exceed the limit in bytes; none follows it until there is room again. */
+  /**
+   * Whether the window is full. One message may exceed the limit in bytes, but no other follows it
+   * until there is room again.
+   */
   full(): boolean {
     return this.#sent.length >= this.#maxCount || this.#bytes >= this.#maxBytes;
   }
@@ -39,7 +42,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** The peer has answered every message whose last entry is at or below `index`. */
+  /** Records that the peer has answered every message whose last entry is at or below `index`. */
   freeTo(index: Index): void {
     let done = 0;
     for (const sent of this.#sent) {

@@ -55,7 +55,9 @@ export class RaftLog {
     return this.unstable.offset - 1;
   }
 
-  /** Undefined for an entry that was compacted or does not exist yet. */
+  /**
+   * Returns an entry's term, or undefined for an entry that was compacted or does not exist yet.
+   */
   term(index: Index): Term | undefined {
     if (index < this.firstIndex - 1 || index > this.lastIndex) return undefined;
     const unstable = this.unstable.term(index);
@@ -83,8 +85,8 @@ export class RaftLog {
   }
 
   /**
-   * Entries of [low, high): at least one if there is one, then as many as fit in `maxBytes` of
-   * payload.
+   * Returns the entries of [low, high): at least one if there is one, then as many as fit in
+   * `maxBytes` of payload.
    */
   slice(low: Index, high: Index, maxBytes: number): readonly Entry[] | 'compacted' {
     if (low < this.firstIndex) return 'compacted';
@@ -109,15 +111,16 @@ export class RaftLog {
     return entries;
   }
 
-  /** The checksum of an entry's data. 0 for an entry that is empty, or not in the log. */
+  /** Returns the checksum of an entry's data, or 0 for an entry that is empty or not in the log. */
   sum(index: Index): number {
     const found = this.slice(index, Math.min(index, this.lastIndex) + 1, Number.POSITIVE_INFINITY);
     return found === 'compacted' || found[0] === undefined ? 0 : crc32c(found[0].data);
   }
 
   /**
-   * The largest index at or below `index`, but not below `floor`, whose term is at most `term`.
-   * Beyond it the two logs must differ. An unknown term may match, and is returned as 0.
+   * Finds the largest index at or below `index`, but not below `floor`, whose term is at most
+   * `term`. Beyond that index the leader's and the follower's logs must differ. An unknown term may
+   * match, and is returned as 0.
    */
   lastWithTermAtMost(index: Index, term: Term, floor: Index): EntryId {
     for (let at = index; at > floor; at -= 1) {
@@ -142,14 +145,14 @@ export class RaftLog {
     return from;
   }
 
-  /** The leader's own entries. */
+  /** Appends the leader's own entries. */
   append(entries: readonly Entry[]): void {
     const first = entries[0]?.index ?? this.lastIndex + 1;
     must(first === this.lastIndex + 1, `a leader would overwrite its log ${this.lastIndex} from ${first} on`);
     this.unstable.append(entries);
   }
 
-  /** Returns false if `index` was already committed. */
+  /** Advances the commit index. Returns false if `index` was already committed. */
   commitTo(index: Index): boolean {
     if (index <= this.#commit) return false;
     must(index <= this.lastIndex, `commit ${index} is beyond the last index ${this.lastIndex}: was the log truncated?`);
@@ -163,7 +166,10 @@ export class RaftLog {
     this.#commit = snapshot.index;
   }
 
-  /** The state machine now starts from `snapshot`, unless it is further already. */
+  /**
+   * Records that `snapshot` is durable. The state machine now starts from it, unless the state
+   * machine is further already.
+   */
   stableSnapshotTo({ index }: SnapshotMeta): void {
     this.unstable.stableSnapshotTo(index);
     this.#applied = Math.max(this.#applied, index);
@@ -193,8 +199,8 @@ export class RaftLog {
   }
 
   /**
-   * A node that campaigned with a configuration not yet applied would count the wrong voters
-   * [thesis §4.1].
+   * Whether a committed membership change has yet to be applied. A node that campaigned before
+   * applying it would count the wrong voters [thesis §4.1].
    */
   hasUnappliedConfig(pageBytes: number): boolean {
     let low = Math.max(this.#applied + 1, this.firstIndex);

@@ -10,7 +10,9 @@ import { becomeFollower } from './roles.ts';
 import type { CoreState } from './state.ts';
 import type { ConfChange, ConfState, DropReason, EntryId, Index, NodeId } from './types.ts';
 
-/** Returns the configuration at `at`. */
+/**
+ * Applies the membership change of the entry `at`, and returns the configuration as of that entry.
+ */
 export function applyConfChange(s: CoreState, change: ConfChange, at: EntryId): ConfState {
   if (at.index <= s.appliedConfIndex) return s.appliedConf;
   s.appliedConfIndex = at.index;
@@ -42,7 +44,10 @@ function switchTo(s: CoreState, conf: ConfState, index: Index): void {
   if (s.transferee !== 0 && !s.tracker.conf.voters.includes(s.transferee)) abortTransfer(s);
 }
 
-/** The leader keeps leading. A joint configuration may have waited for the end of the transfer. */
+/**
+ * Gives up the transfer, so that the leader keeps leading. It then leaves a joint configuration
+ * that has waited for the end of the transfer.
+ */
 export function abortTransfer(s: CoreState): void {
   s.trace('transfer-aborted', { to: s.transferee });
   s.transferee = 0;

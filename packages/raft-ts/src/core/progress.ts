@@ -12,7 +12,7 @@ export class Progress {
   readonly id: NodeId;
   /**
    * Index of the membership entry that added the peer. Answers to an earlier membership carry
-   * another one.
+   * another epoch.
    */
   readonly epoch: Index;
   /** Empty except in state `replicate`. */
@@ -27,7 +27,10 @@ export class Progress {
   /** The peer has answered since the last quorum check. */
   recentlyActive = false;
   learner = false;
-  /** No more appends until the peer answers an append or a heartbeat. */
+  /**
+   * While this is set, the leader sends no appends. It is cleared when the peer answers an append
+   * or a heartbeat.
+   */
   paused = false;
   /** The highest commit index that this peer was sent. */
   sentCommit = 0;
@@ -39,7 +42,7 @@ export class Progress {
     this.inflights = new Inflights(options.limits.maxInflightMessages, options.limits.maxInflightBytes);
   }
 
-  /** A new leader knows nothing about its peers. */
+  /** Forgets the peer's progress, because a new leader knows nothing about its peers. */
   reset(lastIndex: Index): void {
     this.#enter('probe');
     this.match = 0;
@@ -71,7 +74,7 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** An append with `count` entries from `next` on was sent. */
+  /** Records that an append was sent with `count` entries from `next` on. */
   sent(count: number, bytes: number): void {
     must(this.state !== 'snapshot', `append sent to node ${this.id} during snapshot ${this.pendingSnapshot}`);
     if (this.state === 'probe') {
@@ -85,7 +88,10 @@ export class Progress {
     this.paused = this.inflights.full();
   }
 
-  /** Returns false if the peer had already acknowledged `index`. */
+  /**
+   * Records that the peer has the entries up to `index`. Returns false if it had acknowledged
+   * `index` before.
+   */
   acked(index: Index): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -95,8 +101,8 @@ export class Progress {
   }
 
   /**
-   * Handles the rejection of the append that follows index `rejected`. Returns false if it is
-   * stale.
+   * Handles the rejection of the append that follows index `rejected`. Returns false if the
+   * rejection is stale.
    */
   refused(rejected: Index, hint: Index): boolean {
     if (this.state === 'replicate' && rejected > this.match) {

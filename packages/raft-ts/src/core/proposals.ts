@@ -20,7 +20,7 @@ export function proposeConfChange(s: CoreState, change: ConfChange): Proposed {
   return { ok: false, reason, leader: s.lead };
 }
 
-/** Every node checks the change again when it applies the entry. */
+/** Appends a membership change. Every node checks the change again when it applies the entry. */
 export function appendConfChange(s: CoreState, change: ConfChange): EntryId {
   const at = append(s, [encodeConfChange(change)], EntryKind.Config);
   s.pendingConfIndex = at.index;
@@ -29,8 +29,8 @@ export function appendConfChange(s: CoreState, change: ConfChange): EntryId {
 
 /**
  * Leaves a joint configuration with `autoLeave` once the entry that began it is applied [thesis
- * §4.3]. A later call tries again when it is not possible now. The byte limit does not apply:
- * clients may have reached it.
+ * §4.3]. A later call tries again if leaving is not possible now. The limit on uncommitted bytes
+ * does not apply, because clients may have used it up.
  */
 export function maybeAutoLeave(s: CoreState): void {
   if (s.role !== 'leader' || !s.tracker.conf.autoLeave) return;
@@ -46,8 +46,8 @@ function obstacle(s: CoreState): DropReason | undefined {
 }
 
 /**
- * With nothing uncommitted, any size is accepted: otherwise a large entry would be refused for
- * ever.
+ * Returns a reason to drop payloads that would exceed the limit on uncommitted bytes. With nothing
+ * uncommitted, any size is accepted: otherwise a large entry would be refused for ever.
  */
 function overLimit(s: CoreState, payloads: readonly Uint8Array[]): DropReason | undefined {
   let bytes = 0;

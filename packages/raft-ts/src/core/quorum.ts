@@ -3,7 +3,7 @@
  */
 import type { Index, NodeId } from './types.ts';
 
-/** `pending`: the votes that are missing decide. */
+/** The result of a vote. `pending` means that the missing votes will decide. */
 export type VoteResult = 'won' | 'lost' | 'pending';
 
 export interface VoterSets {
@@ -11,14 +11,17 @@ export interface VoterSets {
   readonly outgoing: readonly NodeId[];
 }
 
-/** The highest index that a majority has acknowledged; an empty set acknowledges everything. */
+/**
+ * Returns the highest index that a majority has acknowledged. An empty set of voters acknowledges
+ * everything.
+ */
 export function majorityIndex(voters: readonly NodeId[], acked: (id: NodeId) => Index | undefined): Index {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   const sorted = voters.map((id) => acked(id) ?? 0).sort((a, b) => a - b);
   return sorted[sorted.length - (Math.floor(sorted.length / 2) + 1)] ?? 0;
 }
 
-/** An empty set of voters agrees to everything. */
+/** Tallies the votes of one set of voters. An empty set of voters agrees to everything. */
 export function majorityVote(voters: readonly NodeId[], ballot: (id: NodeId) => boolean | undefined): VoteResult {
   if (voters.length === 0) return 'won';
   let yes = 0;
@@ -33,12 +36,15 @@ export function majorityVote(voters: readonly NodeId[], ballot: (id: NodeId) => 
   return yes + missing >= needed ? 'pending' : 'lost';
 }
 
-/** Both halves of a joint configuration must agree. */
+/** Returns the highest index that both halves of a joint configuration have acknowledged. */
 export function jointIndex(sets: VoterSets, acked: (id: NodeId) => Index | undefined): Index {
   return Math.min(majorityIndex(sets.voters, acked), majorityIndex(sets.outgoing, acked));
 }
 
-/** Won if both halves are, lost as soon as one is [thesis §4.3]. */
+/**
+ * Tallies the votes of a joint configuration. The vote is won if both halves have won, and lost as
+ * soon as one half has lost [thesis §4.3].
+ */
 export function jointVote(sets: VoterSets, ballot: (id: NodeId) => boolean | undefined): VoteResult {
   const incoming = majorityVote(sets.voters, ballot);
   const outgoing = majorityVote(sets.outgoing, ballot);
@@ -46,7 +52,7 @@ export function jointVote(sets: VoterSets, ballot: (id: NodeId) => boolean | und
   return incoming === 'lost' || outgoing === 'lost' ? 'lost' : 'pending';
 }
 
-/** Incoming and outgoing voters, each once, ascending. */
+/** Lists the incoming and outgoing voters, each once, in ascending order. */
 export function allVoters(sets: VoterSets): NodeId[] {
   return [...new Set([...sets.voters, ...sets.outgoing])].sort((a, b) => a - b);
 }

@@ -1,14 +1,14 @@
 /**
  * Reads that wait for a quorum [paper §8, thesis §6.4]. While reads wait, each broadcast of
  * heartbeats is a round with a number of its own, larger than all before it. An answer to round n
- * confirms the reads that were added before round n was sent. The host's tokens prove nothing: an
- * answer to the first try of a read could confirm its second.
+ * confirms the reads that were added before round n was sent. The host's tokens cannot take the
+ * place of rounds: an answer to the first try of a read could then confirm its second try.
  */
 import { must } from './errors.ts';
 import type { Index, NodeId } from './types.ts';
 
 export interface PendingRead {
-  /** 0 for a read of this node. */
+  /** The follower that asked, or 0 for a read of this node. */
   readonly from: NodeId | 0;
   readonly token: number;
 }
@@ -22,7 +22,7 @@ export interface IndexedRead extends PendingRead {
 export class ReadQueue {
   /** Reads that came before the leader had committed an entry of its own term. */
   #parked: PendingRead[] = [];
-  /** Ascending by round. */
+  /** The reads that wait for a quorum, ascending by round. */
   #waiting: IndexedRead[] = [];
   /** The newest round that each node has answered. */
   #acks = new Map<NodeId, number>();
@@ -86,7 +86,7 @@ interface Query {
  */
 export class QueryList {
   #next: number;
-  /** In the order of their deadlines. */
+  /** The open queries by the number in their message, in the order of their deadlines. */
   #queries = new Map<number, Query>();
 
   constructor(random: number) {

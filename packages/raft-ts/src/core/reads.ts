@@ -39,7 +39,10 @@ export function onHeartbeatRead(s: CoreState, m: HeartbeatAck): void {
   tallyReads(s);
 }
 
-/** Also runs after a membership change, which may have made the quorum smaller. */
+/**
+ * Answers the reads that a quorum has confirmed. This also runs after a membership change, which
+ * may have made the quorum smaller.
+ */
 export function tallyReads(s: CoreState): void {
   if (!s.reads.waiting) return;
   const confirmed = s.tracker.quorumOf((id) => (id === s.id ? Number.MAX_SAFE_INTEGER : s.reads.acked(id)));
@@ -53,7 +56,10 @@ export function releaseParkedReads(s: CoreState): void {
   for (const read of s.reads.unpark()) accept(s, read);
 }
 
-/** The commit index may be out of date until the leader has committed an entry of its own term. */
+/**
+ * Queues a read for the next round of heartbeats. The read is parked until the leader has committed
+ * an entry of its own term, because the commit index may be out of date before that.
+ */
 function accept(s: CoreState, read: PendingRead): void {
   if (s.log.commit < s.startIndex) {
     s.trace('read-parked', { from: read.from });

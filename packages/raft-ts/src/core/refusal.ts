@@ -1,19 +1,25 @@
 /**
  * Recognises messages that no correct peer sends. A hostile or faulty member must not be able to
  * stop a node, so the core drops such a message before it changes anything. The assertions (`must`)
- * behind this check are about this node alone.
+ * that run after this check can then fail only through a fault of this node.
  */
 import { checkConf, members, tryDecodeConfChange } from './confchange.ts';
 import type { CoreState } from './state.ts';
 import type { Append, InstallSnapshot, Message } from './types.ts';
 import { EntryKind } from './types.ts';
 
-/** Two years of one election per second. One message must not use up all terms. */
+/**
+ * How far ahead a message's term may be: two years of one election per second. One message must not
+ * use up all terms.
+ */
 const termsAheadMax = 2 ** 26;
-/** Leaves room for more entries than any log will ever have. */
+/** The highest index of a snapshot. It leaves room for more entries than any log will ever have. */
 const snapshotIndexMax = 2 ** 52;
 
-/** Why no correct peer sends `m`; undefined if one may. Messages of earlier terms do no harm. */
+/**
+ * Returns why no correct peer sends `m`, or undefined if one may. Messages of earlier terms pass,
+ * because they do no harm.
+ */
 export function refusalOf(s: CoreState, m: Message): string | undefined {
   if (m.term < s.term) return undefined;
   if (m.term - s.term > termsAheadMax) return `term ${m.term} is out of reach of term ${s.term}`;
@@ -31,7 +37,9 @@ export function refusalOf(s: CoreState, m: Message): string | undefined {
   }
 }
 
-/** A term has one leader [paper §5.2]. */
+/**
+ * Refuses a message from a second leader of this term, because a term has only one [paper §5.2].
+ */
 function rivalry(s: CoreState, m: Message): string | undefined {
   const isRival = m.term === s.term && s.lead !== 0 && s.lead !== m.from;
   return isRival ? `two leaders in term ${s.term}: ${s.lead} and ${m.from}` : undefined;
@@ -54,17 +62,24 @@ function brokenSequence(m: Append): string | undefined {
   return undefined;
 }
 
-/** A leader has every committed entry [paper §5.4], unless disks have lost what they stored. */
+/**
+ * Refuses an append that contradicts an entry that is committed here. A leader has every committed
+ * entry [paper §5.4], unless disks have lost what they stored.
+ */
 function contradiction({ log }: CoreState, { prev, entries }: Append): string | undefined {
   if (prev.index > log.commit) return undefined;
   const { index, term } = entries[Math.min(log.commit - prev.index, entries.length) - 1] ?? prev;
   const own = log.term(index);
-  // Of a compacted entry only this is known: terms never fall along a log.
+  // The term of a compacted entry is unknown, but terms never fall along a log, so it is at most
+  // the committed term.
   const differs = own === undefined ? term > log.committed().term : term !== own;
   return differs ? `its entry ${index} of term ${term} is not the one that is committed here` : undefined;
 }
 
-/** Index and term determine an entry [paper §5.3], unless a forgotten vote made a second leader. */
+/**
+ * Refuses an append with an entry that has other data here under the same index and term. Index and
+ * term determine an entry [paper §5.3], unless a forgotten vote made a second leader.
+ */
 function otherContent({ log }: CoreState, { prev, prevSum, entries }: Append): string | undefined {
   if (prevSum !== undefined && log.matches(prev) && ![0, prevSum].includes(log.sum(prev.index))) {
     return `its entry ${prev.index} of term ${prev.term} has other contents here`;

@@ -5,7 +5,7 @@ import { onHeartbeatRead, releaseParkedReads } from './reads.ts';
 import type { CoreState } from './state.ts';
 import type { AppendAck, Entry, HeartbeatAck, NodeId, PeerProgress } from './types.ts';
 
-/** What the host may see of a peer's progress. */
+/** Returns what the host may see of a peer's progress. */
 export function viewOf(peer: Progress): PeerProgress {
   const { id, match, next, state, recentlyActive, learner, blocked, pendingSnapshot, inflights } = peer;
   const inflight = inflights.count;
@@ -32,8 +32,8 @@ export function sendDue(s: CoreState): void {
 }
 
 /**
- * Sends one append, or the snapshot when the entries were compacted. False when the peer is paused
- * or has everything. Without entries it sends an append only when `allowEmpty` says so.
+ * Sends one append, or the snapshot when the entries were compacted. Returns false when the peer is
+ * paused or has everything. An append without entries is sent only with `allowEmpty`.
  */
 function sendAppend(s: CoreState, peer: Progress, allowEmpty: boolean): boolean {
   if (peer.blocked) return false;
@@ -62,7 +62,7 @@ function sendAppend(s: CoreState, peer: Progress, allowEmpty: boolean): boolean 
   return true;
 }
 
-/** Not to a peer that is silent: the transfer would only fail. */
+/** Sends the snapshot, unless the peer is silent: the transfer would then only fail. */
 function sendSnapshot(s: CoreState, peer: Progress): boolean {
   const snapshot = peer.recentlyActive ? s.log.storedSnapshot() : 'not-ready';
   if (snapshot === 'not-ready') return false;
@@ -79,7 +79,8 @@ export function broadcastHeartbeat(s: CoreState): void {
   const read = s.reads.waiting ? (s.round += 1) : 0;
   for (const peer of s.tracker.progress) {
     if (peer.id === s.id) continue;
-    // Beyond `match` the peer's log may differ from ours, so it must not commit that.
+    // Beyond `match` the peer's log may differ from ours, so the peer must not commit those
+    // entries.
     const commit = Math.min(peer.match, s.log.commit);
     s.send({ type: 'heartbeat', ...s.head(peer.id), commit, read });
     peer.sentCommit = Math.max(peer.sentCommit, commit);
@@ -96,7 +97,8 @@ export function onAppendAck(s: CoreState, m: AppendAck): void {
 }
 
 function onReject(s: CoreState, peer: Progress, { prev, hint }: NonNullable<AppendAck['reject']>): void {
-  // The follower's entries up to the hint have at most its term. Ours beyond it cannot match.
+  // The follower's entries up to the hint have at most the hint's term, so our entries of later
+  // terms cannot match them.
   const meet =
     hint.term > 0 ? s.log.lastWithTermAtMost(Math.min(hint.index, s.log.lastIndex), hint.term, 0).index : hint.index;
   if (peer.refused(prev, meet)) s.trace('refused', { by: peer.id, prev, next: peer.next });
@@ -117,21 +119,22 @@ export function onHeartbeatAck(s: CoreState, m: HeartbeatAck): void {
   peer.recentlyActive = true;
   if (peer.state !== 'snapshot') {
     peer.paused = false;
-    // Even with a full window: only a refusal of the next append shows that earlier ones were lost.
+    // An append is sent even with a full window, because only a refusal of the next append shows
+    // that earlier ones were lost.
     if (peer.match < s.log.lastIndex || peer.state === 'probe') sendAppend(s, peer, true);
   }
   s.appendsDue = true;
   onHeartbeatRead(s, m);
 }
 
-/** Our own log is durable up to `index`. */
+/** Records that our own log is durable up to `index`. */
 export function onOwnDurable(s: CoreState, index: number): void {
   if (s.tracker.get(s.id)?.acked(index)) maybeCommit(s);
 }
 
 /**
- * Counts replicas only for entries of the current term; they commit the earlier ones [paper
- * §5.4.2].
+ * Commits the entries that a quorum has. Replicas are counted only for entries of the current term,
+ * which commit the earlier entries with them [paper §5.4.2].
  */
 export function maybeCommit(s: CoreState): void {
   const index = Math.min(s.tracker.committed(), s.log.lastIndex);
@@ -156,7 +159,8 @@ export function onSnapshotReport(s: CoreState, id: NodeId, ok: boolean): void {
   if (!ok) peer.pendingSnapshot = 0;
   peer.becomeProbe();
   s.trace('snapshot-report', { to: id, ok });
-  // Until the peer answers: after a success its acknowledgement is on the way.
+  // The leader sends nothing until the peer answers. After a success, the peer's acknowledgement is
+  // on the way.
   peer.paused = true;
 }
 

@@ -12,7 +12,10 @@ export function setLead(s: CoreState, lead: NodeId | 0): void {
   s.readsFailed.push(...s.queries.drain());
 }
 
-/** Clears the vote only together with a new term: two votes in one term could elect two leaders. */
+/**
+ * Resets the state for a new role. The vote is cleared only together with a new term, because two
+ * votes in one term could elect two leaders.
+ */
 function reset(s: CoreState, term: Term): void {
   must(term >= s.term && Number.isSafeInteger(term), `the term would change from ${s.term} to ${term}`);
   if (term !== s.term) {
@@ -50,13 +53,17 @@ export function becomeFollower(s: CoreState, term: Term, lead: NodeId | 0): void
   s.trace('follower', { from, lead });
 }
 
-/** Changes neither term nor vote: the election has not begun yet [thesis §9.6]. */
+/**
+ * Becomes a precandidate. This changes neither term nor vote, because the election has not begun
+ * yet [thesis §9.6].
+ */
 export function becomePrecandidate(s: CoreState): void {
   must(s.role !== 'leader', `the leader of term ${s.term} would campaign`);
   s.role = 'precandidate';
   setLead(s, 0);
   s.tracker.resetVotes();
-  // Otherwise nodes that started together would campaign together again and again.
+  // The timeout is drawn anew, because nodes that started together would otherwise campaign
+  // together again and again.
   s.redrawTimeout();
   s.trace('precandidate');
 }
@@ -69,7 +76,10 @@ export function becomeCandidate(s: CoreState): void {
   s.trace('candidate');
 }
 
-/** The first entry is empty. The leader learns what is committed by committing it [paper §8]. */
+/**
+ * Becomes the leader, and appends an empty entry. By committing that entry, the leader learns what
+ * is committed [paper §8].
+ */
 export function becomeLeader(s: CoreState): void {
   const votes = s.tracker.tally();
   must(s.role === 'candidate' && votes === 'won', `a ${s.role} would lead term ${s.term}, its votes: ${votes}`);

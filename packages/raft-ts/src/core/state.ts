@@ -24,7 +24,10 @@ import type {
 /** An append task in flight, and the state that is durable once it completes. */
 export interface AppendInProgress {
   readonly seq: number;
-  /** The term in which the task was made. In a later one its entries and its vote prove nothing. */
+  /**
+   * The term in which the task was made. In a later term, the task's completion proves nothing
+   * about entries or the vote.
+   */
   readonly term: Term;
   /** The end of the log. */
   readonly last: EntryId;
@@ -36,7 +39,7 @@ export class CoreState {
   readonly config: CoreConfig;
   readonly id: NodeId;
   readonly log: RaftLog;
-  /** Has the configuration of the entry `confIndex`. */
+  /** Has the configuration that is in force, which is that of the entry `confIndex`. */
   readonly tracker: Tracker;
 
   // Term and role; roles.ts changes them.
@@ -53,12 +56,12 @@ export class CoreState {
 
   ticks = 0;
   /**
-   * Since the last message of a leader, the last vote or the last campaign; on a leader, since the
-   * last quorum check.
+   * Ticks since the last message of a leader, the last vote or the last campaign; on a leader,
+   * since the last quorum check.
    */
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** `electionElapsed` at which this node campaigns. */
+  /** The value of `electionElapsed` at which this node campaigns. */
   electionTimeout = 0;
 
   // Membership; membership.ts changes it, follower.ts on a snapshot.
@@ -96,7 +99,7 @@ export class CoreState {
   /** Number of the newest round of heartbeats that proves a read. Never decreases. */
   round = 0;
 
-  /** Follower: reads that the leader was asked for (reads.ts). */
+  /** On a follower, the reads for which it has asked the leader (reads.ts). */
   readonly queries: QueryList;
 
   // Output; `takeReady` in raft.ts hands it out.
@@ -116,7 +119,7 @@ export class CoreState {
   appendsInProgress: AppendInProgress[] = [];
   applySeq = 0;
   appliesInProgress: { readonly seq: number; readonly last: Index; readonly bytes: number }[] = [];
-  /** Sum over `appliesInProgress`. */
+  /** The sum of the bytes in `appliesInProgress`. */
   applyingBytes = 0;
 
   constructor(config: CoreConfig, stable: StableLog, from: Recovered) {
@@ -135,8 +138,8 @@ export class CoreState {
   }
 
   /**
-   * Between electionTicks + 1 and 2 × electionTicks: peers refuse votes for electionTicks after
-   * they heard from a leader, so a campaign before that would be in vain.
+   * Draws the election timeout between electionTicks + 1 and 2 × electionTicks. Peers refuse votes
+   * for electionTicks after they heard from a leader, so a campaign before that would be in vain.
    */
   redrawTimeout(): void {
     const { electionTicks, random } = this.config;
@@ -155,7 +158,7 @@ export class CoreState {
     this.messagesAfterAppend.push(message);
   }
 
-  /** Head of a message to `to`, in our term. */
+  /** Returns the head of a message to `to`, in our term. */
   head(to: NodeId): { readonly from: NodeId; readonly to: NodeId; readonly term: Term } {
     return { from: this.id, to, term: this.term };
   }

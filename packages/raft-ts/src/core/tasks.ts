@@ -15,7 +15,10 @@ function isSame(a: HardState, b: HardState): boolean {
   return a.term === b.term && a.vote === b.vote && a.commit === b.commit;
 }
 
-/** A snapshot replaces the state machine, so it waits until nothing is being applied. */
+/**
+ * Whether a received snapshot has to wait. It replaces the state machine, so it waits until nothing
+ * is being applied.
+ */
 function mustSnapshotWait(s: CoreState): boolean {
   return s.log.unstable.nextSnapshot() !== undefined && s.appliesInProgress.length > 0;
 }

@@ -33,7 +33,7 @@ function tickLeader(s: CoreState): void {
 }
 
 /**
- * Steps down when a quorum does not answer: a leader like that only prevents elections [thesis
+ * Steps down when a quorum does not answer: such a leader would only prevent elections [thesis
  * §6.2].
  */
 function checkQuorum(s: CoreState): boolean {

@@ -10,9 +10,11 @@ import type { ConfState, CoreLimits, Index, NodeId } from './types.ts';
 export class Tracker {
   readonly #limits: CoreLimits;
   #conf: ConfState;
-  /** One for each member of `#conf`, ascending by id. */
+  /** The progress of each member of `#conf`, ascending by id. */
   #progress = new Map<NodeId, Progress>();
-  /** Answers of any node; only those of voters count. */
+  /**
+   * The answers in the current campaign. Any node's answer is kept, but only those of voters count.
+   */
   #votes = new Map<NodeId, boolean>();
 
   constructor(conf: ConfState, limits: CoreLimits, at: { readonly epoch: Index; readonly lastIndex: Index }) {
@@ -25,7 +27,7 @@ export class Tracker {
     return this.#conf;
   }
 
-  /** Ascending by id. */
+  /** The progress of all members, ascending by id. */
   get progress(): readonly Progress[] {
     return [...this.#progress.values()];
   }
@@ -43,7 +45,8 @@ export class Tracker {
   }
 
   /**
-   * Members that stay keep their progress. New ones count as active until the next quorum check.
+   * Puts a configuration in force. Members that stay keep their progress, and new members count as
+   * active until the next quorum check.
    */
   setConf(conf: ConfState, { epoch, lastIndex }: { readonly epoch: Index; readonly lastIndex: Index }): void {
     this.#conf = normalConf(conf);
@@ -60,7 +63,7 @@ export class Tracker {
     }
   }
 
-  /** The highest index that a quorum has on disk. */
+  /** Returns the highest index that a quorum has on disk. */
   committed(): Index {
     return jointIndex(this.#conf, (id) => this.#progress.get(id)?.match);
   }
@@ -69,7 +72,7 @@ export class Tracker {
     return jointVote(this.#conf, (id) => this.#progress.get(id)?.recentlyActive ?? false) === 'won';
   }
 
-  /** The highest number that a quorum has acknowledged. */
+  /** Returns the highest number that a quorum has acknowledged. */
   quorumOf(acked: (id: NodeId) => number | undefined): number {
     return jointIndex(this.#conf, acked);
   }
@@ -78,7 +81,7 @@ export class Tracker {
     this.#votes = new Map();
   }
 
-  /** The first answer of a peer counts. */
+  /** Records a peer's vote. Only its first answer counts. */
   recordVote(id: NodeId, granted: boolean): void {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
   }

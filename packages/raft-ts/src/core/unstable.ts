@@ -39,7 +39,7 @@ export class Unstable {
     return this.#snapshot?.index === index ? this.#snapshot.term : undefined;
   }
 
-  /** Entries of [low, high), which must be in here. */
+  /** Returns the entries of [low, high), which must all be in the unstable log. */
   slice(low: Index, high: Index): readonly Entry[] {
     const end = this.#offset + this.#entries.length;
     must(
@@ -49,7 +49,7 @@ export class Unstable {
     return this.#entries.slice(low - this.#offset, high - this.#offset);
   }
 
-  /** Entries that were not handed to the disk yet. */
+  /** Returns the entries that were not handed to the disk yet. */
   nextEntries(): readonly Entry[] {
     return this.#entries.slice(this.#offsetInProgress - this.#offset);
   }
@@ -69,8 +69,8 @@ export class Unstable {
   }
 
   /**
-   * Entries up to `upTo` are durable, provided that this very entry was handed out and is still
-   * here.
+   * Records that the entries up to `upTo` are durable, provided that this very entry was handed out
+   * and is still here.
    */
   stableTo(upTo: EntryId): void {
     if (upTo.index < this.#offset || upTo.index >= this.#offsetInProgress) return;
@@ -85,7 +85,7 @@ export class Unstable {
     this.#snapshotInProgress = false;
   }
 
-  /** Replaces the whole log. */
+  /** Replaces the whole log with a snapshot. */
   restore(snapshot: SnapshotMeta): void {
     this.#snapshot = snapshot;
     this.#snapshotInProgress = false;

@@ -1,5 +1,5 @@
 /**
- * The state machine's side of a node: applies committed entries in order, answers those that
+ * The state machine's side of a node: applies committed entries in order, answers the callers that
  * proposed them, and restores a leader's snapshot.
  */
 import { decodeConfChange } from '../core/confchange.ts';
@@ -44,11 +44,13 @@ export class Applier<R> {
   readonly #core: RaftCore;
   readonly #host: ApplierHost;
   readonly #queue: ApplyTask[] = [];
-  /** Entries of the first task that an earlier turn applied. */
+  /** How many entries of the first task an earlier turn has applied. */
   #done = 0;
-  /** Callers whose change is applied, until the group leaves the joint configuration. */
+  /**
+   * Callers whose change is applied, and who wait until the group leaves the joint configuration.
+   */
   #jointWaiters: JointWaiter[] = [];
-  /** Snapshots that wait to be restored, or are being restored. */
+  /** The number of snapshots that wait to be restored, or are being restored. */
   #restores = 0;
   #restored: Promise<void> = Promise.resolve();
   #applied: EntryId;
@@ -118,7 +120,8 @@ export class Applier<R> {
   /** Replaces the state by the leader's snapshot. Apply tasks wait for it. */
   restore(snapshot: SnapshotMeta): void {
     this.#restores += 1;
-    // One after the other: the leader may install the next one while this one is being read.
+    // Restores run one after the other, because the leader may install the next snapshot while this
+    // one is being read.
     this.#restored = this.#restored
       .then(() => (this.#closed ? undefined : this.#restoreNow(snapshot)))
       .catch((error: unknown) => this.#host.fail(error));
@@ -142,7 +145,7 @@ export class Applier<R> {
 
   /**
    * Applies the next entries, at most `maxApplyEntries`, so that messages and disk writes get their
-   * turn in between. False when there is nothing to apply.
+   * turn in between. Returns false when there is nothing to apply.
    */
   next(nowMs: number): boolean {
     const task = this.#queue[0];
@@ -191,7 +194,7 @@ export class Applier<R> {
     this.#advance(entries.at(-1) as Entry);
   }
 
-  /** A new leader's empty entry means nothing to the state machine. */
+  /** Skips a new leader's empty entry, which means nothing to the state machine. */
   #skip(entry: Entry): void {
     this.#mustBeNext(entry);
     this.proposals.superseded(entry.index);
@@ -224,7 +227,7 @@ export class Applier<R> {
     });
   }
 
-  /** Every entry is applied once, in order. */
+  /** Asserts that every entry is applied once, in order. */
   #mustBeNext({ index }: EntryId): void {
     must(index === this.#applied.index + 1, `entry ${index} would be applied after entry ${this.#applied.index}`);
   }
@@ -235,8 +238,8 @@ export class Applier<R> {
 }
 
 /**
- * Every node ignores a change that does not fit the configuration at its index. The caller must be
- * informed.
+ * Whether a membership change has taken effect. Every node ignores a change that does not fit the
+ * configuration at its index, and its caller must then be told.
  */
 function tookEffect(change: ConfChange, conf: ConfState): boolean {
   if (change.ops.length === 0) return conf.outgoing.length === 0;

@@ -16,7 +16,10 @@ export class Contacts {
     this.#lastMs.set(id, this.#options.runtime.now());
   }
 
-  /** Allows two election timeouts, the longest that a leader tolerates a silent peer. */
+  /**
+   * Whether the peer was heard within two election timeouts, which is the longest that a leader
+   * tolerates a silent peer.
+   */
   isReachable(id: NodeId): boolean {
     const { runtime, electionTicks, tickMs } = this.#options;
     const lastMs = this.#lastMs.get(id) ?? Number.NEGATIVE_INFINITY;

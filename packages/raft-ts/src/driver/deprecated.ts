@@ -1,4 +1,7 @@
-/** What `RaftNode` keeps from the package's first release, made of its other methods. */
+/**
+ * The methods that `RaftNode` keeps from the package's first release. They are built on its other
+ * methods.
+ */
 import type { ConfChange, ConfState, NodeId, Status } from '../core/types.ts';
 import type { Runtime } from '../ports.ts';
 import { ProposalDropped } from './errors.ts';
@@ -32,7 +35,10 @@ interface Timing {
 const promotionsMax = 60;
 const passingReasons: readonly string[] = ['conf-pending', 'conf-invalid', 'transferring'];
 
-/** Waits for a change or a transfer that is under way. */
+/**
+ * Makes a learner a voter once it has caught up. If another change or a transfer is under way, this
+ * waits and tries again.
+ */
 export async function promote(node: Node, id: NodeId, options: PromoteOptions & Timing): Promise<ConfState> {
   const { runtime, tickMs, electionTicks, ...ask } = options;
   for (let attempt = 1; ; attempt++) {
@@ -49,7 +55,10 @@ export async function promote(node: Node, id: NodeId, options: PromoteOptions & 
   }
 }
 
-/** Never rejects. It tries again, because a leader that has just won knows no successor yet. */
+/**
+ * Transfers the leadership before the node closes, and never rejects. A dropped transfer is tried
+ * again, because a leader that has just won knows no successor yet.
+ */
 export async function handOver(node: Node, { runtime, tickMs, electionTicks }: Timing): Promise<void> {
   for (let attempt = 0; attempt < electionTicks; attempt++) {
     const { role, conf, id } = node.status();

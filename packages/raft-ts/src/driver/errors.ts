@@ -34,7 +34,7 @@ export class ProposalDropped extends Error {
   }
 }
 
-/** Another leader's entry was committed at the index of the proposal, which is lost. */
+/** Another leader's entry was committed at the index of the proposal, so the proposal is lost. */
 export class Superseded extends ProposalDropped {
   override readonly name = 'Superseded';
   readonly at: EntryId;
@@ -79,19 +79,19 @@ export class StorageFault extends RaftFault {
   override readonly name = 'StorageFault';
 }
 
-/** Any failure, as the fault that stops the node. The message stays. */
+/** Wraps any failure as the fault that stops the node, and keeps its message. */
 export function faultOf(error: unknown): RaftFault {
   if (error instanceof RaftFault) return error;
   return new RaftFault(error instanceof Error ? error.message : 'raft node broke', { cause: error });
 }
 
-/** A failure of the disk, as the fault that stops the node. */
+/** Wraps a failure of the disk as the fault that stops the node. */
 export function storageFault(error: unknown): RaftFault {
   if (error instanceof RaftFault) return error;
   return new StorageFault(error instanceof Error ? error.message : 'storage broke', { cause: error });
 }
 
-/** The core's reason as the error that callers get. */
+/** Converts the core's reason for a drop to the error that callers get. */
 export function dropError(reason: DropReason, leader: NodeId | 0): NotLeaderError | ProposalDropped {
   return reason === 'no-leader' || reason === 'not-leader' ? new NotLeaderError(leader) : new ProposalDropped(reason);
 }

@@ -46,7 +46,10 @@ export class Inbox {
     return messages;
   }
 
-  /** Snapshots come with their bytes, through the snapshotter. */
+  /**
+   * Whether a message belongs in the inbox. Snapshot messages do not: they come with their bytes,
+   * through the `SnapshotReceiver`.
+   */
   #isForUs({ to, from, type }: Message): boolean {
     return to === this.#limits.id && from !== to && type !== 'snapshot';
   }

@@ -4,8 +4,8 @@
  * does what the core gives out: messages leave in one batch per peer, the log batch goes to the
  * disk while they travel, and committed entries are applied last.
  *
- * Promised: messages that depend on the disk leave after the disk is done; entries are applied
- * once, in order, after they are durable here. Never done: repeating a failed disk write.
+ * Messages that depend on the disk leave only after the disk is done. Entries are applied once, in
+ * order, after they are durable here. A failed disk write is never repeated.
  */
 import type { AppendTask, Message, NodeId, Ready } from '../core/types.ts';
 import { faultOf, NodeClosed } from './errors.ts';
@@ -104,7 +104,8 @@ export class CoreLoop<R> {
       this.#emptyCore();
       const isWriting = this.#sendAndWrite();
       if (!applier.runnable) this.#finishTurn();
-      // The store begins a write in a microtask. The disk should not wait for the state machine.
+      // Applying waits for a microtask, because the store begins its write in one, and the disk
+      // should not wait for the state machine.
       else if (isWriting) inMicrotask(this.#applyLater);
       else this.#apply();
     });
@@ -127,8 +128,8 @@ export class CoreLoop<R> {
   }
 
   /**
-   * Peers need longer than our own disk, so their messages leave first. Returns whether a write has
-   * begun.
+   * Sends the messages, and then begins the disk writes. The messages leave first, because peers
+   * need longer than our own disk. Returns whether a write has begun.
    */
   #sendAndWrite(): boolean {
     const { outbox, writes } = this.parts;
@@ -147,7 +148,8 @@ export class CoreLoop<R> {
   }
 
   #takeEvents(): void {
-    // One by one: when an event breaks the node, `#stop` runs those that are left.
+    // Events are taken one by one, so that when an event breaks the node, `#stop` runs those that
+    // are left.
     for (let event = this.#events.shift(); event !== undefined; event = this.#events.shift()) event();
     for (const id of this.#unreachable) this.parts.core.peerUnreachable(id);
     this.#unreachable.clear();

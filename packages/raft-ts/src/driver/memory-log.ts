@@ -10,7 +10,7 @@ export class MemoryLog implements StableLog {
   #bytes = 0;
 
   /**
-   * `retained` are entries up to and including the snapshot's last one, which lagging peers may
+   * `retained` has the entries up to and including the snapshot's last one, which lagging peers may
    * need.
    */
   constructor(snapshot: SnapshotMeta | undefined, entries: readonly Entry[], retained: readonly Entry[] = []) {
@@ -76,7 +76,9 @@ export class MemoryLog implements StableLog {
     }
   }
 
-  /** A snapshot from the leader. The log stays only if it has the snapshot's last entry. */
+  /**
+   * Installs a snapshot from the leader. The log stays only if it has the snapshot's last entry.
+   */
   install(snapshot: SnapshotMeta): void {
     this.#snapshot = snapshot;
     if (this.term(snapshot.index) === snapshot.term) return this.compact(snapshot.index);
@@ -85,7 +87,7 @@ export class MemoryLog implements StableLog {
     this.#bytes = 0;
   }
 
-  /** A snapshot of our own state. Entries stay until `compact`. */
+  /** Records a snapshot of our own state. Entries stay until `compact`. */
   snapshotTaken(snapshot: SnapshotMeta): void {
     this.#snapshot = snapshot;
   }

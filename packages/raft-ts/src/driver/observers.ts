@@ -1,6 +1,6 @@
 import type { NodeId, Role, Term } from '../core/types.ts';
 
-/** `leader` is 0 when none is known. */
+/** A node's role, term and leader. `leader` is 0 when none is known. */
 export interface NodeState {
   readonly role: Role;
   readonly term: Term;
@@ -44,7 +44,10 @@ export class Observers {
     for (const handle of this.#stateHandlers) handle(state);
   }
 
-  /** `stop` runs before the handlers: they find a node that has stopped. */
+  /**
+   * Records the fault, and tells the handlers. `stop` runs first, so that the handlers find a node
+   * that has stopped.
+   */
   failed(fault: Error, stop: () => void): void {
     this.#fault = fault;
     stop();

@@ -15,7 +15,7 @@ export class Outbox {
   #outgoing = new Map<NodeId, Message[]>();
   /** The newest append without entries for each peer. */
   readonly #waiting = new Map<NodeId, Append>();
-  /** When the waiting appends leave alone. */
+  /** When the waiting appends are sent if no later append has come. */
   #dueMs: number | undefined;
   #cancel: (() => void) | undefined;
 
@@ -40,7 +40,10 @@ export class Outbox {
     }
   }
 
-  /** Also sends the delayed appends, because this may be the last chance to reach a peer. */
+  /**
+   * Sends all messages including the delayed appends, because this may be the last chance to reach
+   * a peer.
+   */
   flushAll(): void {
     this.#stopTimer();
     for (const message of this.#waiting.values()) this.#add(message);
@@ -68,7 +71,10 @@ export class Outbox {
     this.#cancel ??= runtime.setTimer(commitDelayMs, this.#onTimer);
   }
 
-  /** One timer serves many commits, because a new one for each would slow every write down. */
+  /**
+   * Sends the delayed appends once they are due. One timer serves many commits, because a new one
+   * for each would slow every write down.
+   */
   readonly #onTimer = (): void => {
     this.#cancel = undefined;
     if (this.#dueMs === undefined) return;

@@ -75,7 +75,10 @@ export function partsOf<R>(settings: Settings<R>, { log, from, applied }: Recove
   };
 }
 
-/** Rejects all that wait. A snapshot that a closed node still sends ends when the loop closes. */
+/**
+ * Rejects all callers that wait, and empties the queues. If the node is being closed, a snapshot
+ * that it still sends is ended later, when the loop closes.
+ */
 export function stopParts<R>(parts: Parts<R>, reason: Error): void {
   const { outbox, inbox, queue, applier, catchUps, compaction, reads, transfer, sender } = parts;
   const closed = reason instanceof NodeClosed ? reason : new NodeClosed({ cause: reason });

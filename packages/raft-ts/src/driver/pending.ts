@@ -69,16 +69,16 @@ interface Pending<T> {
   readonly at: EntryId;
   readonly waiter: Waiter<Outcome<T>>;
   /**
-   * An earlier proposal of this node at the same index, of a lower term. At most one of them is
+   * An earlier proposal of this node at the same index, of a lower term. At most one of the two is
    * committed.
    */
   readonly older: Pending<T> | undefined;
 }
 
 export class PendingEntries<T> {
-  /** In the order of their deadlines. */
+  /** The proposals by the index of their entry, in the order of their deadlines. */
   readonly #pending = new Map<Index, Pending<T>>();
-  /** Those that are the `older` of another one. */
+  /** The proposals that are the `older` of another proposal. */
   #rivals: Pending<T>[] = [];
   readonly #metrics: Metrics;
 
@@ -94,7 +94,8 @@ export class PendingEntries<T> {
     const older = this.#pending.get(at.index);
     if (older !== undefined) {
       must(older.at.term < at.term, `two proposals at index ${at.index}, of terms ${older.at.term} and ${at.term}`);
-      // The new one goes to the end, where its deadline belongs.
+      // The key is deleted first, so that the new proposal goes to the end of the map, where its
+      // deadline belongs.
       this.#pending.delete(at.index);
       this.#rivals.push(older);
     }
@@ -103,8 +104,8 @@ export class PendingEntries<T> {
   }
 
   /**
-   * The entry `at` was applied. Its caller gets `result`, or what `answer` says instead. All other
-   * proposals at that index are lost.
+   * Answers the caller of the applied entry `at` with `result`, or leaves that to `answer`. All
+   * other proposals at that index are lost.
    */
   applied(
     at: EntryId,
@@ -121,12 +122,15 @@ export class PendingEntries<T> {
     }
   }
 
-  /** An entry of another kind was applied at `index`. */
+  /** Rejects the proposals at `index`, because an entry of another kind was applied there. */
   superseded(index: Index): void {
     for (let one = this.#take(index); one !== undefined; one = one.older) this.#supersede(one);
   }
 
-  /** A snapshot replaced the log up to `index`. It does not show which proposals it contains. */
+  /**
+   * Gives up the proposals up to `index`, because a snapshot has replaced that part of the log. A
+   * snapshot does not show which proposals it contains.
+   */
   skippedTo(index: Index): void {
     for (const [at, one] of this.#pending) {
       if (at > index) continue;

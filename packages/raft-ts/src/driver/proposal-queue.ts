@@ -35,7 +35,7 @@ export class ProposalQueue<R> {
     return this.#queue.length;
   }
 
-  /** Why there is no room for `data`; undefined if there is. */
+  /** Returns why there is no room for `data`, or undefined if there is room. */
   refusal(data: Uint8Array): ProposalDropped | undefined {
     const { maxProposalBytes, bounds } = this.#settings;
     if (data.length > maxProposalBytes) return this.#dropped(new ProposalDropped('too-large'));
@@ -75,7 +75,7 @@ export class ProposalQueue<R> {
     let group: Proposal<R>[] = [];
     let bytes = 0;
     for (const proposal of queue) {
-      // Aborted by its caller.
+      // The caller has aborted this proposal.
       if (proposal.waiter.settled) continue;
       const size = proposal.data.length;
       if (group.length > 0 && (bytes + size > this.#settings.limits.maxMessageBytes || group.length >= groupEntries)) {

@@ -27,7 +27,10 @@ export class ReadBarriers {
   readonly #core: Core;
   readonly #metrics: Metrics;
   readonly #retryTicks: number;
-  /** Starts at a random value: a late answer from before a restart must not match a new read. */
+  /**
+   * The next token. Tokens start at a random value: a late answer from before a restart must not
+   * match a new read.
+   */
   #nextToken: number;
   #tick = 0;
   /** Callers for which the core was not asked yet. */
@@ -43,7 +46,7 @@ export class ReadBarriers {
     this.#nextToken = settings.runtime.random.uint32() * 2 ** 20 + 1;
   }
 
-  /** Callers that wait. */
+  /** The number of callers that wait. */
   get size(): number {
     return this.#size;
   }
@@ -77,7 +80,10 @@ export class ReadBarriers {
     if (group !== undefined && group.index === undefined) group.index = index;
   }
 
-  /** The state machine has the entries up to `applied`. */
+  /**
+   * Answers the callers whose read index the state machine has reached. `applied` is its last
+   * entry.
+   */
   release(applied: Index): void {
     if (this.#groups.length === 0) return;
     this.#groups = this.#groups.filter((group) => {
@@ -116,7 +122,10 @@ export class ReadBarriers {
     this.#byToken.clear();
   }
 
-  /** Only rounds of this tick count. The answers to earlier ones are lost, or nearly so. */
+  /**
+   * Whether `roundsMax` rounds are in progress. Only rounds of this tick count, because the answers
+   * to earlier rounds are probably lost.
+   */
   #isBusy(): boolean {
     let rounds = 0;
     for (const { index, askedAtTick } of this.#groups)

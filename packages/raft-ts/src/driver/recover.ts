@@ -16,7 +16,10 @@ export interface RecoveredNode {
   readonly applied: EntryId;
 }
 
-/** Closes the log when it fails, because the caller gets no node that it could close. */
+/**
+ * Opens the node's files. After a failure it closes the log, because the caller gets no node that
+ * it could close.
+ */
 export async function recover<R>(settings: Settings<R>): Promise<RecoveredNode> {
   const opened = await settings.log.open();
   try {
@@ -40,7 +43,7 @@ async function resume<R>(settings: Settings<R>, found: OpenedLog): Promise<Recov
   if (commit > last) throw new Error(`Cannot open log: commit ${commit} is beyond its end ${last}`);
   const hardState: HardState = { ...opened.hardState, commit };
   const from: Recovered = { hardState, conf, applied: index };
-  // One more than is kept: the log needs the first one's term only.
+  // One entry more than `keepEntries` is taken, because the log uses only the term of the first.
   const retained = (opened.retained ?? []).slice(-current(keepEntries) - 1);
   return { log: new MemoryLog(opened.snapshot, opened.entries, retained), from, applied: { term, index } };
 }
@@ -50,9 +53,9 @@ function isEmpty(opened: OpenedLog): boolean {
 }
 
 /**
- * All first members start from the same snapshot at index 1 of term 1, as if entry 1 had made the
- * configuration. So it is on disk before the first vote, and a node that joins later gets it like
- * any other snapshot.
+ * Starts a new cluster. All first members start from the same snapshot at index 1 of term 1, as if
+ * entry 1 had made the configuration. So the configuration is on disk before the first vote, and a
+ * node that joins later gets it like any other snapshot.
  */
 async function startCluster<R>(settings: Settings<R>, conf: ConfState): Promise<OpenedLog> {
   const snapshot = await settings.snapshots.create({ term: 1, index: 1, conf }, settings.machine.snapshot());
@@ -62,9 +65,10 @@ async function startCluster<R>(settings: Settings<R>, conf: ConfState): Promise<
 }
 
 /**
- * Durable before the core exists: after a crash the disk has either the old group or the new one.
- * The whole log counts as committed, because the commit index on disk lags: entries that clients
- * know to be committed must stay if they are here at all.
+ * Makes this node the only voter. The change is durable before the core exists, so after a crash
+ * the disk has either the old group or the new one. The whole log counts as committed, because the
+ * commit index on disk lags: entries that clients know to be committed must stay if they are here
+ * at all.
  */
 async function continueAlone<R>(settings: Settings<R>, opened: OpenedLog): Promise<OpenedLog> {
   const commit = opened.entries.at(-1)?.index ?? opened.snapshot?.index ?? 0;

@@ -29,7 +29,7 @@ export class SnapshotReceiver {
   readonly #core: RaftCore;
   readonly #host: ReceiverHost;
   #receiving: Receiving | undefined;
-  /** A partial snapshot that turned out not to be a prefix of the leader's. */
+  /** The id of a partial snapshot that turned out not to be a prefix of the leader's. */
   #mismatched: string | undefined;
   #closed = false;
 
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
     const { index } = message.snapshot;
     const watchdog = watch(this.#settings, stream.abort);
     try {
-      // Both may write to the same partial file.
+      // The earlier transfer must end first, because both may write to the same partial file.
       await earlier;
       const stored = await this.#store(message, stream.chunks, { signal: stream.abort.signal, watchdog });
       metrics.snapshotsReceived += 1;
@@ -116,7 +116,7 @@ export class SnapshotReceiver {
       return await this.#disk(sink.commit());
     } catch (error) {
       if (error instanceof SnapshotMismatch) this.#mismatched = id;
-      // The first error counts.
+      // A failure of the abort is ignored, because the first error counts.
       await sink.abort().catch(() => {});
       throw error;
     }
@@ -145,8 +145,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * A disk failure stops the node. Wrong bytes do not: they are the sender's or the network's
-   * fault.
+   * Awaits disk work, and stops the node if the disk fails. Wrong bytes do not stop it, because
+   * they are the sender's or the network's fault.
    */
   async #disk<T>(work: Promise<T>): Promise<T> {
     try {

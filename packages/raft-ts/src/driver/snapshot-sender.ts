@@ -12,7 +12,7 @@ import { observed, orAborted, SnapshotRefused, watch, whyOf } from './streams.ts
 
 interface SenderHost extends Omit<LoopHost, 'wake'> {
   readonly metrics: Metrics;
-  /** A transfer has ended. */
+  /** Called when a transfer has ended. */
   sent(): void;
 }
 
@@ -81,7 +81,7 @@ export class SnapshotSender {
     const { signal } = abort;
     const { metrics } = this.#host;
     const brokenDisk = (error: unknown): never => {
-      // A leader that cannot read its snapshot must make room for one that can.
+      // A leader that cannot read its snapshot stops, to make room for a leader that can.
       if (!signal.aborted) this.#host.fail(storageFault(error));
       throw error;
     };

@@ -17,7 +17,7 @@ export class Watchdog {
     this.#arm(limitMs);
   }
 
-  /** Cheap: called for each chunk. */
+  /** Records a sign of life. This must be cheap, because it is called for each chunk. */
   alive(): void {
     this.#aliveMs = this.#runtime.now();
   }
@@ -65,7 +65,7 @@ export async function orAborted<T>(work: Promise<T>, signal: AbortSignal): Promi
   }
 }
 
-/** The chunks of the source. Throws the signal's reason even while the source is silent. */
+/** Yields the chunks of the source. Throws the signal's reason even while the source is silent. */
 export async function* abortable(
   chunks: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
@@ -73,18 +73,22 @@ export async function* abortable(
   const source = chunks[Symbol.asyncIterator]();
   try {
     for (;;) {
-      // A race with one promise for the whole stream would keep every chunk until its end.
+      // Each chunk has its own race. A race with one promise for the whole stream would keep every
+      // chunk in memory until the stream's end.
       const next = await orAborted(source.next(), signal);
       if (next.done === true) return;
       yield next.value;
     }
   } finally {
-    // Not awaited, since the source may hang.
+    // This is not awaited, since the source may hang.
     source.return?.().catch(() => {});
   }
 }
 
-/** The chunks of the source. Calls `noticed` for each one, and `broken` when the source fails. */
+/**
+ * Yields the chunks of the source. Calls `noticed` for each one, and `broken` when the source
+ * fails.
+ */
 export async function* observed(
   chunks: AsyncIterable<Uint8Array>,
   hooks: { readonly noticed: (bytes: number) => void; readonly broken: (error: unknown) => never },

@@ -1,6 +1,7 @@
 /**
  * Ticks at a steady rate. An idle node sleeps from one heartbeat to the next, and gets those ticks
- * together. A stall adds one tick at most: a pause must not look like silence.
+ * together. A stall adds one tick at most, because a pause of this process must not look like the
+ * silence of its peers.
  */
 import type { Runtime } from '../ports.ts';
 
@@ -18,7 +19,7 @@ export interface TickerOptions {
 export class Ticker {
   readonly #options: TickerOptions;
   #lastMs = 0;
-  /** The ticks that the timer was set for. */
+  /** The number of ticks that the timer was set for. */
   #planned = 1;
   #cancel: (() => void) | undefined;
 
@@ -50,7 +51,7 @@ export class Ticker {
     this.#lastMs += passed * tickMs;
     this.#planned = expectsHeartbeat || isLeader() ? heartbeatTicks : 1;
     const fromMs = expectsHeartbeat ? nowMs + tickMs / 4 : this.#lastMs;
-    // Before the callback, which may call `stop`.
+    // The timer is set before the callback runs, because the callback may call `stop`.
     this.#cancel = runtime.setTimer(fromMs + this.#planned * tickMs - nowMs, () => this.#wake(false));
     if (ticks > 0) onTicks(ticks, passed - ticks);
   }

@@ -2,7 +2,9 @@ import type { NodeId } from '../core/types.ts';
 import { TransferFailed } from './errors.ts';
 import type { Waiter } from './pending.ts';
 
-/** The caller that waits for a transfer of the leadership. A later one replaces it. */
+/**
+ * The caller that waits for a transfer of the leadership. A later caller replaces the earlier one.
+ */
 export class Transfer {
   readonly #id: NodeId;
   #waiter: Waiter<NodeId> | undefined;

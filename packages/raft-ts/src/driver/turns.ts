@@ -8,7 +8,7 @@ import type { Runtime } from '../ports.ts';
 
 const resolved = Promise.resolve();
 
-/** Like `queueMicrotask`, without Node.js's async resource for each call. */
+/** Works like `queueMicrotask`, but without Node.js's async resource for each call. */
 export function inMicrotask(run: () => void): void {
   void resolved.then(run);
 }

@@ -37,7 +37,7 @@ export class Writes {
     return this.#unbegun.length > 0;
   }
 
-  /** `begin` gives the task to the store. */
+  /** Queues a task. Only `begin` gives it to the store. */
   add(task: AppendTask): void {
     const { hardState, snapshot, entries, mustSync } = task;
     const batch: LogBatch = { entries, sync: mustSync, ...(hardState && { hardState }), ...(snapshot && { snapshot }) };

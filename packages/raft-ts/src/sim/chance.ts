@@ -1,7 +1,7 @@
 /**
- * Named random streams. Every part of a simulation has its own, so that one more draw in one place
- * does not change the others, and a run without one kind of fault stays the same for as long as
- * possible.
+ * Named random streams. Every part of a simulation has its own stream, so that one more draw in one
+ * place does not change the others, and a run without one kind of fault stays the same for as long
+ * as possible.
  */
 import type { RandomSource } from '../core/types.ts';
 import { seededRandom } from './runtime.ts';
@@ -20,7 +20,7 @@ export class Chance implements RandomSource {
     return this.#source.uint32();
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   unit(): number {
     return this.#source.uint32() / 2 ** 32;
   }
@@ -29,7 +29,7 @@ export class Chance implements RandomSource {
     return limit <= 1 ? 0 : this.#source.uint32() % limit;
   }
 
-  /** An integer in [low, high]. */
+  /** Returns an integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
@@ -49,7 +49,7 @@ export class Chance implements RandomSource {
     return shuffled;
   }
 
-  /** Waiting time of a Poisson process, cut off at eight times the mean. */
+  /** Returns a waiting time of a Poisson process, cut off at eight times the mean. */
   exponential(mean: number): number {
     return Math.min(-Math.log(1 - this.unit()), 8) * mean;
   }

@@ -24,7 +24,7 @@ export class Churn implements FaultHost {
     this.#chance = world.chance('churn');
   }
 
-  /** Every configuration that is in force or may come into force. */
+  /** Lists every configuration that is in force or may come into force. */
   possibleConfs(): ConfState[] {
     const { ledger, nodes } = this.#world;
     const confs = [ledger.newestConf.conf];

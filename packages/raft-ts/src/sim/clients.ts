@@ -22,9 +22,9 @@ const retryMs = 150;
 
 export class Clients {
   readonly history: Operation<Request, string>[] = [];
-  /** Requests that got an answer. */
+  /** The number of requests that got an answer. */
   answered = 0;
-  /** Requests in progress. */
+  /** The number of requests in progress. */
   open = 0;
   #stopped = false;
   #nextWrite = 1;
@@ -126,7 +126,7 @@ export class Clients {
     const committed = this.#world.ledger.commit;
     to.raft.readBarrier().then(
       (index) => {
-        // 14. A read sees at least what was committed when it was asked.
+        // Invariant 14: a read sees at least what was committed when it was asked.
         if (index < committed)
           this.#world.violate(14, `read at ${index} on node ${to.node.id}, ${committed} was committed before`);
         this.#world.hit('read answered');
@@ -140,8 +140,8 @@ export class Clients {
   }
 
   /**
-   * Only the first event counts for a request: an answer, a failure, the end of the process, or the
-   * client's time limit.
+   * Returns the functions that end a request. Only the first event counts for a request: an answer,
+   * a failure, the end of the process, or the client's time limit.
    */
   #once(asked: Asked, node: SimNode): { answer(output: string): void; drop(): void; unknown(): void } {
     const world = this.#world;

@@ -1,5 +1,6 @@
 /**
- * Counts named situations. A batch of runs that never meets one of them proves nothing about it.
+ * Counts named situations. A batch of runs that never meets a situation proves nothing about that
+ * situation.
  */
 import type { Message, NodeId, Status, TraceEvent } from '../core/types.ts';
 
@@ -30,7 +31,7 @@ const traceNames: Readonly<Record<string, string>> = {
 /** Counts the situations that runs meet. */
 export class Coverage {
   readonly counts = new Map<string, number>();
-  /** Last epoch that a leader used towards a peer. */
+  /** The last epoch that a leader used towards a peer. */
   readonly #epochs = new Map<string, number>();
   readonly #autoLeaves = new Map<number, number>();
 

@@ -1,6 +1,7 @@
 /**
  * Follows every write to a simulated disk, and knows what would survive a power failure at any
- * moment. It does not ask the log, only what the file system was asked to make durable.
+ * moment. It does not rely on the log's own account, only on what the file system was asked to make
+ * durable.
  */
 import type { Index } from '../core/types.ts';
 import type { OpenMode } from '../wal/file-system.ts';
@@ -16,9 +17,12 @@ interface Watched {
 interface Written {
   readonly file: Watched;
   readonly batches: readonly ViewedBatch[];
-  /** Its bytes are on the disk; whether they can be found depends on the file's name as well. */
+  /**
+   * Whether the write's bytes are on the disk. They can be found after a crash only if the file's
+   * name is durable as well.
+   */
   synced: boolean;
-  /** May be there in part only, so it counts only if the log finds it. */
+  /** A torn write may be on the disk only in part, so it counts only if the log finds it. */
   readonly torn: boolean;
 }
 
@@ -29,7 +33,7 @@ function directoryOf(path: string): string {
 }
 
 export class DiskInspector {
-  /** What is certain to survive. */
+  /** The log that is certain to survive a power failure. */
   durable = new LogView();
   readonly #hashOf: (index: Index) => number;
   readonly #files = new Map<string, Watched>();
@@ -101,8 +105,8 @@ export class DiskInspector {
   }
 
   /**
-   * After a power failure, what survived is on the disk. After a crash, it may still be in the page
-   * cache.
+   * Records the writes that a restart has found. After a power failure, what survived is on the
+   * disk. After a crash, it may still be in the page cache.
    */
   #keep(found: LogView, kept: readonly Written[], powerLost: boolean): void {
     this.#written = powerLost ? [] : kept.map((written) => ({ ...written, torn: false }));

@@ -36,7 +36,7 @@ interface Flight {
   readonly tear: (() => void) | undefined;
 }
 
-/** No single operation takes longer. */
+/** The longest time that a single operation takes. */
 const latencyMaxMs = 2000;
 const allocating: ReadonlySet<Kind> = new Set(['create', 'write', 'rename']);
 
@@ -45,9 +45,9 @@ export class SimDisk {
   /** Multiplies the latency of every operation. */
   slowness = 1;
   full = false;
-  /** The next change fails. */
+  /** If set, the next change fails. */
   failNext = false;
-  /** The next read fails. */
+  /** If set, the next read fails. */
   failNextRead = false;
   #fs = new MemoryFileSystem();
   #locked = new Set<string>();
@@ -72,7 +72,10 @@ export class SimDisk {
     if (power) this.#fs.crash({ random: chance });
   }
 
-  /** Changes one bit of the log or of a snapshot, durably. Returns the file, if there is one. */
+  /**
+   * Changes one bit of the log or of a snapshot, durably. Returns the file's path, or undefined if
+   * there is no such file.
+   */
   async flipBit(chance: Chance): Promise<string | undefined> {
     const directory = chance.pick(['log', 'log', 'snapshots']) ?? 'log';
     const names = (await this.#fs.list(directory)).filter((name) => /\.(wal|snap)$/.test(name));
@@ -89,7 +92,7 @@ export class SimDisk {
     return this.#fs;
   }
 
-  /** The file system as one process sees it. */
+  /** Returns the file system as one process sees it. */
   session(clock: ProcessClock): FileSystem {
     const op = <T>(kind: Kind, path: string, run: () => Promise<T>, tear?: () => void): Promise<T> =>
       this.#operate(clock, { kind, path, run, tear });
@@ -144,7 +147,7 @@ export class SimDisk {
     };
   }
 
-  /** Part of the bytes may have reached the disk, and none of them for certain. */
+  /** Tears a write: part of its bytes may have reached the disk, and none of them for certain. */
   #tear(
     inner: FileHandle,
     write: { readonly path: string; readonly position: number; readonly bytes: Uint8Array },

@@ -10,9 +10,9 @@ import type { World } from './world.ts';
 
 /** Tells the fault injector which nodes it may destroy, and replaces them. */
 export interface FaultHost {
-  /** May this node be lost for good? */
+  /** Whether this node may be lost for good. */
   expendable(node: SimNode): boolean;
-  /** The node is lost for good, and needs a replacement. */
+  /** Called when the node is lost for good, and needs a replacement. */
   lost(node: SimNode): void;
   change(): void;
   transfer(): void;
@@ -49,7 +49,10 @@ export class Faults {
     });
   }
 
-  /** Ends by itself, unless the safety phase ends first: then everything is healed anyway. */
+  /**
+   * Schedules the end of a fault. It is skipped if the safety phase ends first, because everything
+   * is then healed anyway.
+   */
   #after(delayMs: number, run: () => void): void {
     this.#world.schedule.add(delayMs, () => {
       if (!this.#stopped) run();
@@ -93,7 +96,9 @@ export class Faults {
     }
   }
 
-  /** Leaders are more interesting. */
+  /**
+   * Chooses the node that a fault strikes. The leader is preferred, because it is more interesting.
+   */
   #victim(chance: Chance): SimNode | undefined {
     const leader = this.#world.leader();
     if (leader !== undefined && chance.chance(0.35)) return leader;
@@ -116,7 +121,7 @@ export class Faults {
     if (all) this.#world.hit('all nodes crash at once');
     for (const victim of victims) {
       victim.crash(chance.chance(this.#world.swarm.powerShare));
-      // Often within its own recovery: the next crash may come soon.
+      // Often the node starts at once, and crashes again within its own recovery.
       const soon = chance.chance(0.3);
       this.#after(chance.exponential(soon ? 20 : 1200), () => victim.start());
       if (soon) this.#after(chance.exponential(30), () => this.#crashAgain(victim, chance));
@@ -141,7 +146,7 @@ export class Faults {
     });
   }
 
-  /** Starts a node again that a disk error has stopped, or replaces it. */
+  /** Restarts or replaces a node that a disk error has stopped. */
   #repair(node: SimNode, chance: Chance): void {
     if (node.process?.broken !== true) return;
     if (this.#world.swarm.meanMs.lost > 0 && chance.chance(0.2)) this.#lose(node);

@@ -13,8 +13,8 @@ import type { SimNode } from './sim-node.ts';
 import type { World } from './world.ts';
 
 /**
- * Without losses an election takes two timeouts at most. Several may be needed, after each restart
- * and split vote.
+ * How many election timeouts the cluster gets to elect a leader. Without losses an election takes
+ * two timeouts at most. Several elections may be needed, after each restart and split vote.
  */
 const electionTimeouts = 40;
 const convergeMs = 60_000;
@@ -49,10 +49,13 @@ export class Liveness {
     await this.#quiet();
   }
 
-  /** 17. Within bounds after the faults have ended. */
+  /**
+   * Runs until `done` holds. Invariant 17 is violated if that takes longer than `limitMs`, since
+   * the faults have ended.
+   */
   async #must(what: string, done: () => boolean, limitMs: number): Promise<void> {
     const { swarm } = this.#world;
-    // Slow clocks take their time.
+    // The limit is stretched, because slow clocks need longer.
     if (await this.#world.run(done, limitMs / (1 - swarm.skew))) return;
     this.#world.violate(17, `${what} ${limitMs} ms after the faults have ended: ${this.#describe()}`);
     if (this.#world.violation !== undefined) throw this.#world.violation;
@@ -115,7 +118,7 @@ export class Liveness {
     );
   }
 
-  /** A leader that is a voter in its own configuration, of the highest term. */
+  /** Returns the leader of the highest term, if it is a voter in its own configuration. */
   #working(): SimNode | undefined {
     const leader = this.#world.leader();
     if (leader?.status === undefined) return undefined;
@@ -123,7 +126,7 @@ export class Liveness {
     return voters.includes(leader.id) || outgoing.includes(leader.id) ? leader : undefined;
   }
 
-  /** Writes until one is acknowledged. */
+  /** Repeats a write until one attempt is acknowledged. */
   async #write(name: string): Promise<void> {
     let done = false;
     let under = false;
@@ -149,7 +152,7 @@ export class Liveness {
     const now = leader?.status;
     if (leader === undefined || now === undefined) return false;
     if (isJoint(now.conf)) {
-      // Once per round of heartbeats at most.
+      // The operator asks to leave at most once per round of heartbeats.
       if (this.#world.schedule.nowMs >= this.#leaveAtMs) this.#churn.leaveJoint(leader);
       this.#leaveAtMs = Math.max(this.#leaveAtMs, this.#world.schedule.nowMs + this.#world.swarm.tickMs);
       return false;
@@ -161,7 +164,7 @@ export class Liveness {
     });
   }
 
-  /** The healed nodes that are members. */
+  /** Lists the healed nodes that are members. */
   #follow(conf: ConfState): SimNode[] {
     return this.#core.filter(({ id }) => conf.voters.includes(id) || conf.learners.includes(id));
   }
@@ -178,7 +181,10 @@ export class Liveness {
     }
   }
 
-  /** 17. A write costs a bounded number of messages: no loop of refusals or snapshots. */
+  /**
+   * Checks invariant 17: a write costs a bounded number of messages, so there is no loop of
+   * refusals or snapshots.
+   */
   async #fewMessages(): Promise<void> {
     const world = this.#world;
     const writes = 3;
@@ -196,7 +202,7 @@ export class Liveness {
       world.violate(17, `${messages} messages for ${writes} writes: ${JSON.stringify([...world.sent])}`);
   }
 
-  /** 18. A cluster at rest sends nothing but heartbeats. */
+  /** Checks invariant 18: a cluster at rest sends nothing but heartbeats. */
   async #quiet(): Promise<void> {
     const world = this.#world;
     const { swarm } = world;

@@ -36,7 +36,7 @@ export interface Seen {
   readonly term: Term;
   readonly hash: number;
   readonly config: boolean;
-  /** Nothing for the state machine. */
+  /** Whether the entry has nothing for the state machine. */
   readonly empty: boolean;
   readonly entry: Entry;
 }
@@ -77,7 +77,7 @@ export class LogView {
     return index === this.#base.index ? this.#base.term : this.at(index)?.term;
   }
 
-  /** Config entries after `index`. */
+  /** Counts the configuration entries after `index`. */
   configsAfter(index: Index): number {
     let count = 0;
     for (let at = Math.max(0, index - this.#base.index); at < this.#seen.length; at++) {
@@ -97,7 +97,10 @@ export class LogView {
     return { cut: this.#put(entries.slice(fresh)) };
   }
 
-  /** `hashOf`: the prefix hash of a committed index, for a snapshot that replaces the log. */
+  /**
+   * Applies a batch to the view. `hashOf` gives the prefix hash of a committed index, which is
+   * needed when a snapshot replaces the log.
+   */
   apply(batch: ViewedBatch, hashOf: (index: Index) => number): Changed {
     this.hardState = batch.hardState ?? this.hardState;
     const { snapshot } = batch;
@@ -130,7 +133,7 @@ export class LogView {
     return cut;
   }
 
-  /** What a restart must find, in one line. */
+  /** Describes in one line what a restart must find. */
   print(): string {
     const { term, vote, commit } = this.hardState;
     const last = this.lastIndex;

@@ -24,7 +24,10 @@ export function encodeWrite(write: Write): Uint8Array {
   return utf8.encode(JSON.stringify(write));
 }
 
-/** The semantics of one register, shared by the state machine and the linearizability check. */
+/**
+ * Applies a request to one register. The state machine and the linearizability check share this
+ * function.
+ */
 export function act(value: string, request: Request): { readonly value: string; readonly output: string } {
   switch (request.kind) {
     case 'read':
@@ -93,7 +96,7 @@ export class Registers implements StateMachine<string> {
     });
   }
 
-  /** Captured now, read later. */
+  /** Captures the state now. The chunks are read later. */
   snapshot(): AsyncIterable<Uint8Array> {
     return slices(utf8.encode(JSON.stringify([...this.#values])));
   }

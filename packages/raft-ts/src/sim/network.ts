@@ -16,18 +16,21 @@ interface Options {
   readonly chance: Chance;
   readonly swarm: Swarm;
   readonly hit: (situation: string) => void;
-  /** Sees what arrives, just before it does. */
+  /** Called with each parcel just before it arrives. */
   readonly arriving: (parcel: Parcel) => void;
 }
 
-/** A copy may come this much later, long after its sender has crashed and come back. */
+/**
+ * A duplicate of a message may come this much later, long after its sender has crashed and come
+ * back.
+ */
 const muchLaterMs = 20_000;
 
 export class SimNetwork {
   readonly #options: Options;
   readonly #cut = new Set<string>();
   readonly #lastDue = new Map<string, number>();
-  /** No more faults. */
+  /** If set, the network has no more faults. */
   calm = false;
   #era = 0;
 
@@ -82,7 +85,7 @@ export class SimNetwork {
     }
   }
 
-  /** Returns false if the sender detects the failure immediately. */
+  /** Carries a parcel, with faults. Returns false if the sender detects the failure immediately. */
   carry(parcel: Parcel): boolean {
     const { chance, swarm, hit } = this.#options;
     if (this.isCut(parcel.from, parcel.to)) return !chance.chance(0.3);

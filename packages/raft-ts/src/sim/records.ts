@@ -13,14 +13,14 @@ import {
 export type { ReadSegmentHeader };
 
 export interface ReadWrite {
-  /** The segment's header, where the write began with it. */
+  /** The segment's header, if the write began with one. */
   readonly header: ReadSegmentHeader | undefined;
-  /** Includes records without a batch. */
+  /** The number of records, including those without a batch. */
   readonly records: number;
   readonly batches: readonly StoredBatch[];
 }
 
-/** The records in `bytes`, which were written to a segment at `position`. */
+/** Decodes the records in `bytes`, which were written to a segment at `position`. */
 export function readWrite(bytes: Uint8Array, position: number, known: ReadSegmentHeader | undefined): ReadWrite {
   const header = position === 0 ? decodeSegmentHeader(bytes) : undefined;
   const segment = header ?? known;

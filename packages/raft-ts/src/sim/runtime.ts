@@ -77,7 +77,7 @@ export class VirtualRuntime implements Runtime {
   }
 }
 
-/** sfc32: small, fast and good enough for schedules. */
+/** Returns an sfc32 generator, which is small, fast and good enough for schedules. */
 export function seededRandom(seed: number): RandomSource {
   let a = 0x9e3779b9;
   let b = 0x243f6a88;

@@ -35,7 +35,9 @@ export class Schedule {
     return event;
   }
 
-  /** Events that a paused process missed happen now, in their order. */
+  /**
+   * Schedules an event that a paused process has missed. Such events happen now, in their order.
+   */
   again(event: ScheduledEvent): void {
     this.#order += 1;
     event.dueMs = Math.max(event.dueMs, this.#nowMs);
@@ -43,7 +45,7 @@ export class Schedule {
     this.#push(event);
   }
 
-  /** The next event that is to happen; time moves on to it. */
+  /** Takes the next event that is to happen, and moves the time on to it. */
   pop(): ScheduledEvent | undefined {
     for (;;) {
       const event = this.#takeFirst();
@@ -129,7 +131,10 @@ export class ProcessClock implements Runtime {
     this.#schedule.add(0, run, this);
   }
 
-  /** A monotonic clock only jumps forward, as after the sleep of a virtual machine. */
+  /**
+   * Makes the clock jump. A monotonic clock only jumps forward, as it does after the sleep of a
+   * virtual machine.
+   */
   jump(ms: number): void {
     this.#offsetMs += ms;
   }

@@ -34,7 +34,7 @@ export interface NodeHost extends Watch {
   readonly founding: ConfState;
   chance(name: string): Chance;
   note(source: string, kind: string, detail?: unknown): void;
-  /** A write was applied. */
+  /** Called when a node has applied a write. */
   applied(write: number): void;
   check(node: SimNode): void;
   traced(node: SimNode, event: TraceEvent): void;
@@ -52,9 +52,9 @@ export class SimNode implements Observed {
   promisedTerm = 0;
   readonly matches = new Map<NodeId, Index>();
   process: Process | undefined;
-  /** Will never run again. */
+  /** Whether the node will never run again. */
   lost = false;
-  /** Was there when the cluster was founded. */
+  /** Whether the node was there when the cluster was founded. */
   founder = false;
   starts = 0;
   readonly #world: NodeHost;
@@ -87,7 +87,8 @@ export class SimNode implements Observed {
   }
 
   /**
-   * The running node's log has these entries. It hands them to its disk, or sends them as leader.
+   * Records that the running node's log has these entries. That shows when the node hands them to
+   * its disk, or sends them as leader.
    */
   learn(entries: readonly Entry[]): void {
     if (entries.length === 0) return;

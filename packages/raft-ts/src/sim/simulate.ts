@@ -12,7 +12,7 @@ import { StepLimit, Violation, World, type WorldOptions } from './world.ts';
 /** How one run went. */
 export interface Run {
   readonly seed: number;
-  /** Undefined: all is well. */
+  /** The broken invariant, or undefined if all is well. */
   readonly violation?: Violation;
   readonly steps: number;
   readonly virtualMs: number;
@@ -28,8 +28,8 @@ const faultsMs = 25_000;
 const judgeSteps = 400_000;
 
 /**
- * One run of a whole group, first with faults and then without. It depends only on its options. A
- * broken invariant is part of the result, and does not reject.
+ * Simulates a whole group, first with faults and then without. The run depends only on its options.
+ * A broken invariant is part of the result, and does not reject.
  */
 export async function simulate(options: WorldOptions): Promise<Run> {
   const world = new World(options);
@@ -76,7 +76,7 @@ async function play(world: World, clients: Clients): Promise<void> {
   if (world.violation !== undefined) throw world.violation;
 }
 
-/** 13. What clients saw could have come from one register at a time. */
+/** Checks invariant 13: what clients saw could have come from one register at a time. */
 function judge(world: World, clients: Clients): void {
   const { verdict, explanation } = checkLinearizable(registers, clients.history, { maxSteps: judgeSteps });
   if (verdict === 'not-linearizable') world.violate(13, `the history is not linearizable: ${explanation}`);

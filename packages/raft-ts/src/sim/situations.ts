@@ -1,4 +1,7 @@
-/** What a large enough batch of runs must meet; a batch that does not is vacuous. */
+/**
+ * The situations that a large enough batch of runs must meet. A batch that misses one proves
+ * nothing about it.
+ */
 export const situations: readonly string[] = [
   'a bare quorum healed',
   'acknowledgement of a non-member',
@@ -88,7 +91,7 @@ export const situations: readonly string[] = [
 /** A batch of at least this many seeds must cover every situation. */
 export const batchMin = 300;
 
-/** The situations that never came about. */
+/** Lists the situations that never came about. */
 export function missed(counts: ReadonlyMap<string, number>): string[] {
   return situations.filter((situation) => (counts.get(situation) ?? 0) === 0);
 }

@@ -22,10 +22,10 @@ export interface MemoryLogOptions {
 }
 
 /**
- * The object is the disk, so it outlives the node. `crash()` loses everything that is not synced.
- * The calls of the current node then never settle, and `open()` returns what survived. Give each
- * start of a node its own `session()`, so that a crashed one cannot change the disk of its
- * successor.
+ * A log in memory. The object acts as the disk, so it outlives the node. `crash()` loses everything
+ * that is not synced. The calls of the current node then never settle, and `open()` returns what
+ * survived. Give each start of a node its own `session()`, so that a crashed node cannot change the
+ * disk of its successor.
  */
 export class MemoryLogStore implements LogStore {
   readonly #options: MemoryLogOptions;
@@ -49,7 +49,7 @@ export class MemoryLogStore implements LogStore {
     return snapshot === undefined ? { hardState, entries: after } : { hardState, snapshot, entries: after };
   }
 
-  /** The store for one start of a node. The next crash or close ends it. */
+  /** Returns the store for one start of a node. The next crash or close ends this session. */
   session(): LogStore {
     const incarnation = this.#incarnation;
     const alive = () => incarnation === this.#incarnation;
@@ -124,7 +124,7 @@ export class MemoryLogStore implements LogStore {
     this.#failure = undefined;
   }
 
-  /** The disk breaks: everything pending and to come is rejected until `crash()`. */
+  /** Breaks the disk: all pending and later calls are rejected until `crash()`. */
   fail(error: Error): void {
     this.#failure = error;
     this.#incarnation += 1;
@@ -152,7 +152,10 @@ function applyBatch(disk: DurableLog, batch: LogBatch): DurableLog {
   return { hardState, snapshot, entries };
 }
 
-/** Entries that agree with the snapshot stay; a log that does not contain it is worthless. */
+/**
+ * Returns the entries that stay after a snapshot. Entries that agree with the snapshot stay, and a
+ * log that does not contain its last entry is dropped.
+ */
 function entriesBehind(entries: readonly Entry[], snapshot: SnapshotMeta): readonly Entry[] {
   const first = entries[0];
   if (first === undefined || snapshot.index < first.index) return entries;
@@ -170,15 +173,15 @@ interface Stored {
 }
 
 /**
- * The object is the disk. A snapshot is durable when `create` or `commit` resolves. A crash loses
- * one that is being written.
+ * Snapshots in memory. The object acts as the disk. A snapshot is durable when `create` or `commit`
+ * resolves. A crash loses a snapshot that is being written.
  */
 export class MemorySnapshotStore implements SnapshotStore {
   readonly #stored = new Map<string, Stored>();
   #count = 0;
   #incarnation = 0;
 
-  /** The store for one start of a node. The next crash or close ends it. */
+  /** Returns the store for one start of a node. The next crash ends this session. */
   session(): SnapshotStore {
     const incarnation = this.#incarnation;
     const alive = () => incarnation === this.#incarnation;

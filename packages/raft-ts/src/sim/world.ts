@@ -76,13 +76,13 @@ export class World implements NodeHost {
   readonly nodes = new Map<NodeId, SimNode>();
   readonly founding: ConfState;
   readonly largestProposal: number;
-  /** By type, since the last time it was cleared. */
+  /** The number of sent messages by type, since the map was last cleared. */
   readonly sent = new Map<Message['type'], number>();
   /** Writes that were applied somewhere. */
   readonly appliedWrites = new Set<number>();
   /** Writes that a node refused for certain. */
   readonly refusedWrites = new Set<number>();
-  /** A node has stopped by itself, as it must after a disk error. */
+  /** Called when a node has stopped by itself, as it must after a disk error. */
   onBroken: (node: SimNode) => void = () => {};
   steps = 0;
   violation: Violation | undefined;
@@ -131,7 +131,7 @@ export class World implements NodeHost {
     return this.#moment;
   }
 
-  /** A node with an empty disk and an id that was never used. */
+  /** Adds a node with an empty disk and an id that was never used. */
   addNode(): SimNode {
     const node = new SimNode(this, this.#nextId);
     this.nodes.set(node.id, node);
@@ -164,12 +164,18 @@ export class World implements NodeHost {
     this.#options.onTrace?.(printLine(line));
   }
 
-  /** For checks that need the ledger, which is up to date only after the step. */
+  /**
+   * Runs a check after the current step. This is for checks that need the ledger, which is up to
+   * date only after the step.
+   */
   afterStep(check: () => void): void {
     this.#afterStep.push(check);
   }
 
-  /** 13. What was refused for certain is never applied. */
+  /**
+   * Records an applied write, and checks invariant 13: a write that was refused for certain is
+   * never applied.
+   */
   applied(write: number): void {
     this.appliedWrites.add(write);
     if (this.refusedWrites.has(write)) this.violate(13, `write ${write} was refused for certain, and is applied`);
@@ -187,7 +193,7 @@ export class World implements NodeHost {
     this.note(`node ${node.id}`, event.kind, { term: event.term, ...event.detail });
   }
 
-  /** The last things that happened. */
+  /** Returns the lines of the last events. */
   trace(): string[] {
     const from = Math.max(0, this.#ringAt - traceLines);
     const lines: string[] = [];
@@ -265,7 +271,7 @@ export class World implements NodeHost {
     return [...this.nodes.values()].filter((node) => node.process?.raft !== undefined);
   }
 
-  /** The leader of the highest term. */
+  /** Returns the leader of the highest term. */
   leader(): SimNode | undefined {
     let best: SimNode | undefined;
     for (const node of this.up) {

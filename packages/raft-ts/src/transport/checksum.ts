@@ -30,7 +30,7 @@ export class PayloadSum {
   }
 }
 
-/** The payload after its first `offset` bytes; `sum` counts all of it. */
+/** Yields the payload after its first `offset` bytes. `sum` counts the whole payload. */
 export async function* behind(
   chunks: AsyncIterable<Uint8Array>,
   offset: number,

@@ -1,7 +1,7 @@
 /**
  * A snapshot transfer of the memory transport. The receiver asks for one piece at a time. Pieces
- * and requests may be lost, delayed or duplicated. After a loss the transfer stalls, and its user
- * ends it.
+ * and requests may be lost, delayed or duplicated. After a loss the transfer stalls, until its
+ * caller aborts it.
  */
 import { approximateSize } from '../codec/message.ts';
 import type { InstallSnapshot } from '../core/types.ts';
@@ -14,7 +14,7 @@ export type SnapshotHandler = (message: InstallSnapshot, chunks: IncomingSnapsho
 
 /** One incarnation of a node's transport. */
 export interface SnapshotEnd {
-  /** Undefined once it is closed. */
+  /** The handler for snapshots, or undefined once the transport is closed. */
   readonly snapshotHandler: SnapshotHandler | undefined;
 }
 
@@ -39,7 +39,7 @@ export class OutgoingSnapshot {
   readonly #chunks: AsyncIterable<Uint8Array>;
   readonly #sum = new PayloadSum();
   #rest: AsyncGenerator<Uint8Array, void> | undefined;
-  /** Pieces given out so far; each number is answered once. */
+  /** The number of pieces given out so far. Each piece's request is answered once. */
   #given = 0;
   #receiver: { readonly end: SnapshotEnd; readonly pieces: IncomingPieces } | undefined;
   #settle: (error?: unknown) => void = () => {};
@@ -51,7 +51,7 @@ export class OutgoingSnapshot {
     this.#way = way;
   }
 
-  /** Resolves when the receiver has taken the snapshot. */
+  /** Sends the snapshot, and resolves when the receiver has taken it. */
   async run(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const onAbort = () => this.#settle(signal.reason);
@@ -79,7 +79,7 @@ export class OutgoingSnapshot {
     this.#settle(new Error(`Cannot send snapshot: node ${String(to)} is unreachable`));
   }
 
-  /** At the receiver: the stream begins. */
+  /** Begins the stream at the receiver, once the first parcel has arrived there. */
   #arrived(): void {
     const end = this.#way.find();
     const handler = end?.snapshotHandler;
@@ -87,7 +87,7 @@ export class OutgoingSnapshot {
     const { from, to } = this.#message;
     const say = (request: Request) => {
       const deliver = () => this.#receive(request);
-      // A crashed node reaches no other.
+      // A crashed node sends nothing.
       if (end.snapshotHandler === undefined) return;
       this.#way.network({ from: to, to: from, kind: 'snapshot-ack', bytes: ackBytes, messages: [], deliver });
     };
@@ -99,7 +99,7 @@ export class OutgoingSnapshot {
     );
   }
 
-  /** Back at the sender. */
+  /** Handles the receiver's request at the sender. */
   #receive(request: Request): void {
     if (this.#over) return;
     if ('ended' in request) return this.#settle(request.error);

@@ -84,7 +84,7 @@ export class MemoryBus {
     this.network = network;
   }
 
-  /** A transport for the node; an earlier one of the same node is closed. */
+  /** Creates a transport for the node, and closes the node's earlier transport. */
   join(id: NodeId): MemoryTransport {
     void this.#transports.get(id)?.close();
     const transport = new MemoryTransport(this, id);
@@ -98,13 +98,13 @@ export class MemoryBus {
     this.#transports.delete(id);
   }
 
-  /** The node's transport, if it is there. */
+  /** Returns the node's transport, if the node is on the bus. */
   find(id: NodeId): MemoryTransport | undefined {
     return this.#transports.get(id);
   }
 }
 
-/** A perfect network: everything arrives in order, one turn of the event loop later. */
+/** Returns a perfect network: everything arrives in order, one turn of the event loop later. */
 export function instantNetwork(runtime: Runtime): Network {
   return (parcel) => {
     runtime.defer(() => parcel.deliver());

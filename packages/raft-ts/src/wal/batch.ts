@@ -1,7 +1,8 @@
 /**
  * The body of a log record. It has the batches of one write, in clear or sealed by the host. A
  * sealed body also has a summary of each batch in clear, so that a log can be checked without the
- * key. The last record of a full segment has a mark instead: the next segment exists.
+ * key. The last record of a full segment has a mark instead, which says that the next segment
+ * exists.
  */
 import {
   readEntry,
@@ -24,7 +25,7 @@ export interface StoredBatch {
 export interface BatchSummary {
   readonly hardState?: HardState;
   readonly snapshot?: EntryId;
-  /** 0 when the batch contains no entries. */
+  /** The index of the first entry, or 0 when the batch contains no entries. */
   readonly first: Index;
   readonly last: Index;
 }
@@ -47,10 +48,13 @@ export function encodeRecordBody(batches: readonly StoredBatch[]): Uint8Array {
   return w.finish();
 }
 
-/** `sealed` are the bytes of `encodeRecordBody`, sealed. */
+/**
+ * Encodes the body of a sealed record. `sealed` is the result of `encodeRecordBody` after sealing.
+ */
 export function encodeSealedBody(sealed: Uint8Array, batches: readonly StoredBatch[]): Uint8Array {
   const w = new Writer(sealed.length + 32 + batches.length * 48);
-  // Last in the record: a summary often ends in a byte with one bit set, which would need a mask.
+  // The sealed bytes come last in the record, because a summary often ends in a byte with only one
+  // bit set, which would need a mask (record.ts).
   w.bytes(Field.Sealed, sealed);
   for (let i = batches.length - 1; i >= 0; i--) {
     const batch = batches[i];
@@ -65,10 +69,13 @@ export function encodeFollowed(by: number): Uint8Array {
   return w.finish();
 }
 
-/** The most that `withFileSize` adds. */
+/** The most bytes that `withFileSize` adds. */
 export const fileSizeBytesMax = 6;
 
-/** Puts the durable size of its file in front of a body. Earlier releases skip the field. */
+/**
+ * Puts the durable size of the segment's file in front of a record's body. Earlier releases skip
+ * the field.
+ */
 export function withFileSize(body: Uint8Array, size: number): Uint8Array {
   const w = new Writer(body.length + fileSizeBytesMax);
   w.raw(body);
@@ -76,14 +83,14 @@ export function withFileSize(body: Uint8Array, size: number): Uint8Array {
   return w.finish();
 }
 
-/** 0 for a body that states none. */
+/** Returns the file size that a body states, or 0 if it states none. */
 export function fileSizeIn(body: Uint8Array): number {
   try {
     const r = new Reader(body);
     const field = r.field();
     return field.number === Field.FileSize ? r.uint(field) : 0;
   } catch {
-    return 0; // `decodeRecordBody` reports it
+    return 0; // `decodeRecordBody` reports the damage
   }
 }
 
@@ -123,7 +130,7 @@ function writeSummary(w: Writer, { hardState, snapshot, first, last }: BatchSumm
   if (hardState !== undefined) w.message(1, () => writeHardState(w, hardState));
 }
 
-/** Throws CodecError. */
+/** Decodes the body of a record. Throws CodecError. */
 export function decodeRecordBody(bytes: Uint8Array): RecordBody {
   const r = new Reader(bytes);
   const batches: StoredBatch[] = [];

@@ -4,7 +4,9 @@
  */
 export class LogCorrupt extends Error {
   override readonly name = 'LogCorrupt';
-  /** What is wrong with which file, without advice: for a host that gives its own. */
+  /**
+   * What is wrong with which file, without advice. This is for a host that gives its own advice.
+   */
   readonly damage?: string;
 
   constructor(message?: string, options?: ErrorOptions & { readonly damage?: string }) {
@@ -20,7 +22,10 @@ export class NewerFormat extends LogCorrupt {
   }
 }
 
-/** Throws when `head` begins with a later `magic`, whose last character counts the formats. */
+/**
+ * Throws when `head` begins with the magic word of a later format. The last character of `magic` is
+ * the format's number.
+ */
 export function refuseNewer(path: string, head: Uint8Array, magic: Uint8Array): void {
   const last = magic.length - 1;
   const [own = 0, found = 0] = [magic[last], head[last]];
@@ -35,7 +40,7 @@ export class SealBroken extends Error {
   override readonly name = 'SealBroken';
 }
 
-/** The received bytes do not match the snapshot's id. Receive it again from the start. */
+/** The received bytes do not match the snapshot's id. Receive the snapshot again from the start. */
 export class SnapshotMismatch extends Error {
   override readonly name = 'SnapshotMismatch';
 }

@@ -17,18 +17,19 @@ export interface FileHandle {
 }
 
 /**
- * `create` makes the file with mode 0600, and fails if it exists. With `synced`, a write is durable
- * when it resolves.
+ * How a file is opened. `create` makes the file with mode 0600, and fails if it exists. With
+ * `synced`, a write is durable when it resolves.
  */
 export type OpenMode = 'read' | 'write' | 'create' | 'synced';
 
 /**
- * Paths are absolute or relative to the working directory. No operation is repeated after an error.
+ * The operations on files and directories. Paths are absolute or relative to the working directory.
+ * No operation is repeated after an error.
  */
 export interface FileSystem {
   /** Makes the directory (mode 0700) and its parents. */
   makeDirectory(path: string): Promise<void>;
-  /** Names in the directory, sorted. */
+  /** Lists the names in the directory, sorted. */
   list(path: string): Promise<readonly string[]>;
   open(path: string, mode: OpenMode): Promise<FileHandle>;
   rename(from: string, to: string): Promise<void>;

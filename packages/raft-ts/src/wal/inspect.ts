@@ -23,7 +23,7 @@ export interface InspectOptions {
   readonly onRecord?: (record: InspectedRecord) => void;
 }
 
-/** One record: what one write made durable. Numbers of bytes. */
+/** One record: what one write made durable. Positions and sizes are in bytes. */
 export interface InspectedRecord {
   readonly segment: number;
   /** The record's offset in the segment's file. */
@@ -33,7 +33,7 @@ export interface InspectedRecord {
   readonly sequence: number;
   readonly content: 'clear' | 'sealed' | 'end-of-segment';
   readonly batches: readonly BatchSummary[];
-  /** Absent when sealed. */
+  /** The record's entries. They are absent when the record is sealed. */
   readonly entries?: readonly Entry[];
 }
 
@@ -55,7 +55,8 @@ export interface LogReport {
 }
 
 /**
- * Reads all segments of a directory. The report shows damage. Rejects when the file system does.
+ * Reads all segments of a directory. Damage is shown in the report. The call rejects only when the
+ * file system fails.
  */
 export async function inspectLog(options: InspectOptions): Promise<LogReport> {
   const { directory, fileSystem = nodeFileSystem, onRecord } = options;
@@ -113,8 +114,8 @@ class Inspection {
   }
 
   /**
-   * A running node may begin segments meanwhile, and remove the oldest ones. The report then begins
-   * with the next one.
+   * Reads all segments. A running node may begin new segments meanwhile, and remove the oldest
+   * ones. The report then begins with the first segment that is left.
    */
   async run(): Promise<void> {
     for (;;) {
@@ -165,12 +166,12 @@ class Inspection {
     this.#suspect = undefined;
   }
 
-  /** The last segment read, and how it ended. */
+  /** The number of the last segment read. `#scan` says how that segment ended. */
   #done = 0;
   #scan: Scan | undefined;
   /**
-   * In a segment that is not the newest, damage counts only when records before the next segment
-   * are missing.
+   * Damage at the end of the last segment read. In a segment that is not the newest, such damage
+   * counts only when records before the next segment are missing.
    */
   #suspect: Damage | undefined;
 

@@ -44,7 +44,7 @@ interface Change {
   readonly kind: 'write' | 'truncate';
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** Written through: a crash keeps it whole. */
+  /** Whether the change was written through, so that a crash keeps it whole. */
   readonly synced: boolean;
 }
 
@@ -60,7 +60,7 @@ interface NameChange {
   readonly apply: (names: Map<string, Inode>) => void;
 }
 
-/** What is about to change the file system. */
+/** An operation that is about to change the file system. */
 export interface Operation {
   readonly kind: 'create' | 'write' | 'sync' | 'truncate' | 'rename' | 'remove' | 'sync-directory';
   readonly path: string;
@@ -147,7 +147,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /**
-   * The machine loses power and restarts. Open files become invalid, and some unsynced changes
+   * Simulates a loss of power and a restart. Open files become invalid, and some unsynced changes
    * survive.
    */
   crash(options: CrashOptions): void {
@@ -170,7 +170,7 @@ export class MemoryFileSystem implements FileSystem {
     }
   }
 
-  /** The contents of a file, for tests that damage or inspect it. */
+  /** Returns the contents of a file, for tests that damage or inspect it. */
   peek(path: string): Uint8Array | undefined {
     return this.#names.get(path)?.content.view;
   }
@@ -242,8 +242,8 @@ function applyChange(content: Content, made: Change): void {
 }
 
 /**
- * Each sector of an unsynced write survives or does not. The file may have its new length without
- * them.
+ * Applies a random part of an unsynced change. Each sector of a write survives or does not, so the
+ * file may have its new length without the sectors in between.
  */
 function applySome(content: Content, made: Change, random: RandomSource): void {
   const { kind, position, bytes } = made;

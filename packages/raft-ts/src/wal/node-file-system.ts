@@ -4,7 +4,10 @@ import { dirname, resolve } from 'node:path';
 import type { FileHandle, FileSystem, OpenMode } from './file-system.ts';
 import { DirectoryLocked } from './file-system.ts';
 
-/** Not on all platforms. Without it, fdatasync follows every synced write. */
+/**
+ * The flag for synced writes, which not every platform has. Without it, fdatasync follows every
+ * synced write.
+ */
 const syncedFlag: number | undefined = constants.O_DSYNC;
 
 const flagsOf: Readonly<Record<OpenMode, number>> = {
@@ -41,7 +44,8 @@ class NodeFile implements FileHandle {
   }
 
   /**
-   * The callback form costs half of what the promise form does, and a commit waits for each write.
+   * Writes through the callback form of Node.js's `write`, which costs half of what the promise
+   * form does. That matters because a commit waits for each write.
    */
   readonly #plain = {
     write: (bytes: Uint8Array, from: number, length: number, position: number) =>
@@ -62,7 +66,10 @@ class NodeFile implements FileHandle {
     }
   }
 
-  /** Node.js names the file only in the errors of calls that take a path. */
+  /**
+   * Adds the file's path to an error, and throws it. Node.js names the file only in the errors of
+   * calls that take a path.
+   */
   readonly #fail = (error: unknown): never => {
     if (!(error instanceof Error)) throw error;
     throw Object.assign(error, { message: `${error.message} '${this.#path}'`, path: this.#path });
@@ -81,7 +88,10 @@ class NodeFile implements FileHandle {
   }
 }
 
-/** The system may write less than it was asked to, near a limit of the disk or of the process. */
+/**
+ * Writes all of `bytes`, in several calls if needed. The system may write less than it was asked
+ * to, near a limit of the disk or of the process.
+ */
 export async function writeFully(
   file: {
     write(
@@ -106,7 +116,7 @@ export async function writeFully(
 export const nodeFileSystem: FileSystem = {
   async makeDirectory(path) {
     const highest = (await fs.mkdir(path, { recursive: true, mode: 0o700 })) ?? path;
-    // Each new directory has its name in the one above it.
+    // The parent of each new directory is synced, because the parent holds the new name.
     const top = resolve(dirname(highest));
     for (let name = resolve(path); name !== top; name = dirname(name)) await syncDirectory(dirname(name));
   },
@@ -135,8 +145,8 @@ async function syncDirectory(path: string): Promise<void> {
 const heldHere = new Set<string>();
 
 /**
- * Node.js has no flock. The file names its owner by process id, start time and boot, so that an old
- * file can be recognised.
+ * Takes a lock by creating a file, because Node.js has no flock. The file names its owner by
+ * process id, start time and boot, so that a stale file can be recognised.
  */
 async function lock(path: string): Promise<() => Promise<void>> {
   if (heldHere.has(path)) throw new DirectoryLocked(`Cannot lock ${path}: it is in use in this process`);
@@ -153,7 +163,10 @@ async function lock(path: string): Promise<() => Promise<void>> {
   };
 }
 
-/** A link makes the file appear with its contents. An empty file could look like an old one. */
+/**
+ * Creates the lock file through a hard link, which makes the file appear together with its
+ * contents. An empty file could look like a stale one.
+ */
 async function writeLock(path: string): Promise<void> {
   const owner = (await identify(process.pid)) ?? String(process.pid);
   const draft = `${path}.${String(process.pid)}`;
@@ -173,7 +186,9 @@ async function writeLock(path: string): Promise<void> {
   throw new DirectoryLocked(`Cannot lock ${path}: others keep taking it`);
 }
 
-/** Throws DirectoryLocked when the owner of the lock is still running. */
+/**
+ * Removes a stale lock file. Throws DirectoryLocked when the owner of the lock is still running.
+ */
 async function removeLeftover(path: string): Promise<void> {
   const holder = await readText(path);
   if (holder === undefined) return;
@@ -182,7 +197,7 @@ async function removeLeftover(path: string): Promise<void> {
   if (alive !== undefined && (alive === holder || !alive.includes(' '))) {
     throw new DirectoryLocked(`Cannot lock ${path}: it is in use by process ${String(pid)}`);
   }
-  // Rename it first. If the lock has a new owner by now, it goes back.
+  // The file is renamed first, so that it can be put back if the lock has a new owner by now.
   const moved = `${path}.${String(process.pid)}.old`;
   try {
     await fs.rename(path, moved);
@@ -206,7 +221,8 @@ async function identify(pid: number): Promise<string | undefined> {
   }
   const stat = await readText(`/proc/${String(pid)}/stat`);
   const boot = await readText('/proc/sys/kernel/random/boot_id');
-  // Counted from field 3, after the command name, which may contain blanks and parentheses.
+  // The fields are counted from field 3, after the command name, which may contain blanks and
+  // parentheses.
   const fields = stat?.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = ''] = fields ?? [];
   if (state === 'Z' || state === 'X') return undefined;

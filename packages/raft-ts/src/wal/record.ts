@@ -21,7 +21,7 @@ export const segmentHeaderSize = 40;
 export const recordHeaderSize = 24;
 export const sectorSize = 512;
 const headCheckAt = 20;
-/** Checked before anything is allocated for a body. */
+/** The largest body of a record. It is checked before anything is allocated for a body. */
 export const maxBodySize = 2 ** 28 - 1;
 /** A larger file is not a segment, and is not read. */
 export const maxSegmentSize = 2 ** 30;
@@ -150,8 +150,8 @@ function isThin(bytes: Uint8Array, from: number, to: number): boolean {
 }
 
 /**
- * A second call undoes the first. The key depends on the log before, so that no payload can be
- * chosen to cancel it.
+ * Masks or unmasks a body: a second call undoes the first. The key depends on the log before this
+ * record, so that no payload can be chosen to cancel the mask.
  */
 function applyMask(body: Uint8Array, mask: number, chain: ChainPosition): void {
   let key = (chain.previousCrc ^ Math.imul(chain.sequence, 0x9e3779b1) ^ Math.imul(mask, 0x85ebca6b)) | 1;
@@ -163,7 +163,7 @@ function applyMask(body: Uint8Array, mask: number, chain: ChainPosition): void {
   }
 }
 
-/** Undefined if `bytes` are not the head of a record. */
+/** Reads the head of a record. Returns undefined if `bytes` are not the head of a record. */
 export function readHead(bytes: Uint8Array, segment: ReadSegmentHeader): RecordHead | undefined {
   if (bytes.length < recordHeaderSize) return undefined;
   const view = viewOf(bytes);
@@ -180,7 +180,9 @@ export function readHead(bytes: Uint8Array, segment: ReadSegmentHeader): RecordH
   };
 }
 
-/** The body of a complete record, without its mask; undefined if the checksum is wrong. */
+/**
+ * Returns the body of a complete record without its mask, or undefined if the checksum is wrong.
+ */
 export function readBody(record: Uint8Array, head: RecordHead, segment: ReadSegmentHeader): Uint8Array | undefined {
   const stored = record.subarray(recordHeaderSize, recordHeaderSize + head.length);
   if (checksum(record.subarray(0, recordHeaderSize), stored, segment.crc) !== head.crc) return undefined;

@@ -35,7 +35,10 @@ export function forceNewCluster(opened: OpenedLog, id: NodeId): { readonly batch
   return { batch: { entries: added, sync: true, hardState: { term, vote: id, commit: commit + added.length } } };
 }
 
-/** Like a node that applies the log, this ignores a change that is not valid. */
+/**
+ * Returns the configuration at the index `commit`. Like a node that applies the log, this ignores a
+ * change that is not valid.
+ */
 function confAt({ snapshot, entries }: OpenedLog, commit: number): ConfState {
   let conf = snapshot?.conf ?? emptyConf;
   for (const { index, kind, data } of entries) {

@@ -7,7 +7,10 @@ import { logCorrupt } from './errors.ts';
 export class Replay {
   #hardState: HardState = { term: 0, vote: 0, commit: 0 };
   #snapshot: SnapshotMeta | undefined;
-  /** Consecutive. Entries that the snapshot covers stay if they reach up to its end. */
+  /**
+   * The log's entries, which are consecutive. Entries that the snapshot covers stay if they reach
+   * up to its end.
+   */
   #entries: Entry[] = [];
 
   get hardState(): HardState {
@@ -25,9 +28,9 @@ export class Replay {
   }
 
   /**
-   * The log stays if it has the snapshot's last entry, and is dropped otherwise. The oldest
-   * segments may be gone, so a snapshot from before the first entry says nothing about the entries
-   * here.
+   * Applies a batch's snapshot. The log stays if it has the snapshot's last entry, and is dropped
+   * otherwise. The oldest segments may be gone, so a snapshot from before the first entry says
+   * nothing about the entries here.
    */
   #applySnapshot(snapshot: SnapshotMeta): void {
     if (snapshot.index < (this.#snapshot?.index ?? 0)) return;
@@ -37,7 +40,10 @@ export class Replay {
     if (this.#entries[snapshot.index - first.index]?.term !== snapshot.term) this.#entries = [];
   }
 
-  /** A batch that begins inside the log replaces its rest. A later snapshot must cover any gap. */
+  /**
+   * Applies a batch's entries. Entries that begin inside the log replace the rest of the log. A
+   * later snapshot must cover any gap.
+   */
   #applyEntries(entries: readonly Entry[]): void {
     const [next] = entries;
     if (next === undefined) return;

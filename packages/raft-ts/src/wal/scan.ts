@@ -34,7 +34,7 @@ export type Tail =
 export interface Scan {
   /** The end of the last good record. */
   readonly end: number;
-  /** The position of the next record. */
+  /** The position of the next record in the chain. */
   readonly next: ChainPosition;
   readonly last: ScannedRecord | undefined;
   readonly tail: Tail;
@@ -54,7 +54,7 @@ export class Source {
     this.size = size;
   }
 
-  /** Undefined for a file that is too large to be a segment. */
+  /** Wraps a file. Returns undefined for a file that is too large to be a segment. */
   static async of(file: FileHandle): Promise<Source | undefined> {
     const size = await file.size();
     return size > maxSegmentSize ? undefined : new Source(file, size);
@@ -73,7 +73,9 @@ export class Source {
     return this.#bytes.subarray(from, from + length);
   }
 
-  /** The file of a running node may have grown since `size` was read. */
+  /**
+   * Reads the file's present size. The file of a running node may have grown since `size` was read.
+   */
   sizeNow(): Promise<number> {
     return this.#file.size();
   }
@@ -83,7 +85,7 @@ export class Source {
     return position >= this.#start && end <= this.#start + this.#bytes.length;
   }
 
-  /** The end of the non-zero bytes at or after `from`; `from` if there are none. */
+  /** Returns the end of the non-zero bytes at or after `from`, or `from` if there are none. */
   async endOfContent(from: number): Promise<number> {
     let end = from;
     for (let at = from; at < this.size; at += windowBytes) {
@@ -106,7 +108,10 @@ function contentLength(bytes: Uint8Array): number {
   return length;
 }
 
-/** `visit` returns true for a record that ends the segment. It is not part of the chain. */
+/**
+ * Reads a segment's records, and judges what follows the last good one. `visit` returns true for
+ * the record that ends the segment, which is not part of the chain.
+ */
 export async function scanSegment(
   source: Source,
   segment: ReadSegmentHeader,
@@ -131,7 +136,7 @@ export async function scanSegment(
 
 async function cutOf(source: Source, last: ScannedRecord | undefined, suspect: Suspect): Promise<Tail | undefined> {
   const stated = last === undefined ? 0 : fileSizeIn(last.body);
-  if (stated === 0) return undefined; // of a release that grew its files with the record itself
+  if (stated === 0) return undefined; // from a release that grew its files with the record itself
   const head = readHead(await source.read(suspect.position, recordHeaderSize), suspect.segment);
   const size = Math.max(stated, head === undefined ? 0 : suspect.position + recordHeaderSize + head.length);
   if (size <= source.size || size <= (await source.sizeNow())) return undefined;
@@ -174,7 +179,7 @@ function sectorEnd(position: number): number {
   return position + sectorSize - (position % sectorSize);
 }
 
-/** Evidence that the record was once complete; undefined if a crash may have torn it. */
+/** Returns evidence that the record was once complete, or undefined if a crash may have torn it. */
 async function damage(source: Source, suspect: Suspect, end: number): Promise<string | undefined> {
   const { position, next, segment } = suspect;
   const border = sectorEnd(position);
@@ -184,7 +189,7 @@ async function damage(source: Source, suspect: Suspect, end: number): Promise<st
   bytes.set(await source.read(position, recordHeaderSize));
   const head = readHead(bytes, segment);
   if (head === undefined) {
-    // A head in two sectors, or a short one, was torn if its end is missing.
+    // A head that spans two sectors, or the last thing in the file, was torn if its end is missing.
     const present = contentLength(bytes);
     const cut = border < bodyAt && present <= border - position;
     return cut || (end === position + present && present < recordHeaderSize) ? undefined : 'its head is damaged';
@@ -208,7 +213,7 @@ async function lacksSector(source: Source, position: number, size: number): Prom
   return false;
 }
 
-/** The position of a record with a higher sequence before `end`, if there is one. */
+/** Returns the position of a record with a higher sequence before `end`, if there is one. */
 async function laterRecord(source: Source, suspect: Suspect, end: number): Promise<number | undefined> {
   const { next, segment } = suspect;
   const limit = next.sequence + source.size / recordHeaderSize;

@@ -15,7 +15,7 @@ import { Source, scanSegment } from './scan.ts';
 export interface Segment {
   readonly number: number;
   readonly path: string;
-  /** The highest index of its entries, including those that were replaced later. */
+  /** The highest index of the segment's entries, including those that were replaced later. */
   maxIndex: Index;
 }
 
@@ -104,8 +104,8 @@ function plainBatches(bytes: Uint8Array): readonly StoredBatch[] {
 }
 
 /**
- * The next segment's header proves that every record of the one before is there. Anything after
- * them was never durable.
+ * Checks that a segment follows the one before. Its header proves that every record of the earlier
+ * segment is there, so anything after those records was never durable.
  */
 function checkFollows(before: ReadSegment, header: ReadSegmentHeader): void {
   const { segment, scan } = before;

@@ -64,14 +64,17 @@ export class SegmentWriter {
     return this.#tail !== undefined;
   }
 
-  /** A segment has at least one record, even if its body is larger than a segment. */
+  /**
+   * Whether a record with this body needs a new segment. A segment has at least one record, even if
+   * the body is larger than a segment.
+   */
   isFullFor(bodyLength: number): boolean {
     const { position } = this.#opened();
     const size = align(recordHeaderSize + fileSizeBytesMax + bodyLength);
     return position + size > this.#options.segmentBytes && position > segmentHeaderSize;
   }
 
-  /** Resolves when the record is durable. Write nothing after a rejection. */
+  /** Writes a record, and resolves when it is durable. Write nothing after a rejection. */
   async write(content: Uint8Array): Promise<void> {
     const { segmentBytes, growBytes } = this.#options;
     const tail = this.#opened();
@@ -79,7 +82,8 @@ export class SegmentWriter {
     if (room > tail.allocated) await this.#grow(tail, room);
     const body = withFileSize(content, tail.allocated);
     const end = tail.position + align(recordHeaderSize + body.length);
-    // Early and in the same write, so that only a large record waits for the file to grow.
+    // The file grows early and in the same write, so that only a large record has to wait for its
+    // growth.
     const wanted = Math.max(end, Math.min(end + growBytes / 2, segmentBytes));
     const grown = wanted > tail.allocated ? this.#grownTo(wanted) : end;
     const bytes = new Uint8Array(grown - tail.position);
@@ -91,10 +95,7 @@ export class SegmentWriter {
     if (end > segmentBytes / 2) this.#spare ??= this.#prepare(tail.number + 1);
   }
 
-  /**
-   * Makes the first segment of a log, or the one after `number`, which begins with a record of
-   * `content`.
-   */
+  /** Creates the segment `number`, which begins with a record of `content`. */
   async begin(number: number, content: Uint8Array): Promise<void> {
     const { fileSystem, directory, segmentBytes } = this.#options;
     const header = encodeSegmentHeader({ number, firstSequence: this.#next.sequence, ...this.#previous() });
@@ -193,13 +194,19 @@ export class SegmentWriter {
     this.#next = { sequence: this.#next.sequence + 1, previousCrc: crc };
   }
 
-  /** The size of a file that holds this record and, if more may follow, the head of the next. */
+  /**
+   * Returns the file size that holds this record and, if more may follow, the head of the next
+   * record.
+   */
   #roomFor(position: number, content: Uint8Array): number {
     const end = position + align(recordHeaderSize + fileSizeBytesMax + content.length);
     return Math.max(end, Math.min(end + recordHeaderSize, this.#options.segmentBytes));
   }
 
-  /** In a write of its own, so that no crash leaves a record that ends beyond its file. */
+  /**
+   * Grows the file with zeros. This is a write of its own, so that no crash leaves a record that
+   * ends beyond its file.
+   */
   async #grow(tail: Tail, end: number): Promise<void> {
     const size = this.#grownTo(end);
     await tail.file.write(tail.allocated, new Uint8Array(size - tail.allocated));
@@ -211,8 +218,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Never rejects. A file that could not be prepared is removed and not synced again. The segment
-   * is then made when it is due, where an error counts.
+   * Prepares the next segment as a file of zeros, and never rejects. A file that could not be
+   * prepared is removed and not synced again. The segment is then made when it is due, where an
+   * error counts.
    */
   async #prepare(number: number): Promise<Spare | undefined> {
     const { fileSystem, directory, segmentBytes } = this.#options;
@@ -221,7 +229,7 @@ export class SegmentWriter {
       file = await fileSystem.open(`${segmentPath(directory, number)}.tmp`, 'create');
       for (let at = 0; at < segmentBytes; at += zeros.length) {
         await file.write(at, zeros.subarray(0, Math.min(zeros.length, segmentBytes - at)));
-        // In pieces: one large sync would delay those of the log.
+        // The file is synced in pieces, because one large sync would delay the syncs of the log.
         await file.sync();
       }
       return { number, file };

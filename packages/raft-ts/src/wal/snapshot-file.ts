@@ -19,9 +19,9 @@ type Kind = (typeof Kind)[keyof typeof Kind];
 const magic = new TextEncoder().encode('raftsnp1');
 const headSize = 12;
 const chunkBytes = 1 << 20;
-/** A sealer makes a chunk a little longer. */
+/** The largest body of a record. A sealer makes a chunk a little longer. */
 const bodyBytesMax = chunkBytes + (64 << 10);
-/** The number of payload bytes, and their SHA-256. */
+/** The size of the last record's body, which has the number of payload bytes and their SHA-256. */
 const totalsSize = 40;
 
 /** The position of a writer, from which a verified partial file can continue. */
@@ -69,7 +69,10 @@ export class RecordWriter {
     }
   }
 
-  /** Returns the payload's hash in hexadecimal. Write nothing afterwards. */
+  /**
+   * Writes the last record, and returns the payload's hash in hexadecimal. Write nothing
+   * afterwards.
+   */
   async end(): Promise<string> {
     const digest = this.#hash.digest();
     const totals = new Uint8Array(totalsSize);
@@ -121,7 +124,10 @@ export class RecordReader {
     }
   }
 
-  /** `hash` is the beginning of the payload's hash. */
+  /**
+   * Yields the payload, and checks its totals at the end. `hash` is the beginning of the payload's
+   * expected hash.
+   */
   async *chunks(hash: string): AsyncIterable<Uint8Array> {
     const sum = createHash('sha256');
     let bytes = 0;
@@ -153,7 +159,10 @@ export class RecordReader {
     }
   }
 
-  /** The end of the last good record in an unfinished file. Truncate the file there. */
+  /**
+   * Finds the end of the last good record in an unfinished file. The caller truncates the file
+   * there.
+   */
   async good(): Promise<Progress> {
     const hash = createHash('sha256');
     let checksum = 0;

@@ -13,7 +13,7 @@ import type { FileHandle, FileSystem } from './file-system.ts';
 import { nodeFileSystem } from './node-file-system.ts';
 import { type Progress, RecordReader, RecordWriter, startOf } from './snapshot-file.ts';
 
-/** The directory must not be used by anything else. */
+/** The options of a `FileSnapshotStore`. The directory must not be used by anything else. */
 export interface SnapshotStoreOptions {
   readonly directory: string;
   readonly fileSystem?: FileSystem;
@@ -40,8 +40,8 @@ interface Draft {
 }
 
 /**
- * Snapshots in files with checksums. Each is durable before its id is returned. Damaged ones reject
- * with `LogCorrupt`.
+ * Snapshots in files with checksums. Each snapshot is durable before its id is returned. Reading a
+ * damaged snapshot rejects with `LogCorrupt`.
  */
 export class FileSnapshotStore implements SnapshotStore {
   readonly #fs: FileSystem;
@@ -70,7 +70,10 @@ export class FileSnapshotStore implements SnapshotStore {
     }
   }
 
-  /** `commit` rejects with SnapshotMismatch when the bytes do not match `meta.id`. */
+  /**
+   * Begins to receive a snapshot. The sink's `commit` rejects with SnapshotMismatch when the bytes
+   * do not match `meta.id`.
+   */
   async receive(meta: SnapshotMeta, options: ReceiveOptions = {}): Promise<SnapshotSink> {
     await this.#prepare();
     const partial = `${this.#directory}/${prefixOf(meta)}-${identityOf(meta)}.part`;
@@ -105,8 +108,8 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /**
-   * Opens a partial file up to its last good record, which becomes durable. Undefined if there is
-   * none.
+   * Opens a partial file up to its last good record, which becomes durable. Returns undefined if
+   * there is no usable partial file.
    */
   async #resume(path: string, meta: SnapshotMeta): Promise<{ draft: Draft; from: Progress } | undefined> {
     if (!(await this.#names()).includes(nameOf(path))) return undefined;
@@ -121,7 +124,7 @@ export class FileSnapshotStore implements SnapshotStore {
       const writer = new RecordWriter(file, { sealer: this.#sealer, from });
       return { draft: { path, file, writer, meta, resumable: true }, from };
     } catch (error) {
-      // Also after a failed sync: the contents on disk are unknown.
+      // The file is removed after a failed sync too, because its contents on disk are then unknown.
       await file.close();
       await this.#removeIfThere(path);
       if (error instanceof LogCorrupt || error instanceof SealBroken) return undefined;
@@ -179,7 +182,8 @@ export class FileSnapshotStore implements SnapshotStore {
       await file.sync();
       await file.close();
       this.#count += 1;
-      // In reverse order the newest index comes first. The count distinguishes two of one index.
+      // Names sort by index, so that in reverse order the newest comes first. The count
+      // distinguishes two snapshots of one index.
       const id = `${prefixOf(meta)}-${hex(this.#count, 8)}-${hash}.snap`;
       await this.#fs.rename(path, `${this.#directory}/${id}`);
       await this.#fs.syncDirectory(this.#directory);
@@ -191,7 +195,10 @@ export class FileSnapshotStore implements SnapshotStore {
     }
   }
 
-  /** Checks the meta now, each chunk when it is read, and the totals at the end. */
+  /**
+   * Opens a snapshot. Its meta is checked now, each chunk when it is read, and the totals at the
+   * end.
+   */
   async open(id: string): Promise<{ meta: SnapshotMeta; chunks: AsyncIterable<Uint8Array> }> {
     if (!fileName.test(id)) throw new RangeError(`Cannot open snapshot: invalid id ${JSON.stringify(id)}`);
     await this.#prepare();
@@ -221,7 +228,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   prune(keep: number, pinned?: string): Promise<void> {
-    // One at a time: two would remove the same file, and the second would fail.
+    // Prunes run one at a time, because two would remove the same file, and the second would fail.
     const done = this.#pruning.then(() => this.#pruneNow(keep, pinned));
     this.#pruning = done.catch(() => {});
     return done;
@@ -286,7 +293,7 @@ function prefixOf({ index, term }: SnapshotMeta): string {
   return `${hex(index, 14)}-${hex(term, 14)}`;
 }
 
-/** A hash of everything that the sender says about the snapshot. */
+/** Returns a hash of everything that the sender says about the snapshot. */
 function identityOf(meta: SnapshotMeta): string {
   return createHash('sha256').update(encodeSnapshotMeta(meta)).digest('hex').slice(0, hashDigits);
 }

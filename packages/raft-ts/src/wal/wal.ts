@@ -1,10 +1,10 @@
 /**
  * WalLogStore keeps the log in numbered segment files of one directory (layout: record.ts; rules:
- * docs/wal.md). Promised: batches become durable in the order in which they came, each completely
- * or not at all. Opening the log removes a write that a crash tore, and refuses a log with damage.
- * Never done: writing after an error of the disk. While one write is in progress, further batches
- * wait and share the next one. A batch with only a commit index waits for the next write, since its
- * loss does no harm.
+ * docs/wal.md). Batches become durable in the order in which they came, each completely or not at
+ * all. Opening the log removes a write that a crash tore, and refuses a log with damage. Nothing is
+ * written after an error of the disk. While one write is in progress, further batches wait and
+ * share the next one. A batch with only a commit index waits for the next write, since its loss
+ * does no harm.
  */
 import { must } from '../core/errors.ts';
 import type { HardState, Index, SnapshotMeta } from '../core/types.ts';
@@ -19,7 +19,10 @@ import type { Segment } from './segment-reader.ts';
 import { SegmentReader } from './segment-reader.ts';
 import { SegmentWriter, segmentNumbers, segmentPath, temporaries } from './segments.ts';
 
-/** The directory must not be used by anything else. Sizes in bytes. */
+/**
+ * The options of a `WalLogStore`. The directory must not be used by anything else. Sizes are in
+ * bytes.
+ */
 export interface WalOptions {
   readonly directory: string;
   readonly fileSystem?: FileSystem;
@@ -37,7 +40,7 @@ interface Queued {
   readonly batch: StoredBatch;
   readonly size: number;
   readonly lazy: boolean;
-  /** Its write begins a segment. */
+  /** Set if the batch's write must begin a new segment. */
   readonly apart?: true;
   readonly resolve: () => void;
   readonly reject: (reason: unknown) => void;
@@ -82,8 +85,8 @@ export class WalLogStore implements LogStore {
   }
 
   /**
-   * Rejects with DirectoryLocked, LogCorrupt, SealBroken, or an error of the disk. The files are
-   * unchanged then.
+   * Opens the log, and returns its contents. Rejects with DirectoryLocked, LogCorrupt, SealBroken,
+   * or an error of the disk. The files are unchanged then.
    */
   async open(): Promise<OpenedLog> {
     if (this.#unlock !== undefined) throw new Error('Cannot open log: it is open already');
@@ -110,7 +113,7 @@ export class WalLogStore implements LogStore {
 
   /**
    * Begins a new segment. Resolves with the highest index in the segments before it: a compaction
-   * up to there removes them. For a host whose sealer has a new key.
+   * up to there removes them. This is for a host whose sealer has a new key.
    */
   async beginSegment(): Promise<Index> {
     const refusal = this.#refusal();
@@ -138,7 +141,10 @@ export class WalLogStore implements LogStore {
     await done;
   }
 
-  /** Writes what has waited for the next write. A second call does no harm. */
+  /**
+   * Writes the batches that have waited for the next write, and closes the log. A second call does
+   * no harm.
+   */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
@@ -176,7 +182,7 @@ export class WalLogStore implements LogStore {
   // Writing.
 
   async #writeAll(): Promise<void> {
-    // One microtask later, so that the calls of one turn share a write.
+    // The writing begins one microtask later, so that the calls of one turn share a write.
     await Promise.resolve();
     while (this.#fault === undefined && this.#queue.some((queued) => !queued.lazy)) {
       const group = this.#takeGroup();
@@ -191,7 +197,10 @@ export class WalLogStore implements LogStore {
     this.#writing = undefined;
   }
 
-  /** Nothing is written any more. After an error, the contents of the file on disk are unknown. */
+  /**
+   * Rejects all waiting batches, and refuses all further writes. After an error, the contents of
+   * the file on disk are unknown.
+   */
   #fail(error: unknown, group: readonly Queued[]): void {
     this.#fault ??= error instanceof Error ? error : new Error('log write broke', { cause: error });
     for (const { reject } of [...group, ...this.#queue]) reject(this.#fault);
@@ -227,7 +236,10 @@ export class WalLogStore implements LogStore {
     return this.#sealer === undefined ? plain : encodeSealedBody(this.#sealer.seal(plain), batches);
   }
 
-  /** Every segment begins with the state so far, so that earlier ones can be removed. */
+  /**
+   * Encodes the hard state and the snapshot so far. Every segment begins with them, so that earlier
+   * segments can be removed.
+   */
   #state(): Uint8Array {
     const state: StoredBatch = { hardState: this.#hardState, entries: [] };
     return this.#encode([this.#snapshot === undefined ? state : { ...state, snapshot: this.#snapshot }]);
@@ -282,7 +294,7 @@ export class WalLogStore implements LogStore {
   }
 }
 
-/** Also checked when the log is opened. */
+/** Asserts that a batch's entries are consecutive, which is also checked when the log is opened. */
 function mustBeConsecutive({ entries }: StoredBatch): void {
   const [first, last] = [entries[0]?.index ?? 1, entries.at(-1)?.index ?? 0];
   must(last - first + 1 === entries.length, `a batch has ${entries.length} entries from ${first} to ${last}`);

@@ -1,6 +1,6 @@
 /**
  * What is known of the whole cluster, over all nodes and all time. The invariants compare every
- * node with it.
+ * node with this ledger.
  */
 import { changeConf, decodeConfChange } from '../../core/confchange.ts';
 import type { ConfState, Index, NodeId, Status, Term } from '../../core/types.ts';
@@ -13,11 +13,13 @@ export interface Observed {
   readonly disk: SimDisk;
   /** The log as the running node has handed it to its disk; after a restart, as it was found. */
   view: LogView;
-  /** As of the node's last step; undefined while it is down. */
+  /** The status as of the node's last step; undefined while the node is down. */
   status: Status | undefined;
-  /** The state machine of the running process. */
+  /** The last index in the state machine of the running process. */
   machineIndex: Index;
-  /** Highest term that left this node in a promise. */
+  /**
+   * The highest term in which this node has sent a promise, such as a vote or an acknowledgement.
+   */
   promisedTerm: Term;
   readonly matches: Map<NodeId, Index>;
 }
@@ -30,7 +32,10 @@ export interface Watch {
   /** Fails the run. Only the first violation is reported. */
   violate(invariant: number, what: string): void;
   hit(situation: string): void;
-  /** For checks that need the ledger, which is up to date only after the step. */
+  /**
+   * Runs a check after the current step. This is for checks that need the ledger, which is up to
+   * date only after the step.
+   */
   afterStep(check: () => void): void;
 }
 
@@ -50,7 +55,7 @@ export class Ledger {
   readonly prefixes = new Map<number, number>();
   /** Content of the state machine after each applied index. */
   readonly contents = new Map<Index, number>();
-  /** Applied anywhere, ever. */
+  /** The highest index that any node has ever applied. */
   applied: Index = 1;
   readonly #hashes: number[] = [0, foundingHash];
   readonly #entries: (Seen | undefined)[] = [undefined, undefined];
@@ -71,7 +76,7 @@ export class Ledger {
     return this.#entries[index];
   }
 
-  /** The last index that was committed in a term before `term`. */
+  /** Returns the last index that was committed in a term before `term`. */
   committedBefore(term: Term): Index {
     let index = this.commit;
     while (index > 1 && (this.#terms[index] ?? 0) >= term) index -= 1;
@@ -100,7 +105,7 @@ export class Ledger {
   }
 }
 
-/** Does a majority of each half agree? */
+/** Whether `holds` is true for a majority of each half of the configuration. */
 export function quorumHolds(conf: ConfState, holds: (id: NodeId) => boolean): boolean {
   const majority = (ids: readonly NodeId[]): boolean =>
     ids.length === 0 || ids.filter(holds).length >= Math.floor(ids.length / 2) + 1;

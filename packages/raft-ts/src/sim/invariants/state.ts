@@ -99,7 +99,8 @@ export function sameConf(w: Watch, o: Observed, now: Status): void {
   if (o.status?.conf === now.conf && o.status.applied === now.applied) return;
   const text = JSON.stringify(now.conf);
   if (now.conf.voters.length === 0 || text === w.ledger.confAt(now.applied).text) return;
-  // A snapshot on its way to the disk, or an entry whose application shows a moment later.
+  // The configuration at the commit index is allowed too: it may come from a snapshot on its way to
+  // the disk, or from an entry whose application shows a moment later.
   if (text !== w.ledger.confAt(now.commit).text) {
     w.violate(
       10,
@@ -141,7 +142,10 @@ export function quorumsIntersect(w: Watch): void {
   }
 }
 
-/** No set of nodes is a quorum of one while the others are a quorum of the other. */
+/**
+ * Whether every quorum of `a` meets every quorum of `b`: no set of nodes is a quorum of `a` while
+ * the remaining nodes are a quorum of `b`.
+ */
 export function intersect(a: ConfState, b: ConfState): boolean {
   const ids = [...new Set([...a.voters, ...a.outgoing, ...b.voters, ...b.outgoing])];
   for (let mask = 0; mask < 2 ** ids.length; mask++) {
@@ -155,7 +159,8 @@ export function intersect(a: ConfState, b: ConfState): boolean {
 export function campaignsInForce(w: Watch, o: Observed, now: Status | undefined): void {
   if (now === undefined) return;
   const { index, conf } = w.ledger.confAt(now.commit);
-  // After a snapshot it is in force at once, while the state machine is still being restored.
+  // After a snapshot, the configuration is in force at once, while the state machine is still being
+  // restored.
   if (index > now.applied && JSON.stringify(conf) !== JSON.stringify(now.conf)) {
     w.violate(10, `node ${o.id} campaigns at ${now.applied} and knows that configuration ${index} is committed`);
   }
@@ -197,7 +202,9 @@ export function boundedTail(w: Watch, o: Observed, now: Status): void {
   if (bytes > most) w.violate(12, `leader ${o.id} holds ${bytes} uncommitted bytes`);
 }
 
-/** All of the above for one node. Each may rely on those before it. */
+/**
+ * Checks a node's invariants after one of its steps. Each check may rely on the checks before it.
+ */
 export function checkNode(w: Watch, o: Observed, now: Status): void {
   electionSafety(w, o, now);
   monotone(w, o, now);

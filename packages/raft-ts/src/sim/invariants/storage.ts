@@ -15,7 +15,7 @@ export function applySafety(w: Watch, o: Observed, entry: Entry): void {
   }
   if (entry.index <= o.machineIndex) w.violate(5, `node ${o.id} applied ${entry.index} after ${o.machineIndex}`);
   // What is applied in the very step in which it is committed is compared with the ledger right
-  // after it.
+  // after that step.
   w.afterStep(() => {
     const before = ledger.hashAt(entry.index - 1);
     if (before === undefined || prefixHash(before, entry) !== ledger.hashAt(entry.index)) {
@@ -90,12 +90,13 @@ export function restartFinds(
   if (vote !== undefined && view.hardState.vote !== vote) {
     w.violate(6, `node ${o.id} forgot its vote for ${vote} in term ${view.hardState.term}`);
   }
-  // 10b for the disk: a node with a configuration entry knows that the one before is committed.
+  // Invariant 10b for the disk: a node with a configuration entry knows that the one before is
+  // committed.
   oneUnknownConf(w, `disk of node ${o.id}`, { view, commit: view.hardState.commit });
   return view;
 }
 
-/** 16. Opening twice gives twice the same. */
+/** 16. Opening a log twice gives the same contents both times. */
 export function reopenFindsSame(w: Watch, o: Observed, first: OpenedLog, second: OpenedLog): void {
   const hashOf = (index: Index): number => w.ledger.hashAt(index) ?? 0;
   const [before, after] = [LogView.of(first, hashOf).print(), LogView.of(second, hashOf).print()];

@@ -10,7 +10,7 @@ export function oneVote(w: Watch, from: NodeId, vote: { readonly term: number; r
   else if (known !== vote.for) w.violate(7, `node ${from} voted for ${known} and ${vote.for} in term ${vote.term}`);
 }
 
-/** 8. What is durable justifies an answer when it leaves. */
+/** 8. When an answer leaves, the node's disk already has what the answer promises. */
 export function durablePromise(w: Watch, o: Observed, m: AppendAck | Vote | VoteAck): void {
   const { durable } = o.disk.inspector;
   const { hardState } = durable;

@@ -1,24 +1,29 @@
 /**
  * Judges whether a recorded history of concurrent operations is linearizable: whether each
  * operation can be given one moment between its call and its return so that, one after another,
- * they do what the model says (Herlihy and Wing 1990). The search is that of `search.ts`, one per
- * key, in steps that are counted: what it cannot decide within them is `unknown`, never a guess.
+ * they do what the model says (Herlihy and Wing 1990). `search.ts` runs one search for each key,
+ * with a limit on its steps. What the search cannot decide within that limit is `unknown`, never a
+ * guess.
  */
 import { type Found, Search } from './search.ts';
 import type { Linearizability, Model, Operation, Part } from './types.ts';
 
 const stepsMax = 5_000_000;
 
-/** How hard to try. */
+/** The limit on the search's effort. */
 export interface CheckOptions {
-  /** Calls of `Model.step`, all keys together; by default 5 million, some ten seconds. */
+  /**
+   * The most calls of `Model.step` for all keys together. The default is 5 million, which takes
+   * about ten seconds.
+   */
   readonly maxSteps?: number;
 }
 
 /**
- * Throws `RangeError` for an operation that returns before it is called, and `TypeError` for a
- * model whose states cannot be told apart without `hash`. An operation that was answered at the
- * instant when another was called counts as concurrent with it.
+ * Checks whether a history is linearizable. Throws `RangeError` for an operation that returns
+ * before it is called, and `TypeError` for a model whose states cannot be told apart without
+ * `hash`. An operation that was answered at the instant when another was called counts as
+ * concurrent with it.
  */
 export function checkLinearizable<State, Input, Output>(
   model: Model<State, Input, Output>,

@@ -13,7 +13,10 @@ export type RegisterInput =
 /** The value that a read returned, or whether a compare-and-set succeeded. */
 export type RegisterOutput = { readonly value: string } | { readonly done: boolean };
 
-/** The register begins as `nil`. A compare-and-set that was refused saw another value. */
+/**
+ * The model of a register, which begins as `nil`. A compare-and-set that was refused saw another
+ * value.
+ */
 export const registerModel: Model<string, RegisterInput, RegisterOutput> = {
   init: 'nil',
   step(state, input, output) {

@@ -15,7 +15,7 @@ export interface Found<State, Input, Output> {
   readonly order: readonly Operation<Input, Output>[];
   /** The state after `order`. */
   readonly state: State;
-  /** Answered operations that may come next by time alone. */
+  /** The answered operations that may come next, judged by their times alone. */
   readonly candidates: readonly Operation<Input, Output>[];
   readonly steps: number;
 }
@@ -29,7 +29,7 @@ interface Taken<State> {
 
 export class Search<State, Input, Output> {
   readonly #model: Model<State, Input, Output>;
-  /** Answered ones first, then the open ones, each group in the order of calls. */
+  /** The answered operations and then the open ones, each group in the order of calls. */
   readonly #operations: readonly Operation<Input, Output>[];
   readonly #answered: number;
   /** Maps an open operation to the previous one with the same input. */
@@ -76,7 +76,8 @@ export class Search<State, Input, Output> {
   }
 
   /**
-   * Takes all reads that fit the state: putting them off can gain nothing. Gives the first choice.
+   * Takes all reads that fit the state, because putting them off can gain nothing. Returns the
+   * first operation to try next.
    */
   #advance(): number | undefined {
     const { readOnly } = this.#model;
@@ -85,7 +86,7 @@ export class Search<State, Input, Output> {
       const following: number | undefined = this.#timeline.following(at);
       const operation = this.#operations[at];
       const reads = operation !== undefined && this.#model.readOnly?.(operation.input, operation.output) === true;
-      // Its return may have hidden later calls, so the search starts again.
+      // The return of a read that was taken may have hidden later calls, so the scan starts again.
       at = reads && this.#tryTake(at, true) ? this.#timeline.first() : following;
     }
     return this.#timeline.first() ?? this.#openFrom(this.#answered);

@@ -31,17 +31,19 @@ export class Timeline {
     }
   }
 
-  /** The first operation that may come next. */
+  /** Returns the first operation that may come next. */
   first(): number | undefined {
     return this.#callAt(this.#after(0));
   }
 
-  /** The one after it. */
+  /** Returns the operation after `operation` among those that may come next. */
   following(operation: number): number | undefined {
     return this.#callAt(this.#after(2 * operation + 1));
   }
 
-  /** Only what was called by then may come next. */
+  /**
+   * Returns the time of the first return. Only an operation that was called by then may come next.
+   */
   firstReturn(): number {
     let node = this.#after(0);
     while (node !== none && node % 2 === 1) node = this.#after(node);

@@ -5,11 +5,11 @@ export interface Operation<Input, Output> {
   readonly input: Input;
   /** Undefined where the outcome is unknown. */
   readonly output: Output | undefined;
-  /** When it was asked, in any unit that only grows. */
+  /** When the operation was called, in any unit that only grows. */
   readonly call: number;
   /**
-   * When it was answered; `Infinity` where the outcome is unknown: it may take effect at any time
-   * after `call`, or never.
+   * When the operation was answered. `Infinity` means that the outcome is unknown: the operation
+   * may take effect at any time after `call`, or never.
    */
   readonly return: number;
 }
@@ -21,30 +21,31 @@ export interface Operation<Input, Output> {
 export interface Model<State, Input, Output> {
   readonly init: State;
   /**
-   * Whether `output` is what `input` gives in `state`, and the state after it. Never changes
-   * `state` itself. An `output` of undefined is an unknown outcome, which always matches.
+   * Returns whether `output` is what `input` gives in `state`, and the state after the operation.
+   * Never changes `state` itself. An `output` of undefined is an unknown outcome, which always
+   * matches.
    */
   step(state: State, input: Input, output: Output | undefined): { readonly ok: boolean; readonly state: State };
   /**
-   * Operations of different keys concern different objects, each beginning at `init`; they are
-   * judged apart.
+   * Returns the key of the object that an operation concerns. Each object begins at `init`, and is
+   * judged separately.
    */
   key?(input: Input): string;
   /**
-   * The same text exactly for equal states. Without it: the state itself if it is a primitive
-   * value, else its JSON.
+   * Returns a value that is the same for two states exactly when they are equal. The default is the
+   * state itself if it is a primitive value, else its JSON.
    */
   hash?(state: State): string | number;
   /**
-   * True for what never changes any state, such as a read. Changes no verdict; it saves most of the
-   * search.
+   * Whether an operation never changes any state, such as a read. This changes no verdict, but
+   * saves most of the search.
    */
   readOnly?(input: Input, output: Output | undefined): boolean;
-  /** For the explanation. */
+  /** Describes an operation for the explanation. */
   describe?(input: Input, output: Output | undefined): string;
 }
 
-/** `unknown`: the steps allowed did not suffice. */
+/** The result of a check. `unknown` means that the allowed steps did not suffice. */
 export type Verdict = 'linearizable' | 'not-linearizable' | 'unknown';
 
 /** The operations of one key. */
@@ -62,10 +63,13 @@ export interface Part<Input, Output> {
 
 /** What `checkLinearizable` found. */
 export interface Linearizability<Input, Output> {
-  /** `not-linearizable` if any part is; `unknown` if `maxSteps` did not suffice for the rest. */
+  /**
+   * `not-linearizable` if any part is not linearizable. Otherwise `unknown` if `maxSteps` did not
+   * suffice for some part.
+   */
   readonly verdict: Verdict;
   readonly parts: readonly Part<Input, Output>[];
-  /** Calls of `Model.step`. */
+  /** The number of calls of `Model.step`. */
   readonly steps: number;
   /** Explanations of all parts that have one. */
   readonly explanation: string;

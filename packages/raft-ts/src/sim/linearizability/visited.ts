@@ -22,7 +22,7 @@ export class Visited {
   readonly #seen = new Map<number, Configuration[]>();
   #hash = 0;
 
-  /** Operations 0…answered-1 have a known outcome, the `open` ones after them have not. */
+  /** The operations 0…answered-1 have a known outcome. The `open` operations after them do not. */
   constructor(answered: number, open: number) {
     this.#answered = answered;
     this.#words = new Uint32Array(Math.ceil(answered / 32));
@@ -42,7 +42,10 @@ export class Visited {
     return (((open ? this.#open : this.#words)[bit >>> 5] ?? 0) & (1 << (bit & 31))) !== 0;
   }
 
-  /** False if this set with this state, or one at least as good, was given before. */
+  /**
+   * Records the current set of operations with this state. Returns false if the same configuration,
+   * or one at least as good, was recorded before.
+   */
   visit(state: unknown): boolean {
     const { from, to } = this.#gaps();
     const hash = this.#hash ^ scramble(digest(state));

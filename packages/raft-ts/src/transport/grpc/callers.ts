@@ -7,7 +7,7 @@ import type { NodeId } from '../../core/types.ts';
 export class Callers<Call> {
   readonly #perPeer: number;
   readonly #peersMax: number;
-  /** Oldest first. */
+  /** The streams of each peer, oldest first. */
   readonly #calls = new Map<NodeId, Set<Call>>();
 
   constructor(perPeer: number, peersMax: number) {
@@ -15,7 +15,7 @@ export class Callers<Call> {
     this.#peersMax = peersMax;
   }
 
-  /** False when too many other nodes have streams here. */
+  /** Registers a peer's stream. Returns false when too many other nodes have streams here. */
   enter(from: NodeId, call: Call): boolean {
     const calls = this.#calls.get(from);
     if (calls === undefined && this.#calls.size >= this.#peersMax) return false;

@@ -3,7 +3,7 @@ import { encodeMessage, readMessage } from '../../codec/message.ts';
 import { CodecError, Reader, Writer } from '../../codec/wire.ts';
 import type { InstallSnapshot } from '../../core/types.ts';
 
-/** `last` marks the final chunk and carries the payload's totals. */
+/** One chunk of a snapshot. `last` marks the final chunk and carries the payload's totals. */
 export interface Chunk {
   readonly head?: InstallSnapshot;
   readonly data: Uint8Array;

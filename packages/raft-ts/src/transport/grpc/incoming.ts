@@ -16,7 +16,7 @@ export type RaftCall = ServerDuplexStream<Buffer, Buffer>;
 
 export type SnapshotHandler = (message: InstallSnapshot, chunks: IncomingSnapshot) => Promise<void>;
 
-/** Sizes are in bytes. */
+/** The options for incoming streams. Sizes are in bytes. */
 export interface IncomingOptions {
   readonly id: NodeId;
   /** The transport refuses calls from other clusters. */
@@ -29,9 +29,12 @@ export interface IncomingOptions {
   readonly authorize?: (call: RaftCall, from: NodeId) => boolean | Promise<boolean>;
   /** A larger frame ends its stream. The host's gRPC server usually has a lower limit. */
   readonly frameBytesMax?: number;
-  /** Open streams per peer. A new one ends the oldest. Peers need three at a time. */
+  /**
+   * The most open streams per peer. Beyond this, a new stream ends the oldest. Peers need three at
+   * a time.
+   */
   readonly callsPerPeerMax?: number;
-  /** Nodes with open streams at the same time. More are refused. */
+  /** The most nodes with open streams at the same time. More are refused. */
   readonly callersMax?: number;
 }
 
@@ -74,18 +77,18 @@ export class Incoming {
   acceptSocket(socket: Duplex, authorize: (from: NodeId) => boolean): void {
     const stream: Stream = { authorize, write: (frame) => writeFrame(socket, frame), refuse: () => socket.destroy() };
     const { runtime } = this.#options;
-    // Until the admission it ends the socket, and afterwards it keeps the socket alive.
+    // Until the admission, the timer ends a silent socket. Afterwards it keeps the socket alive.
     let stopTimer = runtime.setTimer(silenceMsMax, () => socket.destroy());
     const keepAlive = () => {
       stream.write(encodeCredit(0));
       stopTimer = runtime.setTimer(keepaliveMs, keepAlive);
     };
-    socket.on('error', () => {}); // closes it
+    socket.on('error', () => {}); // an error also closes the socket
     socket.on('close', () => {
       stopTimer();
       this.#streams.leave(stream);
     });
-    // The rest of the chunk with the headers has to wait for the admission.
+    // Frames that arrive in the same chunk as the headers have to wait for the admission.
     const early: Buffer[] = [];
     let receive = (first: Buffer): void => {
       const headers = new URLSearchParams(first.toString());
@@ -123,7 +126,10 @@ export class Incoming {
     }
   }
 
-  /** Call it when the peers have changed: a caller may be another node now. */
+  /**
+   * Authorizes all open streams again. Call this when the peers have changed, because a caller may
+   * be another node now.
+   */
   recheck(): void {
     for (const [from, stream] of this.#streams.list()) {
       void isAllowed(stream, from).then((isSame) => isSame || stream.refuse(impostor(from)));
@@ -176,7 +182,10 @@ export class Incoming {
     };
   }
 
-  /** Only messages from the admitted sender to this node; undefined if the frame is malformed. */
+  /**
+   * Decodes a frame, and keeps only the messages from the admitted sender to this node. Returns
+   * undefined if the frame is malformed.
+   */
   #decode(frame: Buffer, from: NodeId): readonly Message[] | undefined {
     try {
       return decodeBatch(frame).filter((message) => message.from === from && message.to === this.#options.id);

@@ -15,7 +15,7 @@ export interface RaftService {
   readonly implementation: UntypedServiceImplementation;
 }
 
-/** For `server.addService(service.definition, service.implementation)`. */
+/** Returns the service for `server.addService(service.definition, service.implementation)`. */
 export function raftService(transport: GrpcTransport): RaftService {
   return {
     definition: raftDefinition,

@@ -44,7 +44,10 @@ export class Lane {
     stream.write(frame);
   }
 
-  /** A frame that is larger than the bound travels alone. */
+  /**
+   * Whether `bytes` more would exceed the bound. A frame that is larger than the bound travels
+   * alone.
+   */
   #isFull(bytes: number): boolean {
     return this.#outstanding > 0 && this.#outstanding + bytes > this.#options.outstandingBytesMax;
   }
@@ -55,7 +58,7 @@ export class Lane {
     this.#stream = stream;
     this.#outstanding = 0;
     stream.on('data', (frame: Buffer) => this.#credited(stream, frame));
-    // An error is always followed by 'end' or reported alone; either way the stream is over.
+    // An error may come with or without an 'end' after it. Either way the stream is over.
     stream.on('error', () => this.#broken(stream));
     stream.on('end', () => this.#broken(stream));
     return stream;

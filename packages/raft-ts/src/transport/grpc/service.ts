@@ -45,7 +45,7 @@ export function metadataOf(headers: Readonly<Record<string, string>>): Metadata 
   return metadata;
 }
 
-/** The sender, or why the stream with these headers is refused. */
+/** Returns the sender's id, or why the stream with these headers is refused. */
 export function checkRoute(
   field: (name: string) => string,
   here: { readonly cluster: string; readonly id: NodeId },

@@ -8,7 +8,11 @@ export class Silence {
   #sinceMs: number | undefined;
   #sentMs = 0;
 
-  /** Call it for each send. A pause between sends starts anew, since answers get no answers. */
+  /**
+   * Records a send, and returns whether the peer has been silent for too long. Call this for each
+   * send. After a pause between sends the count starts anew, since a message that is itself an
+   * answer gets no answer.
+   */
   isTooLongAtSend(nowMs: number): boolean {
     if (this.#sinceMs === undefined || nowMs - this.#sentMs > limitMs) this.#sinceMs = nowMs;
     this.#sentMs = nowMs;
