@@ -1,4 +1,7 @@
-/** A real PostgreSQL runs its init scripts once, and its image declares a volume, as the official one does. */
+/**
+ * A real PostgreSQL runs its init scripts once, and its image declares a volume, as the official
+ * one does.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -103,6 +106,21 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     expect(await askDoctor()).not.toContain('bad_db');
     await ok('stack rm bad');
   });
+
+  if (isAll)
+    test('fails its deploy for a script that fails after a check over the socket has passed', async () => {
+      const pause = "do $$ begin while pg_stat_file('go', true) is null loop perform pg_sleep(0.2); end loop; end $$;";
+      const deployed = deploy('sock', `${pause} create tabel a ();`, {
+        healthcheck: { ...healthcheck, test: 'psql -U postgres -c "select 1"' },
+        deploy: { update_config: { monitor: '5m' } },
+      });
+      await eventually(() => listStates('sock').catch(String)).toMatch(/^Running/);
+      // The script's failure may end the container before this command has returned.
+      await cli('exec sock_db touch /var/lib/postgresql/data/go');
+      const { code, stderr } = await deployed;
+      expect([code, stderr]).toEqual([1, expect.stringContaining('its init scripts may not have finished')]);
+      await ok('stack rm sock');
+    });
 
   if (isAll)
     test.each([

@@ -6,8 +6,8 @@
 /** What a node reports of a task that has made such a start. */
 export interface FirstStart {
   /**
-   * `over`: the task has passed its health check. `cut`: the task has ended before that, and left
-   * files.
+   * `over`: the task has passed its health check. `cut`: the task has ended before that, or before
+   * PostgreSQL's final server started, and has left files.
    */
   readonly state: 'open' | 'over' | 'cut';
   /** Where the container has the database's mount. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { packedMode } from '../services/packed-files.ts';
-import { findDatabaseMount, predictImageVolume } from './database-servers.ts';
+import { findDatabaseMount, findMovedData, predictImageVolume } from './database-servers.ts';
 import { hidesDatabase, listLostFolders } from './lost-folders.ts';
 
 const data = '/var/lib/postgresql/data';
@@ -32,6 +32,18 @@ test.each<[string, object, string, string[]]>([
   expect(lost.map((one) => [hidesDatabase(one) ? 'hidden' : one.kind, one.target])).toEqual(
     kinds.map((kind) => [kind, target]),
   );
+});
+
+test.each<[string, object, string[]]>([
+  ['/var/lib/postgresql/16', outer, []],
+  ['/pg', { ...outer, Mounts: [volume('/pg')] }, []],
+  [data, outer, ['image']],
+  [`${data}/pg`, outer, ['image']],
+  ['/pg', outer, ['image']],
+  ['/var/lib/postgresql/16', { ...outer, Env: [`PGDATA=${data}`] }, ['image']],
+])("with the image's PGDATA %s, %j loses %j", (folder, container, kinds) => {
+  const movedTo = findMovedData([`PGDATA=${folder}`], data);
+  expect(listLostFolders(container, [{ target: data, movedTo }]).map(({ kind }) => kind)).toEqual(kinds);
 });
 
 test.each([

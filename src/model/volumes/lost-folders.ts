@@ -38,9 +38,10 @@ const cacheImages = /(^|\/)(redis|valkey)([:@]|$)/;
  * only the node knows those of the image.
  */
 export function listLostFolders(
-  container: ContainerLayout,
-  anonymous: readonly Pick<AnonymousVolume, 'target'>[] = [],
+  spec: ContainerLayout,
+  anonymous: readonly Omit<AnonymousVolume, 'name'>[] = [],
 ): readonly LostFolder[] {
+  const container = addImageDataFolder(spec, anonymous.find(({ movedTo }) => movedTo)?.movedTo);
   const describe = (kind: LostFolder['kind'], target: string): LostFolder => {
     const outer = findMountOver(container.Mounts?.filter(({ Target }) => !isWithin(Target, target)) ?? [], target);
     return { kind, target, hides: outer !== undefined && isNamedVolume(outer) ? outer.Source : undefined };
@@ -52,6 +53,13 @@ export function listLostFolders(
     return [describe('database', reported.find((target) => isWithin(target, unkept)) ?? unkept), ...ofSpec];
   const ofImage = reported.filter((target) => losesImageVolume(container, target));
   return [...ofSpec, ...ofImage.map((target) => describe('image', target))];
+}
+
+/** Adds the image's `PGDATA` to the spec, if a mount keeps that folder. The spec's own one wins. */
+function addImageDataFolder(spec: ContainerLayout, folder: string | undefined): ContainerLayout {
+  const { Mounts = [], Env = [] } = spec;
+  const isKept = folder !== undefined && Boolean(findMountOver(Mounts, folder)?.Source);
+  return isKept ? { ...spec, Env: [`PGDATA=${folder}`, ...Env] } : spec;
 }
 
 /** Whether the lost folder is a database's, inside a named volume that was meant to keep it. */

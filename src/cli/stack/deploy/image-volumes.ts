@@ -3,6 +3,7 @@
  */
 
 import type { ApiContainer } from '../../../client/index.ts';
+import { defined } from '../../../lib/defined.ts';
 import { printable } from '../../../lib/text.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { predictImageVolume } from '../../../model/volumes/database-servers.ts';
@@ -33,8 +34,10 @@ export async function findImageVolumes(
     const ofSlot = pickSlot(containers.filter(({ Labels }) => Labels['com.docker.swarm.service.name'] === spec.Name));
     const named = [spec, existing?.Spec ?? spec, existing?.PreviousSpec ?? spec].flatMap(mountsOfSpec);
     const listAnonymous = ({ Mounts }: ApiContainer): readonly AnonymousVolume[] =>
-      Mounts.flatMap(({ Name: name, Destination: target }) =>
-        name && target !== undefined && !named.some(({ Source }) => Source === name) ? { name, target } : [],
+      Mounts.flatMap(({ Name: name, Destination: target, DataMovedTo: movedTo }) =>
+        name && target !== undefined && !named.some(({ Source }) => Source === name)
+          ? { name, target, ...defined({ movedTo }) }
+          : [],
       );
     const [latest] = ofSlot;
     const shown = latest === undefined ? [] : listAnonymous(latest);

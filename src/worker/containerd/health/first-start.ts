@@ -4,7 +4,12 @@ import { defined } from '../../../lib/defined.ts';
 import { messageOf } from '../../../lib/errors.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
 import type { Mount } from '../../../model/spec.ts';
-import { findDatabaseMount, initScriptsFolder, isWithin } from '../../../model/volumes/database-servers.ts';
+import {
+  findDatabaseMount,
+  initScriptsFolder,
+  isWithin,
+  mayStartServer,
+} from '../../../model/volumes/database-servers.ts';
 import type { FirstStart } from '../../../model/volumes/first-start.ts';
 import { isLocalVolume, isNamedVolume } from '../../../model/volumes/volume.ts';
 import type { ImageConfig } from '../../registry/manifest.ts';
@@ -21,6 +26,11 @@ const filesMax = 200;
  * does not count as a cut start.
  */
 const uncheckedStartMs = 600_000;
+/**
+ * The end of `postmaster.opts`, PostgreSQL's record of its last command line, after the official
+ * entry point has started the temporary server for the init scripts. The final server replaces it.
+ */
+const temporaryServerOptions = / "-D" .* "-c" "listen_addresses=" "-p" "\d+"$/;
 
 type Context = Pick<ExecutorContext, 'clock' | 'log' | 'states' | 'volumes'>;
 
@@ -46,7 +56,7 @@ export async function planFirstStart(
   const mount = findDatabaseMount({ ...container, Mounts: wanted, Env: [...image.env, ...(container.Env ?? [])] });
   const isAt = ({ destination }: OciMount, path: string) => isWithin(destination, path) && isWithin(path, destination);
   const bound = mount && mounts.find((one) => isAt(one, mount.Target));
-  if (mount === undefined || bound === undefined) return undefined;
+  if (mount === undefined || bound === undefined || !mayStartServer(container, mount)) return undefined;
   const files = await listFiles(context, bound.source);
   if (files.length >= filesMax) return undefined;
   const [imageFiles, imageScripts] = await withImage(async (root) => [
@@ -108,6 +118,7 @@ export class FirstStartWatch {
    * written to it since, or the task's own container before its host went off.
    */
   async begin(): Promise<void> {
+    if (await this.#hasPassedTooEarly()) return this.#save('cut');
     if (!this.isOpen) return;
     if (!(await this.#hasNewFiles())) return this.#save('open');
     if (this.#record === undefined) return this.#save('forestalled');
@@ -123,11 +134,23 @@ export class FirstStartWatch {
    * still mounted. `wasStopped`: the container got our stop signal.
    */
   async noteExit(exitCode: number, wasStopped: boolean): Promise<void> {
+    if (await this.#hasPassedTooEarly()) return this.#save('cut');
     // The next task gets a new anonymous volume, and so begins anew.
     if (this.#record?.state !== 'open' || this.#plan.isAnonymous) return;
     const isEarly = this.#isChecked || this.#context.clock.now() - this.#record.at < uncheckedStartMs;
     const isBroken = wasStopped ? this.#isChecked : exitCode !== 0 && isEarly;
     if (isBroken && (await this.#hasNewFiles())) await this.#save('cut');
+  }
+
+  /**
+   * Whether the container that has ended got no further than PostgreSQL's temporary server, which
+   * passes a health check over the Unix socket while the init scripts still run.
+   */
+  async #hasPassedTooEarly(): Promise<boolean> {
+    if (this.#record?.state !== 'over' || this.#plan.isAnonymous) return false;
+    const script = 'find -H "$1" -maxdepth 3 -type f -name postmaster.opts -size -64k -exec cat {} + | head -n 8';
+    const lines = await readLines(this.#context, script, this.#plan.folder);
+    return lines.length > 0 && lines.every((line) => temporaryServerOptions.test(line));
   }
 
   async #hasNewFiles(): Promise<boolean> {
@@ -153,9 +176,14 @@ export class FirstStartWatch {
  * before it checks its settings. An error counts as a file, so that nothing is taken for empty
  * which could not be read. A child process reads, because a file server may hang.
  */
-async function listFiles({ clock }: Context, path: string | undefined): Promise<readonly string[]> {
+async function listFiles(context: Context, path: string | undefined): Promise<readonly string[]> {
   if (path === undefined) return [];
   const script = `find -H "$1" -name lost+found -prune -o ! -type d -printf '/%P\\n' 2>&1 | head -n ${filesMax}`;
+  return readLines(context, script, path);
+}
+
+/** Runs a shell script on a path. Returns the lines of its output, or those of its error. */
+async function readLines({ clock }: Context, script: string, path: string): Promise<readonly string[]> {
   const output = await runUnqueued('sh', ['-c', script, 'sh', path], { clock }).catch(messageOf);
   return output.split('\n').filter((line) => line !== '');
 }
