@@ -5,7 +5,7 @@ import { Screen } from '../support/screen.ts';
 import { Scene } from './scene.ts';
 
 const data = '/var/lib/postgresql/data';
-const declared = { wordpress: '/var/www/html', redis: '/data', postgres: data };
+const declared = { wordpress: '/var/www/html', redis: '/data', postgres: data, moved: data };
 const codes = ['first-start-cut', 'volume-hidden', 'volume-anonymous', 'data-at-risk'];
 
 /**
@@ -20,7 +20,8 @@ async function makeScene() {
     const { Image, Mounts = [] } = task.spec.ContainerSpec;
     const name = Image.replace(/:.*/, '');
     const target = Mounts.some(({ Target }) => Target === declared[name]) ? undefined : declared[name];
-    const facts = { ...(target && { anonymousVolumes: [{ name: `${task.id}-0`, target }] }) };
+    const moved = name === 'moved' && { movedTo: '/var/lib/postgresql/16' };
+    const facts = { ...(target && { anonymousVolumes: [{ name: `${task.id}-0`, target, ...moved }] }) };
     return {
       ...real,
       start: async (signal) => {
@@ -73,6 +74,21 @@ test('a cut first start with init scripts fails the command that began it, and n
     expect(await scene.sh(line)).not.toContain('first start');
   expect(listLosses()).toEqual([expect.stringMatching(/^advice first-start-cut: .*volume "app_data"/)]);
   expect(await scene.sh('service stop app_db')).not.toContain('first start');
+});
+
+test('the last words after a cut first start with a dependant do not deny the failure', async () => {
+  const { cuts, deploy } = await makeScene();
+  cuts.set('postgres', { hasScripts: true });
+  const app = { image: 'web', depends_on: { db: { condition: 'service_healthy' } } };
+  const services = { db: { ...db, healthcheck: { test: 'true' } }, app };
+  const { code, stderr } = await deploy(services, '--rollback-on-failure');
+  expect([code, ...stderr.trimEnd().split('\n').slice(-4)]).toEqual([
+    1,
+    '      tscluster service rm app_db',
+    'Until you begin anew, app_app may start on the incomplete database',
+    expect.stringMatching(/^Not undone: app_db is new, and stays/),
+    expect.stringMatching(/^Not undone: app_app is new, and stays/),
+  ]);
 });
 
 test('a cut first start without init scripts only warns', async () => {
@@ -137,6 +153,13 @@ test("an image's volume that hides a database is a warning from the first deploy
   expect(listLosses()).toEqual([expect.stringMatching(/^warning volume-hidden/)]);
   await deploy({ db: { ...db, volumes: [`other:${data}`] } }, '-d');
   expect(listLosses()).toEqual([]);
+});
+
+test("no view warns of an image's volume if the image's own PGDATA is in the named volume", async () => {
+  const { scene, deploy, listLosses } = await makeScene();
+  const { code, stderr } = await deploy({ db: { image: 'moved', volumes: ['data:/var/lib/postgresql'] } });
+  expect([code, listLosses()]).toEqual([0, []]);
+  expect(stderr + (await scene.sh('service ps --no-trunc app_db'))).not.toContain('anonymous');
 });
 
 const files = { image: 'web', volumes: ['data:/files'] };

@@ -20,6 +20,8 @@ interface Seen {
 }
 
 export class FirstStarts {
+  /** The names of the services whose init scripts may not have finished. */
+  readonly incomplete: string[] = [];
   readonly #seen = new Map<Outcome, Seen>();
 
   /**
@@ -29,8 +31,10 @@ export class FirstStarts {
   judge(outcome: Outcome, tasks: readonly ApiTask[]): void {
     const { service, verdict } = outcome;
     const hasScripts = this.#note(outcome, tasks).some(({ Status }) => Status.FirstStart?.HasScripts);
-    if (hasScripts && service !== undefined && !isUpdating(service) && typeof verdict !== 'object')
-      outcome.fail('the database may be incomplete, because its first start has failed');
+    if (!hasScripts || service === undefined || isUpdating(service)) return;
+    this.incomplete.push(outcome.name);
+    outcome.hasFailedForGood = true;
+    if (typeof verdict !== 'object') outcome.fail('the database may be incomplete, because its first start has failed');
   }
 
   /** Prints what each first start that was cut short has left behind, and how to begin anew. */
