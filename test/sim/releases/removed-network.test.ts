@@ -17,6 +17,8 @@ test.each([
   await rig.world.pass(60_000);
   const running = rig.listSpecs('web').map(({ ContainerSpec, Networks }) => [ContainerSpec.Image, Networks[0].Target]);
   expect(running).toEqual([['web:1', rig.store.view.networkByName(network).id]]);
-  const { text } = await rig.run('service inspect --format {{.TsCluster.RollbackCause}} shop_web');
-  expect(text.includes('it keeps its present networks, because network old was removed'), text).toBe(isRemoved);
+  for (const view of ['inspect --format {{.TsCluster.RollbackCause}}', 'inspect --pretty', 'explain']) {
+    const { text } = await rig.run(`service ${view} shop_web`);
+    expect(text.includes('keeps its present networks, because network old was removed'), text).toBe(isRemoved);
+  }
 });
