@@ -4,7 +4,6 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { stripVTControlCharacters } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { realClock } from '../../src/lib/real.ts';
@@ -12,6 +11,7 @@ import { beCalm } from '../e2e/cluster.ts';
 import { DevHosts } from '../e2e/dev.ts';
 import { blocksIn } from '../e2e/guide.ts';
 import { commandsOf } from '../support/markdown.ts';
+import { Screen } from '../support/screen.ts';
 
 /** The first text block under a heading. With `isEnd`, it shows only the output's last lines. */
 interface Sample {
@@ -37,12 +37,12 @@ async function run(line: string): Promise<string> {
   const [variables, command] = line.replace(/ +#.*/, '').split(/ ?tscluster /);
   const assigned = variables.split(' ').map((one) => one.split('='));
   const env = { ...Object.fromEntries(assigned), TSCLUSTER_HOST: `unix://${dev.hosts[0].socket}` };
-  let shown = '';
-  const screen = { isTTY: true, columns, write: (part) => (shown += part) };
+  const screen = new Screen(columns, 50);
   const world = { env, cwd: dev.dir, clock: realClock, stdout: screen, stderr: screen };
   const { code } = await runCommand(command.split(' '), world);
+  const shown = `${(await screen.read()).join('\n')}\n`;
   expect(code, `${line}\n${shown}`).toBe(Number(/# exits with (\d+)/.exec(line)?.[1] ?? 0));
-  return stripVTControlCharacters(shown);
+  return shown;
 }
 
 /** Saves the sample's files, and runs its commands but the last, which it returns. */

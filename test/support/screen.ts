@@ -31,7 +31,7 @@ export class Screen {
       const buffer = this.#terminal.buffer.active;
       const rows = Array.from({ length: buffer.length }, (_, at) => buffer.getLine(at));
       const text = rows.map((row) => `${row.isWrapped ? '' : '\n'}${row.translateToString(true)}`).join('');
-      return text.trim().split('\n');
+      return text.replace(/^\n+/, '').trimEnd().split('\n');
     });
     this.#steps = lines;
     return lines;
