@@ -198,6 +198,15 @@ function describeCommand(command: CommandInfo, sources: readonly Source[]): read
     `${plain(summary)}.${aliases.length === 0 ? '' : ` Also: ${aliases.map(code).join(', ')}.`}`,
     ...describeArguments(command),
     ...describeFlags(command, sources),
-    ...(examples.length === 0 ? [] : [['```sh', ...examples, '```'].join('\n')]),
+    ...(examples.length === 0 ? [] : [['```sh', ...addPrompts(examples), '```'].join('\n')]),
   ];
+}
+
+/**
+ * Gives a host's prompt to the examples of a command that destroys something there, so that no
+ * paste runs them.
+ */
+function addPrompts(examples: readonly string[]): readonly string[] {
+  const destroys = examples.some((line) => /^tscluster (leave|recover|restore)\b/.test(line));
+  return destroys ? examples.map((line) => `host1# ${line}`) : examples;
 }

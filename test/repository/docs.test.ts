@@ -94,25 +94,21 @@ test.each(forUsers)('%s shows only commands, flags and links that exist', (name)
 /** A paste on the wrong machine would cost data, so only these blocks keep a prompt. */
 const destroys = /^(tscluster (leave|recover|restore)\b|apt-get purge |rm |ctr .* rm )/;
 
-// The reference of commands repeats the examples of their help.
-test.each(forUsers.filter((name) => !name.endsWith('/commands.md')))(
-  'each shell block of %s can be pasted, unless it destroys something on one host',
-  (name) => {
-    for (const block of blocksOf(read(name))) {
-      const commands = commandsOf({ ...block, hosts: [] });
-      const prompts = [...new Set(commands.map(({ host }) => host))];
-      const mustAsk = commands.some(({ line }) =>
-        /^(tscluster (leave|recover|restore --from)|apt-get purge)\b/.test(line),
-      );
-      if (!mustAsk && prompts.every((prompt) => prompt === undefined)) continue;
-      expect(prompts, block.text).toEqual([expect.stringMatching(/^host\d$/)]);
-      expect(
-        commands.filter(({ line }) => destroys.test(line)),
-        block.text,
-      ).not.toEqual([]);
-    }
-  },
-);
+test.each(forUsers)('each shell block of %s can be pasted, unless it destroys something on one host', (name) => {
+  for (const block of blocksOf(read(name))) {
+    const commands = commandsOf({ ...block, hosts: [] });
+    const prompts = [...new Set(commands.map(({ host }) => host))];
+    const mustAsk = commands.some(({ line }) =>
+      /^(tscluster (leave|recover|restore --from)|apt-get purge)\b/.test(line),
+    );
+    if (!mustAsk && prompts.every((prompt) => prompt === undefined)) continue;
+    expect(prompts, block.text).toEqual([expect.stringMatching(/^host\d$/)]);
+    expect(
+      commands.filter(({ line }) => destroys.test(line)),
+      block.text,
+    ).not.toEqual([]);
+  }
+});
 
 test('a block runs on the hosts that the paragraph before it names', () => {
   const block = '\n\n```sh\ntrue\n```\n\n';

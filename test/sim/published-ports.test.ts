@@ -68,6 +68,18 @@ test('a waiting command ends with a warning and exit code 0, and a quiet one say
   });
 });
 
+test('a deploy names the wrong port of a working service before the failure of another', async () => {
+  const scene = await makeScene();
+  const services = {
+    web: { image: 'good', ports: ['8085:3000'] },
+    job: { image: 'bad', 'x-progress-deadline': '10s' },
+  };
+  const file = JSON.stringify({ services });
+  const { code, stderr } = await scene.shell.run('stack deploy --resolve-image never --wait -c - shop', file);
+  expect(code).toBe(1);
+  expect(stderr).toMatch(/WARNING: service shop_web accepts no connection.*shop_job: Error/s);
+});
+
 test('a node that has just died costs only the advice on its own tasks', async () => {
   const scene = await makeScene();
   await scene.create('web', '--constraint node.hostname==a2 -p 8085:3000 good');
