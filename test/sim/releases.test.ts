@@ -67,7 +67,7 @@ describe('a routed port', () => {
     const records = [...run.host('a1').executor.networks.state.tasks.values()];
     expect(records.flatMap(({ owedPorts = [] }) => owedPorts)).toEqual([80]);
     run.world.leader().crash();
-    await run.world.pass(30_000);
+    await run.world.pass(45_000); // a new leader ends no deadline in its first 30 s
     expect([shown(run, 'web'), running(run, 'web')[0].id]).toEqual([[state, 'good'], old[0].id]);
   });
 
