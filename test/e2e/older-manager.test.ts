@@ -6,7 +6,7 @@ import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, nodeTable } from './cluster.ts';
 import { execute, type Host, Hosts, until } from './hosts.ts';
-import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
+import { commitOf, hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
 
 function planMount(host: Host, mount: string, more = '') {
   const file = join(host.dir, 'compose.yaml');

@@ -28,6 +28,7 @@ import {
   lastRelease,
   previousProgram,
   previousVersion,
+  releases,
 } from './previous-version.ts';
 
 let hosts: Hosts;
