@@ -291,3 +291,20 @@ describe('a name that still means the content that was taken back', () => {
     expect(listNamed((await rig.run('stack rollback shop')).text)).toEqual([]);
   });
 });
+
+test.each([
+  ['a variable from before', true],
+  ['nothing else', false],
+])('the rollback of a stopped stack that has %s warns if its start would migrate', async (_, hasVariable) => {
+  const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration) });
+  await rig.run('stack stop shop');
+  if (hasVariable) await rig.update('web', '--env-add A=1');
+  await rig.deploy({ migrate: 'once:2', web: 'web:2' });
+  const { text } = await rig.run('stack rollback shop');
+  expect(/"stack start" would run it.* deploy the earlier stack file/.test(text), text).toBe(hasVariable);
+  if (hasVariable) await rig.deploy({ migrate: 'once:1', web: 'web:1' });
+  const completions = recordCompletions(rig);
+  expect((await rig.run('stack start shop')).code).toBe(0);
+  expect(completions).not.toContain('once:2');
+  expect(rig.listRunning('web')).toEqual(['web:1']);
+});
