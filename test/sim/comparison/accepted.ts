@@ -110,6 +110,15 @@ function isDeployOfOneTimeService({ at, kind, subject }: Difference, { list, bas
   );
 }
 
+/** Whether an unchanged password exits with 1 beside the pause of the last deploy, which has failed on both builds. */
+function isBesidePausedRelease({ at, kind }: Difference, { list, base, candidate }: Pair): boolean {
+  const deployAt = list.steps
+    .slice(0, at)
+    .findLastIndex(({ actions }) => actions.some(({ does }) => does === 'deploy'));
+  const hasFailed = deployAt >= 0 && [base, candidate].every(({ outcomes }) => outcomes[deployAt].code !== 0);
+  return kind === 'exit 1' && list.steps[at].kind === 'unchanged password' && hasFailed;
+}
+
 export const acceptedKinds: readonly AcceptedKind[] = [
   {
     name: 'a rollback keeps a working password',
@@ -122,6 +131,12 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     reason: 'Nobody has asked for that release again. The command exits with 1, and names the one that resumes it.',
     changelog: 'with unchanged content no longer ship a paused release',
     covers: isUnshipped,
+  },
+  {
+    name: 'an unchanged password resumes no paused release that has recovered',
+    reason: 'The same code serves on both builds. The update stays paused, as other waiting commands also report.',
+    changelog: 'They leave it paused, and exit with 1',
+    covers: isBesidePausedRelease,
   },
   {
     name: 'scaling tries the code that a rollback has freed',
