@@ -208,7 +208,7 @@ const rows: Readonly<Record<string, Row>> = {
     remedy: (p, text) =>
       p.set('a', { ports: undefined, ...parse(/write (x-routes: \S+)/.exec(text)[1].replace('HOST', 'a.localhost')) }),
   },
-  twin: {
+  renamedBesideOld: {
     provoke: (p) => void (p.file.services = { pg: p.file.services.db }),
     says: /would start beside/,
     remedy: runCommand,
