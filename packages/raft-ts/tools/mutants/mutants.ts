@@ -135,8 +135,8 @@ export const mutants: readonly Mutant[] = [
     name: 'full window is never probed',
     report: 'etcd#14633',
     file: 'core/replication.ts',
-    find: '    peer.paused = false;\n    // Even',
-    replace: '    // Even',
+    find: '    peer.paused = false;\n    // An append',
+    replace: '    // An append',
   },
   {
     name: 'reads before the first commit of the term',
