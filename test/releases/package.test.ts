@@ -4,6 +4,7 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import Module from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -174,6 +175,20 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     const { stderr } = await execute('tscluster', ['daemon', '--help'], { env: { ...env, NODE_OPTIONS } });
     for (const name of ['Session\\d*\\.execute', 'main'])
       expect(stderr).toMatch(new RegExp(` ${name} \\(\\S+/daemon\\.js:\\d+:\\d{1,3}\\)`));
+  });
+
+  // Node.js 20 has no code cache.
+  test.runIf('enableCompileCache' in Module)("fill the daemon's code cache when they are installed", async () => {
+    const cached = { ...env, NODE_COMPILE_CACHE: `${dir}/installed-cache` };
+    const script = readFileSync(`${dir}/usr/lib/tscluster/configure.sh`, 'utf8');
+    // The script's other lines change the machine.
+    const commands = script.match(/(?<=^\/usr\/bin\/)tscluster .*/gm) ?? [];
+    expect(await execute('sh', ['-ec', commands.join('\n')], { env: cached })).toMatchObject({ code: 0 });
+    const NODE_DEBUG_NATIVE = 'COMPILE_CACHE';
+    const { stderr } = await execute('tscluster', ['daemon', '--no-such-flag'], {
+      env: { ...cached, NODE_DEBUG_NATIVE },
+    });
+    expect(stderr).toMatch(/cache for \S+ ?\S*\/daemon\.js was accepted/);
   });
 
   test('hold their bundles in ASCII, which V8 keeps in one byte per character', () => {

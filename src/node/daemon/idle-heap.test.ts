@@ -1,0 +1,90 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import { shrinkHeapWhenIdle } from './idle-heap.ts';
+
+const minuteMs = 60_000;
+const keptBytes = 30e6;
+
+/** A daemon whose heap has garbage, on a host that collects `bytesPerMs`. */
+function start(bytesPerMs = 500_000) {
+  const host = { bytes: 40e6, busyMs: 0, probes: 0, pausesMs: [] as number[] };
+  const virtual = new VirtualClock();
+  const clock = Object.assign(virtual, { idleMs: () => virtual.monotonic() - host.busyMs });
+  const stop = shrinkHeapWhenIdle(clock, {
+    measureBytes: () => host.bytes,
+    measureSpeed: () => (host.probes++, bytesPerMs),
+    collect() {
+      host.pausesMs.push(host.bytes / bytesPerMs);
+      host.bytes = keptBytes;
+    },
+  });
+  return { host, clock, stop };
+}
+
+test('a daemon at rest collects once, and again only after its heap has grown', async () => {
+  const { host, clock, stop } = start();
+  await clock.advance(10 * minuteMs);
+  expect(host).toMatchObject({ bytes: keptBytes, pausesMs: [80] });
+  host.bytes += 3e6;
+  await clock.advance(minuteMs);
+  expect(host.pausesMs).toHaveLength(1);
+  host.bytes += 3e6;
+  await clock.advance(minuteMs);
+  expect(host.pausesMs).toHaveLength(2);
+  stop();
+  host.bytes += 10e6;
+  await clock.advance(minuteMs);
+  expect(host.pausesMs).toHaveLength(2);
+});
+
+test('a busy daemon collects only once it is at rest', async () => {
+  const { host, clock } = start();
+  for (let second = 0; second < 300; second++) {
+    host.busyMs += 200;
+    await clock.advance(1000);
+  }
+  expect(host).toMatchObject({ probes: 0, pausesMs: [] });
+  await clock.advance(minuteMs);
+  expect(host.bytes).toBe(keptBytes);
+});
+
+test('on a host of any speed, no collection takes half of the 780 ms that could cause an election', async () => {
+  const pausesMs = [];
+  for (const slowdown of [1, 2, 3, 5, 10, 50]) {
+    const { host, clock } = start(500_000 / slowdown);
+    for (const bytes of [40e6, 60e6, 100e6, 200e6, 1000e6]) {
+      host.bytes = bytes;
+      await clock.advance(minuteMs);
+    }
+    pausesMs.push(...host.pausesMs);
+  }
+  expect(pausesMs).toEqual([80, 120, 200, 160, 240, 240]);
+});
+
+test('a host that is too slow is probed once for each growth of the heap', async () => {
+  const { host, clock } = start(50_000);
+  await clock.advance(60 * minuteMs);
+  expect(host).toMatchObject({ probes: 1, pausesMs: [] });
+});
+
+/** Leaves garbage in the old generation, and prints what a collection frees. */
+const program = `
+const { tuneV8 } = await import(${JSON.stringify(new URL('v8-flags.ts', import.meta.url))});
+const { realHeap } = await import(${JSON.stringify(new URL('idle-heap.ts', import.meta.url))});
+tuneV8();
+const tasks = [];
+for (let slot = 0; slot < 300_000; slot++) tasks.push({ slot, spec: [{ slot }] });
+realHeap.collect();
+const before = realHeap.measureBytes();
+tasks.length = 1000;
+realHeap.collect();
+process.stdout.write(JSON.stringify([before - realHeap.measureBytes(), realHeap.measureSpeed()]));`;
+
+test("with the daemon's flags, a collection gives the pages of old garbage back", async () => {
+  const args = ['--import', 'tsx', '--input-type=module', '-e', program];
+  const [freedBytes, speed] = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
+  expect(freedBytes).toBeGreaterThan(15e6);
+  expect(speed).toBeGreaterThan(0);
+});
