@@ -1,7 +1,7 @@
 /** A Debian machine with 1 GB of memory, under qemu. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
@@ -21,6 +21,11 @@ function canUseKvm(): boolean {
   return spawnSync(qemu, args, { input: 'quit\n', timeout: 60_000, killSignal: 'SIGKILL' }).status === 0;
 }
 const hasKvm = canUseKvm();
+
+/** `run` starts again with `KVM=0` if it finds `kvm-failed` without `booted`. */
+const marks = { booted: join(runDir, 'booted'), kvmFailed: join(runDir, 'kvm-failed') };
+/** A guest that KVM cannot run may also stand still, and qemu then does not end. */
+const firstKvmBootMs = 120_000;
 
 /**
  * The guests' clocks run slower by this factor. At full speed the heartbeats and health checks of
@@ -129,6 +134,26 @@ export class Guest {
   }
 
   async powerOn(qemuArgs: readonly string[] = []): Promise<void> {
+    if (hasKvm && !existsSync(marks.booted)) await this.#tryKvm(qemuArgs);
+    else await this.#boot(qemuArgs);
+    writeFileSync(marks.booted, '');
+  }
+
+  /** Boots under a KVM that has not yet run a guest. A failure ends all later boots of this run. */
+  async #tryKvm(qemuArgs: readonly string[]): Promise<void> {
+    if (existsSync(marks.kvmFailed)) throw new Error('qemu has failed under KVM');
+    const limit = setTimeout(() => this.#qemu?.kill('SIGKILL'), firstKvmBootMs);
+    try {
+      await this.#boot(qemuArgs);
+    } catch (error) {
+      writeFileSync(marks.kvmFailed, readFileSync(`${this.#logs}.console.log`));
+      throw error;
+    } finally {
+      clearTimeout(limit);
+    }
+  }
+
+  async #boot(qemuArgs: readonly string[]): Promise<void> {
     const rtc = ['-rtc', `base=${new Date(guestNow()).toISOString().slice(0, 19)}`];
     this.#qemu = this.#start('env', [...slowClock, qemu, ...this.#qemuArgs(), ...rtc, ...qemuArgs]);
     this.#qemu.once('exit', () => this.#notePanic());
