@@ -169,7 +169,7 @@ export class Files {
     return {
       refused: () => {
         // Of two equal commands, the model may have credited the one that then fails.
-        const twin = this.#of(volume).find(
+        const same = this.#of(volume).find(
           ({ isReal, text, host, endedAt }) =>
             history.isReal &&
             !isReal &&
@@ -177,7 +177,7 @@ export class Files {
             text === substitute.text &&
             host === substitute.host,
         );
-        (twin ?? history).endedAt = -1;
+        (same ?? history).endedAt = -1;
       },
       replaced: () => this.#realize(volume, history),
     };

@@ -88,11 +88,11 @@ function otherContent({ log }: CoreState, { prev, prevSum, entries }: Append): s
   const to = Math.min(prev.index + entries.length, log.lastIndex);
   const own = from > to ? [] : log.slice(from, to + 1, Number.POSITIVE_INFINITY);
   if (own === 'compacted') return undefined;
-  const twin = own.find(({ index, term, data }) => {
+  const conflicting = own.find(({ index, term, data }) => {
     const sent = entries[index - prev.index - 1];
     return sent?.term === term && (sent.data.length !== data.length || sent.data.some((byte, at) => byte !== data[at]));
   });
-  return twin && `its entry ${twin.index} of term ${twin.term} has other contents here`;
+  return conflicting && `its entry ${conflicting.index} of term ${conflicting.term} has other contents here`;
 }
 
 function invalidSnapshot({ term, snapshot }: InstallSnapshot): string | undefined {

@@ -703,7 +703,7 @@ describe('routes', () => {
 });
 
 describe('a stopping task with open requests', () => {
-  /** n2 is the proxy. Of two replicas, `twin` is the other one. */
+  /** n2 is the proxy. Of two replicas, `sibling` is the other one. */
   async function stopping(Replicas: number, serviceLabels = {}) {
     const cluster = await twoTasks({ serviceId: 'shop', serviceLabels });
     await cluster.change((tx) => {
@@ -715,7 +715,7 @@ describe('a stopping task with open requests', () => {
       };
       tx.create('service', { id: 'shop', spec, specVersion: 1 });
       tx.update('node', { ...tx.get('node', 'n2'), role: 'manager' });
-      if (Replicas === 2) tx.create('task', running('twin', 'n2', { serviceId: 'shop', slot: 2 }));
+      if (Replicas === 2) tx.create('task', running('sibling', 'n2', { serviceId: 'shop', slot: 2 }));
     });
     const sessions = await connected(cluster);
     const [n1, n2] = sessions;
@@ -758,7 +758,7 @@ describe('a stopping task with open requests', () => {
     expect(await (await stopping(1)).runsAfter(1)).toBe(false);
     const { cluster, runsAfter } = await stopping(2);
     expect(await runsAfter(5)).toBe(true);
-    await stop(cluster, 'twin');
+    await stop(cluster, 'sibling');
     expect(await runsAfter(0)).toBe(false);
   });
 

@@ -33,7 +33,7 @@ export class Search<State, Input, Output> {
   readonly #operations: readonly Operation<Input, Output>[];
   readonly #answered: number;
   /** Maps an open operation to the previous one with the same input. */
-  readonly #twin: ReadonlyMap<number, number>;
+  readonly #earlierEqual: ReadonlyMap<number, number>;
   readonly #timeline: Timeline;
   readonly #visited: Visited;
   readonly #taken: Taken<State>[] = [];
@@ -50,7 +50,7 @@ export class Search<State, Input, Output> {
     this.#operations = [...answered, ...open];
     this.#answered = answered.length;
     this.#missing = answered.length;
-    this.#twin = twins(this.#operations, answered.length);
+    this.#earlierEqual = linkEqualOperations(this.#operations, answered.length);
     this.#timeline = new Timeline(answered);
     this.#visited = new Visited(answered.length, open.length);
     this.#state = model.init;
@@ -101,8 +101,8 @@ export class Search<State, Input, Output> {
     const latest = this.#timeline.firstReturn();
     for (let at = start; at < this.#operations.length; at++) {
       if ((this.#operations[at]?.call ?? 0) > latest) return undefined;
-      const twin = this.#twin.get(at);
-      if (!this.#visited.has(at) && (twin === undefined || this.#visited.has(twin))) return at;
+      const earlier = this.#earlierEqual.get(at);
+      if (!this.#visited.has(at) && (earlier === undefined || this.#visited.has(earlier))) return at;
     }
     return undefined;
   }
@@ -166,17 +166,20 @@ export class Search<State, Input, Output> {
   }
 }
 
-function twins(operations: readonly Operation<unknown, unknown>[], start: number): ReadonlyMap<number, number> {
-  const twin = new Map<number, number>();
+function linkEqualOperations(
+  operations: readonly Operation<unknown, unknown>[],
+  start: number,
+): ReadonlyMap<number, number> {
+  const links = new Map<number, number>();
   const newest = new Map<string, number>();
   for (const [at, { input, output }] of operations.entries()) {
     if (at < start || output !== undefined || !isPlain(input)) continue;
     const text = JSON.stringify(input);
     const before = newest.get(text);
-    if (before !== undefined) twin.set(at, before);
+    if (before !== undefined) links.set(at, before);
     newest.set(text, at);
   }
-  return twin;
+  return links;
 }
 
 /** Whether JSON represents the value completely. */
