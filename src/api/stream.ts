@@ -4,8 +4,9 @@ import { writeTo } from '../lib/write-to.ts';
 import type { Headers } from './respond.ts';
 
 /**
- * Streams chunks. The head is sent at once, so that the client sees an open stream. `make` gets a
- * signal that aborts when the client disconnects. The next chunk is read when the socket is ready.
+ * Streams chunks. The head is sent at once, so that the client sees an open stream. `make` yields
+ * the chunks, and is called with a signal that aborts when the client disconnects. The next chunk
+ * is read when the socket is ready.
  */
 export async function streamReply(
   reply: FastifyReply,

@@ -13,5 +13,5 @@ export function lookupBy<T>(
   };
 }
 
-/** For so few items, an index costs more than it saves. */
+/** The longest list that is searched without an index, which would cost more than it saves. */
 const searchedMax = 16;

@@ -11,8 +11,8 @@ export const noLeaderMessage = `The swarm does not have a leader. It's possible 
 const demotedMessage =
   'This node is not a swarm manager: it was demoted, and is becoming a worker. Please run this command on a manager node.';
 /**
- * A demoted manager stops within seconds. If it still runs after this time, the cluster may lack
- * the majority that the demotion needs.
+ * How long a demoted manager gives its demotion as the reason for having no leader. It stops within
+ * seconds, unless the cluster lacks the majority that the demotion needs.
  */
 const demotionMs = 60_000;
 

@@ -119,8 +119,9 @@ export function readKey(keyPem: string, certificate: X509Certificate): string {
 }
 
 /**
- * Whether the root's constraints exclude an intermediate, or nodes as servers and clients with
- * their own names.
+ * Whether the root has a restriction that the cluster cannot work with. `pathlen:0` forbids an
+ * intermediate certificate. Name constraints may forbid the nodes' names, and an extended key usage
+ * may forbid nodes to act as both servers and clients.
  */
 function isLimited(certificate: X509Certificate): boolean {
   const [, pathLength] = children(extensionOf(certificate, oid.basicConstraints) ?? sequence([]));

@@ -27,7 +27,7 @@ import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
  * may take this long, and a notification still comes within five minutes.
  */
 const patienceMs = 3 * 60_000;
-/** A program that runs may take this long to listen. */
+/** How long a running task may keep its routed port closed before that is a problem. */
 const listenMs = 30_000;
 /** A task that ends sooner has served nobody, unlike a server that exits to renew itself. */
 const briefMs = 10_000;

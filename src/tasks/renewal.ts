@@ -1,6 +1,6 @@
 /**
- * Many workers end on purpose, after some jobs or some time, and leave it to the restart policy to
- * renew them. Such an end is no failure of their release. Pure.
+ * Many programs, such as the consumers of a queue, end on purpose after some work or some time, and
+ * leave it to the restart policy to renew them. Such an end is no failure of their release. Pure.
  */
 import type { Service, Task } from '../model/objects.ts';
 import { updateConfigOf } from '../model/releases/update.ts';
@@ -28,7 +28,7 @@ export function findRenewal(task: Task, service: Service): Renewal | undefined {
   return { taskId: task.id, since: workedSince(task) ?? endOf(task) - workMs };
 }
 
-/** Whether the task has ended by itself, and not as a worker that renews itself. */
+/** Whether the task has ended by itself, and that end is no renewal. */
 export function hasCrashed(task: Task, service: Service): boolean {
   return endedByItself(task) && findRenewal(task, service) === undefined;
 }

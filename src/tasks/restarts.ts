@@ -20,7 +20,7 @@ const crashGapMsMax = 10 * 60_000;
 
 /** Whether the slot of this wanted task keeps failing, however long each of its tasks runs. */
 export function keepsCrashing({ restarts, failures = 0, runningSince }: Task, now: number): boolean {
-  // Without `failures`, the last task exited with 0, as a worker does that renews itself.
+  // Without `failures`, the last task exited with 0, as it does in a renewal.
   if (failures === 0 || restarts.length < crashLoopRestarts) return false;
   const recent = restarts.slice(-crashLoopRestarts);
   const gapMs = Math.max(...recent.map((at, nth) => at - (recent[nth - 1] ?? at)));

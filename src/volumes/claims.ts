@@ -58,7 +58,8 @@ export function listClaimedCopies(view: ClusterView, node: Node): readonly Volum
  * it must not tie a slot to the node on which that task failed.
  */
 export function hasLapsed(view: ClusterView, node: Node, { state, volume }: Claim): boolean {
-  // A recovered store may be older than the binding, so the node has to report first.
+  // A recovered store may show a claim as reserved although it was bound later. So no claim lapses
+  // until its node has reported.
   if (state !== 'reserved' || node.isUnreported === true) return false;
   return ![...view.tasksOfNode(node.id)].some((task) => mayRunOn(task, node) && usesAny(task, [volume]));
 }
@@ -73,8 +74,8 @@ export function listRelatives(view: ClusterView, copy: VolumeCopy): readonly Vol
 }
 
 /**
- * Whether the copy has files that no move has left behind or still fills. The source of a move is
- * marked early, but counts as having files until the move is done or another copy is later.
+ * Whether the copy has files and is neither an old nor a partial copy. A move marks its source as
+ * old early, so the source still counts until the move is done or another copy has later files.
  */
 export function hasFiles(view: ClusterView, copy: VolumeCopy): boolean {
   const mark = copy.reported?.mark;
@@ -126,8 +127,9 @@ export function rankCopies(view: ClusterView, copies: readonly VolumeCopy[]): re
 }
 
 /**
- * Finds the copy whose claim names the consumer. Replicas may have left several copies. An owner
- * then gets the copy of its service's lowest slot, and slots that still exist come first.
+ * Finds the copy whose claim names the consumer. If the consumer owns the volume, a claim of any
+ * slot of its service counts. Replicas may have left several such copies: slots that still exist
+ * are preferred, and then the lowest slot.
  */
 export function findRecordedCopy(view: ClusterView, consumer: VolumeConsumer, volume: string): VolumeCopy | undefined {
   const copies = listCopies(view, volume);
@@ -216,7 +218,8 @@ export function findDefect(view: ClusterView, copy: VolumeCopy): CopyDefect | un
   const generation = getLatestGeneration(claim.stamp);
   if ((supersededBy ?? 0) > generation) return 'superseded';
   if (generation === 0 || !predatesRecovery(view, claim)) return undefined;
-  // Later files get the claim once their move is undone, or a user has chosen among several.
+  // An unclaimed copy with later files supersedes this one. That copy gets the claim once the move
+  // that marked it is undone (`followLatestCopy`), or once a user has chosen among several copies.
   const later = listRelatives(view, copy).filter((other) => !other.claim && hasLaterFiles(view, other, copy));
   return later.length > 0 ? 'superseded' : undefined;
 }

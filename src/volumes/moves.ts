@@ -146,7 +146,10 @@ export function toMoveDocument(view: ClusterView, move: Move): MoveDocument {
   };
 }
 
-/** An application may fail once or twice while the database that moved with it starts. */
+/**
+ * After how many failures a moved task counts as failed. An application may fail once or twice
+ * while the database that moved with it starts.
+ */
 const startAttemptsMax = 3;
 
 /** Finds a slot that does not run again after the move. A slot that has failed comes first. */

@@ -34,7 +34,10 @@ interface Options extends NetworkFlags {
   readonly advertiseAddr?: readonly string[];
 }
 
-/** A node is ready a moment before all others have their routes to it. */
+/**
+ * How long `install` waits before it asks the doctor again. A node is ready a moment before all
+ * others have their routes to it.
+ */
 const settleMs = 5_000;
 
 export function define(command: Command, ctx: Context): void {

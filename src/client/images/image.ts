@@ -17,8 +17,8 @@ const digestPattern = /^sha256:[0-9a-f]{64}$/;
 
 /**
  * Pins the image to the digest that the lookup of its tag has found, and records its platforms. If
- * there is no digest, `warn` gets the reason. A service that runs the same tag then keeps its
- * digest. For another tag, each node resolves the tag itself.
+ * there is no digest, `warn` is called with the reason. A service that runs the same tag then keeps
+ * its digest. For another tag, each node resolves the tag itself.
  */
 export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string) => void): ServiceSpec {
   const { answer, service, login } = lookup;

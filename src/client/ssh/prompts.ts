@@ -6,7 +6,10 @@ import { realClock } from '../../lib/real.ts';
 import type { SshAddress } from '../address.ts';
 
 const questionPollMs = 50;
-/** If ssh still runs this long after it has printed something, that was not its last word. */
+/**
+ * How long the output of ssh is held back. If ssh still runs after this time, the output was not
+ * the error with which ssh ends.
+ */
 const lastWordMs = 300;
 const heldCharsMax = 16_000;
 

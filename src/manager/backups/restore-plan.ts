@@ -124,8 +124,9 @@ function offerSkipped(view: ClusterView, saved: SavedVolume, now: number): strin
 
 /**
  * Orders volumes so that the one which was saved last is restored first. The members of a
- * replicated database are saved one after another. If two older ones of etcd start first, they
- * elect a leader and overwrite entries that the newest has committed, which then never catches up.
+ * replicated database are saved one after another. If two members of etcd with older data start
+ * first, they elect a leader and overwrite entries that the third member has committed. That member
+ * then never catches up.
  */
 function sortNewestFirst(volumes: readonly SavedVolume[], runs: readonly Run[]): readonly SavedVolume[] {
   const order = new Map(runs.flatMap((run) => run.volumes).map(({ snapshot }, index) => [snapshot.id, index]));

@@ -57,7 +57,7 @@ export function failuresAfter(task: Task, specVersion: number): number {
 /** Returns the restart history of a successor made now. A new spec version starts afresh. */
 export function restartsAfter(task: Task, specVersion: number, now: number): readonly number[] {
   const { maxAttempts } = restartPolicyOf(task);
-  // A worker's renewals are no part of a crash loop. Only a limit on attempts counts them.
+  // Renewals are no part of a crash loop. Only a limit on attempts counts them.
   const isFirstCrash = task.renews !== undefined && task.status.state !== TaskState.complete && maxAttempts === 0;
   const past = task.specVersion === specVersion && !isFirstCrash ? task.restarts : [];
   // Under a limit, each entry uses up an attempt, so a failure for want of a dependency adds none.

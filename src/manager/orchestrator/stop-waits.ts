@@ -15,7 +15,9 @@ import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import type { Transaction } from '../store/port.ts';
 import type { DeadlineOptions } from './options.ts';
 
-/** Most stops are over within this time, and cause no write. */
+/**
+ * How long a stop may take before it counts as slow. Most stops are quicker, and so cause no write.
+ */
 const quickStopMs = 1_000;
 
 interface Change {

@@ -69,7 +69,8 @@ export function listLimited(view: ClusterView, now: number): readonly LimitedAcc
 }
 
 /**
- * Finds the limited access that owns the image which this grant would let another access replace.
+ * Finds the limited access that owns the image of an `image` grant. Another access with that grant
+ * could replace the owner's image.
  */
 export function findImageOwner(view: ClusterView, grant: string, now: number): LimitedAccess | undefined {
   const { kind, value } = splitGrant(grant);

@@ -1,10 +1,9 @@
 /**
- * The errors that callers of RaftNode get. They tell whether an entry may still be committed:
- *  - NotLeaderError, ProposalDropped, Superseded, NodeClosed: no, never. Proposing it again is
- *    safe.
- *  - OutcomeUnknown: yes. It may already be committed.
- * When a failure stops the node, `onFault` gets a RaftFault, and callers get NodeClosed or
- * OutcomeUnknown with that fault as their cause.
+ * The errors that callers of RaftNode get. They tell whether an entry may still be committed: -
+ * NotLeaderError, ProposalDropped, Superseded, NodeClosed: no, never. Proposing it again is safe. -
+ * OutcomeUnknown: yes. It may already be committed. When a failure stops the node, `onFault` is
+ * called with a RaftFault, and callers get NodeClosed or OutcomeUnknown with that fault as their
+ * cause.
  */
 import { RaftFault } from '../core/errors.ts';
 import type { DropReason, EntryId, NodeId } from '../core/types.ts';

@@ -1,4 +1,4 @@
-/** Proposals that wait for the next turn. The proposals of one turn share an append. */
+/** Proposals that wait for the next turn of the driver's loop, so that they share one append. */
 import type { RaftCore } from '../core/raft.ts';
 import type { NodeClosed, NotLeaderError } from './errors.ts';
 import { dropError, ProposalDropped } from './errors.ts';

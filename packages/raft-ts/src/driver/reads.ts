@@ -1,6 +1,6 @@
 /**
- * Linearizable reads. The callers of one turn share a round of the read index protocol, and then
- * wait for the state machine.
+ * Linearizable reads. The callers in one turn of the driver's loop share a round of the read index
+ * protocol, and then wait for the state machine.
  */
 import { must } from '../core/errors.ts';
 import type { DropReason, Index } from '../core/types.ts';

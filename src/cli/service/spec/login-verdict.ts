@@ -49,7 +49,8 @@ export function chooseLogin(lookup: Lookup, warn: (text: string) => void): strin
 
 /**
  * Ends the command if the registry has refused every login for a repository that the service runs.
- * Going on would leave the old release running, and report success. `wayOn` gets the running image.
+ * Going on would leave the old release running, and report success. `wayOn` is called with the
+ * running image, and returns the error's advice on how to keep that image.
  */
 export function refuseIfLockedOut(lookup: Lookup, wayOn: (running: string) => string): void {
   const { image, service, tries } = lookup;

@@ -6,9 +6,12 @@ import { describeClosedPort } from '../../../tasks/closed-port.ts';
 import { parseSlot } from '../../../tasks/name.ts';
 import type { Context } from '../../context.ts';
 
-/** Most programs listen within this time. */
+/** How long a port must be closed before the user is told. Most programs listen sooner. */
 const listenMs = 10_000;
-/** A program that waits for its database mostly listens or gives up within this time. */
+/**
+ * How long a closed port is explained by a program that may still be starting. A program that waits
+ * for its database mostly listens or gives up sooner.
+ */
 const startMs = 60_000;
 
 export class ClosedPorts {

@@ -5,7 +5,10 @@ import { listed } from '../../../lib/listed.ts';
 import { plural, printable } from '../../../lib/text.ts';
 import type { NodeFit } from '../../../model/messages/explain.ts';
 
-/** Within this time a task that stops makes room, or the leader says that it will. */
+/**
+ * How long a task must be without a node before the user is told. Within this time a stopping task
+ * frees its room, or the leader reports that the unplaced task waits for that stop.
+ */
 export const roomMs = 2_500;
 const nodesShownMax = 3;
 

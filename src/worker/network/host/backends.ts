@@ -67,7 +67,9 @@ export class Backends {
     });
   }
 
-  /** Has the connections to a former backend deleted, because its container is gone. */
+  /**
+   * Asks for the deletion of the conntrack entries of a former backend, whose container is gone.
+   */
   removed(address: string): void {
     if (this.#used.delete(address)) this.#connections.isGone(address);
   }

@@ -11,7 +11,10 @@ import { resetsOf } from './resets.ts';
 
 /** Delays the deletion, so that replies in flight still match their entry. */
 const graceMs = 500;
-/** Covers the usual stop of a task, so that its clients still see it close. */
+/**
+ * How long the conntrack entries of a stopping container are kept. This covers the usual stop of a
+ * task, so that its clients still see their connections close.
+ */
 const closingMs = 30_000;
 /** The most queued addresses per namespace. Each costs a scan of the conntrack table. */
 const waitingMax = 1_024;
