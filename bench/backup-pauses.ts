@@ -83,21 +83,6 @@ function spread(seconds: readonly number[]): string {
   return `${sorted[Math.floor(sorted.length / 2)]} s (${sorted[0]} to ${sorted.at(-1)})`;
 }
 
-export async function pauseWithFiles(count: number): Promise<void> {
-  await Disk.with('ext4', 1 + count / 40_000, async (disk) => {
-    const files = `mkdir int $_ / 1000; open my $file, ">", int($_ / 1000) . "/$_" or die $!; print $file "x" x 300`;
-    await disk.sh(`cd ${data}; perl -e 'for (1 .. ${count}) { ${files} }'; sync -f .`);
-    await sleep(settleMs);
-    const [pauses, finds]: [number[], number[]] = [[], []];
-    for (let round = 0; round < rounds; round++) {
-      pauses.push((await disk.backUp(async (work) => void (await work()))).seconds);
-      await disk.sh('sync -f disk');
-      finds.push(await timed(() => disk.sh(`find ${data} -printf '%T@ %C@ %p\\0' >/dev/null`)));
-    }
-    console.log(`pause with ${count} unchanged files: ${spread(pauses)}; one find ${spread(finds)}`);
-  });
-}
-
 /** Returns what ends it. */
 function runAsPostgres(disk: Disk, command: string): { readonly pid: number; end(): Promise<unknown> } {
   const child = spawn('sh', ['-c', `exec ${asPostgres} ${command}`], { cwd: disk.root, stdio: 'ignore' });

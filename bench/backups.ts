@@ -1,18 +1,15 @@
 /**
- * What a backup costs. Each argument is `ROW` or `ROW=SIZE`, in GB or for `files` their number.
- * Without any, all rows run. Needs root, a build, PostgreSQL and 30 GB of disk.
+ * What a backup costs. Each argument is `ROW` or `ROW=GB`. Without any, all rows run. Needs root, a
+ * build, PostgreSQL and 30 GB of disk.
  */
 import { loadavg } from 'node:os';
-import { pauseOfPostgres, pauseWithFiles } from './backup-pauses.ts';
+import { pauseOfPostgres } from './backup-pauses.ts';
 import { transfers } from './backup-transfers.ts';
 
 const rows = new Map<string, { readonly size: number; run(size: number): Promise<void> }>([
-  ['large', { size: 1, run: (gb) => transfers(gb, '10MB') }],
-  ['small', { size: 0.2, run: (gb) => transfers(gb, '100kB') }],
+  ['large', { size: 1, run: transfers }],
   ['ext4', { size: 2, run: (gb) => pauseOfPostgres('ext4', gb) }],
   ['xfs', { size: 10, run: (gb) => pauseOfPostgres('xfs', gb) }],
-  ['btrfs', { size: 10, run: (gb) => pauseOfPostgres('btrfs', gb) }],
-  ['files', { size: 200_000, run: pauseWithFiles }],
 ]);
 
 const chosen = (process.argv.length > 2 ? process.argv.slice(2) : [...rows.keys()]).map((argument) => {
@@ -20,7 +17,7 @@ const chosen = (process.argv.length > 2 ? process.argv.slice(2) : [...rows.keys(
   const row = rows.get(name);
   const size = Number(given ?? row?.size);
   if (row !== undefined && size > 0) return () => row.run(size);
-  throw new Error(`"${argument}" is not ROW or ROW=SIZE: the rows are ${[...rows.keys()].join(', ')}`);
+  throw new Error(`"${argument}" is not ROW or ROW=GB: the rows are ${[...rows.keys()].join(', ')}`);
 });
 for (const run of chosen) await run();
 console.log(`load average: ${loadavg()[0]?.toFixed(1)}`);

@@ -2,10 +2,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiNode, ApiTask } from '../../src/client/index.ts';
 import { type Host, must, until } from '../../test/e2e/hosts.ts';
-import { call, get } from '../../test/e2e/truth.ts';
+import { get } from '../../test/e2e/truth.ts';
 import { measureHostsMs } from '../processes.ts';
 import { median } from './report.ts';
-import { createService, removeService, serviceSpec } from './services.ts';
+import { createService, hasCrun, removeService, serviceSpec } from './services.ts';
 import { addressOf, type Ground } from './subject.ts';
 
 type Figures = Record<string, number>;
@@ -15,16 +15,24 @@ const line = 'GET /products/123?page=2 200 5123 https://shop.example.com/ Mozill
 const fullLogLines = 140_000;
 const windowMs = 10_000;
 
-/** Runs the tasks on the leader's host, because an engine reaches no other. `work` gets a container. */
+interface Tasks {
+  readonly replicas?: number;
+  readonly runtime?: string;
+  readonly container?: object;
+}
+
+/**
+ * Runs the tasks on the leader's host, because an engine reaches no other. `work` is called with
+ * the name of one container.
+ */
 async function withTasks<T>(
   ground: Ground,
-  replicas: number,
-  container: object,
+  { replicas = 1, runtime = 'runc', container = {} }: Tasks,
   work: (name: string) => Promise<T>,
 ): Promise<T> {
   const { leader } = ground;
   const node = (await get<ApiNode[]>(leader, '/nodes')).find((one) => addressOf(one) === leader.address);
-  const spec = serviceSpec(ground, 'app', replicas);
+  const spec = serviceSpec(ground, 'app', replicas, runtime);
   const TaskTemplate = {
     ...spec.TaskTemplate,
     ContainerSpec: { ...spec.TaskTemplate.ContainerSpec, ...container },
@@ -67,18 +75,20 @@ async function timeShell(host: Host, script: string, expected: number, runs = 1)
 export async function logSteadily(ground: Ground): Promise<Figures> {
   // `read` waits without starting a process.
   const Command = ['sh', '-c', `sleep 1000000 | while :; do echo '${line}'; read -t 0.02 nothing; done`];
-  return { steady: await withTasks(ground, 10, { Command }, () => measureCpu(ground)) };
+  return { steady: await withTasks(ground, { replicas: 10, container: { Command } }, () => measureCpu(ground)) };
 }
 
 export async function checkHealth(ground: Ground): Promise<Figures> {
-  const Healthcheck = { Test: ['CMD-SHELL', 'true'], Interval: 5e9 };
-  return { health: await withTasks(ground, 20, { Healthcheck }, () => measureCpu(ground)) };
+  const container = { Healthcheck: { Test: ['CMD-SHELL', 'true'], Interval: 5e9 } };
+  const measure = (runtime: string) =>
+    withTasks(ground, { replicas: 20, runtime, container }, () => measureCpu(ground));
+  return { health: await measure('runc'), ...((await hasCrun(ground)) && { 'health crun': await measure('crun') }) };
 }
 
 export function readFullLog(ground: Ground): Promise<Figures> {
   const { leader, client } = ground;
   const Command = ['sh', '-c', `yes '${line}' | head -n ${fullLogLines - 1}; echo done; exec sleep 1000000`];
-  return withTasks(ground, 1, { Command }, async (name) => {
+  return withTasks(ground, { container: { Command } }, async (name) => {
     await until(
       'the log is full',
       async () => (await runShell(leader, `docker logs -n 1 ${name}`)) === 'done' || undefined,
@@ -90,21 +100,9 @@ export function readFullLog(ground: Ground): Promise<Figures> {
   });
 }
 
-export function floodLog(ground: Ground): Promise<Figures> {
-  return withTasks(ground, 1, { Command: ['yes'] }, async () => {
-    let flood = 0;
-    for (const end = performance.now() + 2_000; performance.now() < end; await pause(5)) {
-      const began = performance.now();
-      await call(ground.leader, 'GET', '/services');
-      flood = Math.max(flood, performance.now() - began);
-    }
-    return { flood };
-  });
-}
-
 export function pipeThroughExec(ground: Ground): Promise<Figures> {
   const { leader, follower, orchestrator } = ground;
-  return withTasks(ground, 1, {}, async (name) => {
+  return withTasks(ground, {}, async (name) => {
     const out = `docker exec ${name} dd if=/dev/zero bs=1000000 count=500 2>/dev/null | wc -c`;
     // busybox's `wc` would be slower than the stream.
     const into = `head -c 500000000 /dev/zero | docker exec -i ${name} dd of=/dev/null bs=65536 2>/dev/null; echo $?`;

@@ -7,7 +7,6 @@ import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { execute } from '../../test/e2e/hosts.ts';
-import { slowDiskObstacle } from '../slow-disk.ts';
 import { useNewestDocker } from './newest-docker.ts';
 import { packagedCommand } from './packaged.ts';
 import { compare, figure, jsonLine, table } from './report.ts';
@@ -68,28 +67,15 @@ function options(): Options {
  * them whenever a file is made: the second side would pay for what the first one removed, a tenth
  * of its time when containers are created.
  */
-async function diskAtRest(meanwhile: () => Promise<void>): Promise<void> {
+async function waitForDiskAtRest(): Promise<void> {
   await execute('sync', []);
-  await Promise.all([pause(65_000), meanwhile()]);
+  await pause(65_000);
 }
 
-/** A cluster of its own, whose files are on other disks. */
-async function writeToSlowDisks(orchestrator: Orchestrator, into: Measured): Promise<void> {
-  const obstacle = slowDiskObstacle();
-  if (obstacle !== undefined) return say(`SLOW DISKS ARE NOT MEASURED: ${obstacle}`);
-  const subject = await Subject.up(orchestrator, { ...into.setting, hasSlowDisks: true });
-  try {
-    await pause(5_000); // Swarm still sets up its networks
-    record(into, (await tests['writes 1']?.(await subject.settled())) ?? {}, 'slow ');
-  } finally {
-    await clearHosts();
-  }
-}
-
-function record({ name, figures }: Measured, measured: Readonly<Record<string, number>>, prefix = ''): void {
+function record({ name, figures }: Measured, measured: Readonly<Record<string, number>>): void {
   for (const [what, value] of Object.entries(measured)) {
-    figures.set(prefix + what, [...(figures.get(prefix + what) ?? []), value]);
-    say(`${name}, ${prefix}${what}: ${figure(value)}`);
+    figures.set(what, [...(figures.get(what) ?? []), value]);
+    say(`${name}, ${what}: ${figure(value)}`);
   }
 }
 
@@ -98,11 +84,7 @@ function record({ name, figures }: Measured, measured: Readonly<Record<string, n
  * side.
  */
 async function round(orchestrator: Orchestrator, wanted: Options['tests'], into: Measured): Promise<void> {
-  const wants = (pattern: RegExp) => wanted.some(([name]) => pattern.test(name));
-  const slowWrites = async () => {
-    if (wants(/^writes 1$/)) await attempt(into, 'slow disks', () => writeToSlowDisks(orchestrator, into));
-  };
-  await (wants(/^(create|crun|update)/) ? diskAtRest(slowWrites) : slowWrites());
+  if (wanted.some(([name]) => /^(create|crun|update)/.test(name))) await waitForDiskAtRest();
   await attempt(into, 'the round', async () => {
     for (let left = wanted; left.length > 0; ) {
       const subject = await Subject.up(orchestrator, into.setting);

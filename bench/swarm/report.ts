@@ -48,10 +48,13 @@ export function compare(ours: Figures, peer: Figures): readonly Row[] {
   });
 }
 
-function judgeRow({ case: { goal, better }, value, peerValue, limit }: Omit<Row, 'verdict'>): Verdict {
-  if (goal === undefined || value === undefined) return '';
-  const base = { unit: 1, peer: peerValue, limit }[goal.against];
-  return base === undefined ? '' : judge(value, better, goal.value * base);
+function judgeRow({ case: { goals = [], better }, value, peerValue, limit }: Omit<Row, 'verdict'>): Verdict {
+  const verdicts = goals.map((goal) => {
+    const base = { unit: 1, peer: peerValue, limit }[goal.against];
+    return value === undefined || base === undefined ? '' : judge(value, better, goal.value * base);
+  });
+  if (verdicts.includes('MISSED')) return 'MISSED';
+  return verdicts.length === 0 || verdicts.includes('') ? '' : 'ok';
 }
 
 export function judge(value: number, better: Case['better'], goal: number): Verdict {
@@ -66,7 +69,7 @@ export function table(rows: readonly Row[], names: { readonly ours: string; read
     amount(row.value, row.case) + range(row.rounds),
     row.limit === undefined ? '' : amount(row.limit, row.case),
     row.ratio === undefined ? '' : figure(row.ratio),
-    describeGoal(row.case),
+    describeGoals(row.case),
     row.verdict,
   ]);
   return markdown(head, body);
@@ -100,10 +103,11 @@ function range(rounds: readonly number[]): string {
   return rounds.length < 2 ? '' : ` (${figure(Math.min(...rounds))} to ${figure(Math.max(...rounds))})`;
 }
 
-function describeGoal({ goal, better, unit }: Case): string {
-  if (goal === undefined) return '';
-  const base = { unit: ` ${unit}`, peer: '×', limit: '× the limit' }[goal.against];
-  return `${better === 'less' ? '≤' : '≥'} ${figure(goal.value)}${base}`;
+function describeGoals({ goals = [], better, unit }: Case): string {
+  const bases = { unit: ` ${unit}`, peer: '×', limit: '× the limit' };
+  return goals
+    .map(({ against, value }) => `${better === 'less' ? '≤' : '≥'} ${figure(value)}${bases[against]}`)
+    .join(', ');
 }
 
 export function figure(value: number): string {

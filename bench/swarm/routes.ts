@@ -6,7 +6,6 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { realClock } from '../../src/lib/real.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
@@ -85,23 +84,6 @@ export function routeRate(ground: Ground): Promise<Figures> {
       'route memory share': (100 * ours.mb) / mb,
     };
     return { ...figures, 'traefik rate': rate, 'traefik posts': posts, 'traefik memory': mb, ...shares };
-  });
-}
-
-/** Measures with, without, without and with the request files, so that a drift cancels out. */
-export function compareRequestFiles(ground: Ground): Promise<Figures> {
-  const { leader } = ground;
-  return withRoute(ground, async () => {
-    const measureWith = async (retention: string): Promise<number> => {
-      await leader.ok(['update', '--log-retention', retention]);
-      await pause(1_200); // the daemon looks at its proxy once a second
-      return requestRate(leader, `https://${site}/`, ['-d3s']);
-    };
-    await requestRate(leader, `https://${site}/`, ['-d1s']); // warms up
-    const first = await measureWith('168h');
-    const without = (await measureWith('0s')) / 2 + (await requestRate(leader, `https://${site}/`, ['-d3s'])) / 2;
-    const rate = (first + (await measureWith('168h'))) / 2;
-    return { 'files rate': rate, 'files without': without, 'files share': (100 * rate) / without };
   });
 }
 

@@ -17,6 +17,11 @@ export function serviceSpec({ image }: Ground, name: string, replicas: number, r
   };
 }
 
+/** Whether this side offers crun. Swarm is always measured with runc. */
+export async function hasCrun({ leader }: Ground): Promise<boolean> {
+  return 'crun' in (await get<{ Runtimes: object }>(leader, '/info')).Runtimes;
+}
+
 /** Returns once all replicas run. */
 export async function createService({ leader }: Ground, spec: ReturnType<typeof serviceSpec>): Promise<void> {
   await call(leader, 'POST', '/services/create', spec);

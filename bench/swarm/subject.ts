@@ -11,7 +11,6 @@ import { findProgram, notInstalled } from '../../src/worker/system/programs.ts';
 import { execute, type Host, Hosts, type HostsOptions, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { busyboxImage, pushImage } from '../../test/fixtures/images.ts';
-import { mountSlowDisk } from '../slow-disk.ts';
 
 export type Orchestrator = 'swarm' | 'tscluster';
 
@@ -31,8 +30,6 @@ export interface Ground {
 export interface Setting {
   /** Runs tscluster. */
   readonly command: readonly string[];
-  /** Each daemon keeps its data on a slow disk. */
-  readonly hasSlowDisks?: boolean;
   /** tscluster's data path. Swarm cannot encrypt its published ports, so it stays as it is. */
   readonly isEncrypted?: boolean;
 }
@@ -68,10 +65,9 @@ export class Subject {
   }
 
   static async up(orchestrator: Orchestrator, setting: Setting): Promise<Subject> {
-    const { command, hasSlowDisks = false, isEncrypted = false } = setting;
+    const { command, isEncrypted = false } = setting;
     const hosts = await Hosts.up(options);
     try {
-      if (hasSlowDisks) for (const host of hosts.hosts) await mountSlowDisk(host);
       const registry = await hosts.startRegistry();
       const busybox = await busyboxImage();
       await pushImage(registry, 'library/bb:latest', busybox);

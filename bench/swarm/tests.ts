@@ -5,20 +5,20 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/index.ts';
-import { execute, type Host, until } from '../../test/e2e/hosts.ts';
+import { execute, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
-import { hostMemoryMb, peakMb, sum, totalMs } from '../processes.ts';
-import { checkHealth, floodLog, logSteadily, pipeThroughExec, readFullLog } from './all-day.ts';
+import { sum, totalMs } from '../processes.ts';
+import { checkHealth, logSteadily, pipeThroughExec, readFullLog } from './all-day.ts';
 import { deploy } from './deploy.ts';
 import { containerdAlone, syncRate } from './limits.ts';
-import { buildAndDeploy, largeImage } from './own-images.ts';
+import { buildAndDeploy } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
-import { restWithServices } from './resting.ts';
-import { compareRequestFiles, routeRate, routeUpdates } from './routes.ts';
-import { allRun, createService, removeService, serviceSpec } from './services.ts';
+import { restAfterDeploy, restWithServices } from './resting.ts';
+import { routeRate, routeUpdates } from './routes.ts';
+import { allRun, createService, hasCrun, removeService, serviceSpec } from './services.ts';
 import { addressOf, type Ground } from './subject.ts';
-import { distantMove, moveDowntime, volumeMove } from './volume-move.ts';
+import { moveDowntime, volumeMove } from './volume-move.ts';
 
 /** Case of the targets → figure. */
 type Figures = Readonly<Record<string, number>>;
@@ -26,7 +26,7 @@ export type Test = (ground: Ground) => Promise<Figures>;
 
 /** In this order: what cuts cables comes after what does not depend on it. */
 export const tests: Readonly<Record<string, Test>> = {
-  memory,
+  memory: restAfterDeploy,
   'create 3': (ground) => create(ground, 3),
   'create 30': (ground) => create(ground, 30),
   'create 100': (ground) => create(ground, 100),
@@ -38,51 +38,30 @@ export const tests: Readonly<Record<string, Test>> = {
   logs: readFullLog,
   bulk: pipeThroughExec,
   health: checkHealth,
-  flood: floodLog,
   rebalance,
   move: volumeMove,
-  distant: distantMove,
   downtime: moveDowntime,
   'route rate': routeRate,
-  'route files': compareRequestFiles,
   'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
   'writes 1': (ground) => writes(ground, 1),
   'writes 32': (ground) => writes(ground, 32),
-  'reads 16': (ground) => reads(ground, 16),
-  rest,
   resting: restWithServices,
   'create limits': createLimits,
-  'image memory': largeImage,
   'image deploy': buildAndDeploy,
 };
 
 /** Rows that belong together, by the names of their tests or the first words of those. */
 export const groups: Readonly<Record<string, readonly string[]>> = {
   tasks: ['create', 'crun', 'update', 'exec'],
-  'all-day': ['steady', 'logs', 'bulk', 'health', 'flood', 'route files'],
-  deploys: ['deploy', 'image'],
-  failures: ['failover', 'leader', 'rebalance'],
-  routes: ['route'],
-  moves: ['move', 'distant', 'downtime'],
-  load: ['memory', 'writes', 'reads', 'rest', 'resting'],
+  'all-day': ['steady', 'logs', 'bulk', 'health'],
+  deploys: ['deploy', 'image', 'rebalance', 'route updates'],
+  failures: ['failover', 'leader'],
+  routes: ['route rate'],
+  moves: ['move', 'downtime'],
+  load: ['memory', 'writes', 'resting'],
 };
-
-/** Of a new cluster. The pauses let it collect what the start threw away. */
-async function memory(ground: Ground): Promise<Figures> {
-  await pause(5_000);
-  const empty = memoryMb(ground);
-  await createService(ground, serviceSpec(ground, 'resting', 10));
-  await pause(5_000);
-  const withTasks = memoryMb(ground);
-  await removeService(ground, 'resting', 10);
-  return { memory: empty, 'memory 10': withTasks };
-}
-
-function memoryMb({ hosts }: Ground): number {
-  return Math.max(...hosts.hosts.map(({ dir }) => hostMemoryMb(`${dir}/data`)));
-}
 
 async function create(ground: Ground, replicas: number): Promise<Figures> {
   const { ms, cpuMs } = await timeCreation(ground, replicas, 'runc');
@@ -94,10 +73,6 @@ async function createWithCrun(ground: Ground): Promise<Figures> {
   if (!(await hasCrun(ground))) return {};
   const ms = async (replicas: number) => (await timeCreation(ground, replicas, 'crun')).ms;
   return { 'crun 3': await ms(3), 'crun 30': await ms(30) };
-}
-
-async function hasCrun({ leader }: Ground): Promise<boolean> {
-  return 'crun' in (await get<{ Runtimes: object }>(leader, '/info')).Runtimes;
 }
 
 /** From the request to all replicas running, and what all daemons used meanwhile. */
@@ -135,27 +110,6 @@ async function createLimits(ground: Ground): Promise<Figures> {
   if (await hasCrun(ground)) for (const replicas of [3, 30]) await measure('crun', replicas, 'crun');
   await removeService(ground, 'original', 3);
   return figures;
-}
-
-/** Three minutes after the load: V8 gives its heap back after about 100 s. */
-async function rest(ground: Ground): Promise<Figures> {
-  await pause(180_000 - restMs);
-  const peak = Math.max(...ground.hosts.hosts.map(({ pid }) => peakMb(pid)));
-  return { ...(await sharesOfCore(ground, 'rest')), 'memory after': memoryMb(ground), 'memory peak': peak };
-}
-
-const restMs = 20_000;
-
-/** In per cent, with the daemon's programs. A follower's is the mean of both. */
-async function sharesOfCore({ leader, hosts }: Ground, name: string): Promise<Figures> {
-  const share = async ({ pid }: Host) => {
-    const before = totalMs(pid);
-    await pause(restMs);
-    return ((totalMs(pid) - before) / restMs) * 100;
-  };
-  const followers = hosts.hosts.filter((host) => host !== leader);
-  const [first, ...others] = await Promise.all([share(leader), ...followers.map(share)]);
-  return { [`${name} leader`]: first, [`${name} follower`]: sum(others) / others.length };
 }
 
 /** From the request to "completed", one replica after the other, each watched for 100 ms. */
@@ -267,14 +221,6 @@ async function writes(ground: Ground, clients: number): Promise<Figures> {
     [`${name} p50`]: within(0.5),
     [`${name} p99`]: within(0.99),
   };
-}
-
-async function reads({ leader }: Ground, clients: number): Promise<Figures> {
-  const seconds = 3;
-  const figures: Record<string, number> = {};
-  for (const path of ['/services', '/tasks', '/nodes'])
-    figures[`reads ${path}`] = (await load(clients, seconds, () => get(leader, path))).length / seconds;
-  return figures;
 }
 
 /**

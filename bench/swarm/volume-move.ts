@@ -5,7 +5,6 @@ import { running } from '../../test/e2e/cluster.ts';
 import { type Host, must, until } from '../../test/e2e/hosts.ts';
 import { measureWork, peakMb } from '../processes.ts';
 import { withRestingFiles } from '../resting-files.ts';
-import { delayConnections } from './delay.ts';
 import type { Ground } from './subject.ts';
 
 /** A file for the task to write. */
@@ -23,24 +22,14 @@ const inside = ({ namespace }: Host) => `--net=/run/netns/${namespace}`;
 /** 1 GB, beside rsync alone between the same hosts. */
 export async function volumeMove(ground: Ground): Promise<Record<string, number>> {
   if (ground.orchestrator === 'swarm') return {};
-  const { moveMs, cpuMs, aloneMs, downMs } = await timeMove(ground, { restingMb: 980, withRsync: true });
+  const { moveMs, cpuMs, aloneMs } = await timeMove(ground, { restingMb: 980, withRsync: true });
   return {
     move: moveMs,
     'move rsync': aloneMs,
     'move cpu': cpuMs,
     'move memory': Math.max(...ground.hosts.hosts.map(({ pid }) => peakMb(pid))),
-    'move down': downMs,
     'move ratio': (100 * moveMs) / aloneMs,
-    'move down ratio': (100 * downMs) / moveMs,
   };
-}
-
-/** The same with 20 ms for each round trip between two hosts. */
-export async function distantMove(ground: Ground): Promise<Record<string, number>> {
-  if (ground.orchestrator === 'swarm') return {};
-  const stop = await delayConnections(ground.hosts, [22, 2377], 20);
-  const { moveMs, aloneMs } = await timeMove(ground, { restingMb: 980, withRsync: true }).finally(stop);
-  return { distant: moveMs, 'distant rsync': aloneMs, 'distant ratio': (100 * moveMs) / aloneMs };
 }
 
 export async function moveDowntime(ground: Ground): Promise<Record<string, number>> {

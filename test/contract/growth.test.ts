@@ -1,6 +1,6 @@
 /**
  * Syncs, tasks and clients leave nothing in the heap. The simulator has fakes for networks, logs
- * and containerd, so this runs their real code. `bench/heap.ts` does the same with whole daemons.
+ * and containerd, so this runs their real code.
  */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';

@@ -1,7 +1,7 @@
 export interface Result {
   readonly case: string;
   readonly value: number;
-  readonly unit: 'ms' | '1/s' | 'Mbit/s';
+  readonly unit: 'ms' | 'Mbit/s';
   readonly ratio?: number;
   /** The least ratio that the project aims for. */
   readonly goal?: number;
