@@ -396,7 +396,9 @@ test('a task on the third guest has its port and its way out, also after firewal
 
 test("the guide's stack runs", async () => {
   await threeNodes();
-  await reader.follow(stepsOf('Deploy a stack'));
+  // The guide shows the plan for one host and a new stack, which `one-machine.test.ts` checks.
+  const omitPlan = (shown = '') => shown.replace(/^Creating[^]* unchanged\n/, '');
+  await reader.follow(stepsOf('Deploy a stack').map((step) => ({ ...step, shown: omitPlan(step.shown) })));
 });
 
 test('doctor finds nothing', async () => {

@@ -146,7 +146,7 @@ export class Guest {
     try {
       await this.#boot(qemuArgs);
     } catch (error) {
-      writeFileSync(marks.kvmFailed, readFileSync(`${this.#logs}.console.log`));
+      appendFileSync(marks.kvmFailed, readFileSync(`${this.#logs}.console.log`));
       throw error;
     } finally {
       clearTimeout(limit);
