@@ -1,6 +1,6 @@
 /**
  * Two managers with the kernel's WireGuard, one under ufw and one under firewalld. `install` upgrades
- * them from 0.2.0 under load. Then they show what the tunnel costs, and what it outlasts.
+ * them from 0.2.0 under load. Then they show what the tunnel carries, and what it outlasts.
  */
 import { existsSync } from 'node:fs';
 import { Agent } from 'node:https';
@@ -60,6 +60,11 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
   });
 
   test('POSTs do not fill the smallest conntrack table, so no packet is dropped for it', async ({ annotate }) => {
+    const expectUntracked = async () => {
+      for (const entries of await onAll('conntrack -L -p udp')) expect(entries).not.toContain('dport=4789');
+    };
+    // 0.2.0 has tracked VXLAN, and its entries last for half a minute.
+    await eventually(expectUntracked);
     // Guests are slow. With these timeouts every entry stays, unless our rules shorten its life.
     const settings = ['max=8192', 'udp_timeout=3600', 'tcp_timeout_close=3600'];
     await onAll(`sysctl ${settings.map((setting) => `net.netfilter.nf_conntrack_${setting}`).join(' ')}`);
@@ -74,7 +79,7 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
     // Two first packets of one connection may clash, which also counts as a drop.
     for (const counters of await onAll('conntrack -S'))
       expect(counters).toMatch(/ insert_failed=(\d+) drop=\1 early_drop=0 /);
-    for (const entries of await onAll('conntrack -L -p udp')) expect(entries).not.toContain('dport=4789');
+    await expectUntracked();
     expect((await nodeTable(near)).map(({ status }) => status)).toEqual(['Ready', 'Ready']);
   });
 
@@ -84,33 +89,13 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
     return `nsenter --net --target ${(await pids(guest)).find((line) => line.includes(id))?.split(' ')[1]}`;
   }
 
-  /** A tunnel of its own between the hosts, with the same MTU. */
-  async function addWireGuard(): Promise<void> {
-    const keys = await onAll('umask 77; wg genkey | tee /etc/wireguard/alone | wg pubkey');
-    await near.sh('ufw allow 51820/udp');
-    await far.sh('firewall-cmd --add-port=51820/udp --add-port=5201/tcp');
-    for (const [at, guest] of guests.entries())
-      await guest.sh(`ip link add alone type wireguard; ip address add 192.168.92.${at + 1}/24 dev alone
-        wg set alone listen-port 51820 private-key /etc/wireguard/alone peer ${keys[1 - at].trim()} \\
-          endpoint ${addresses[1 - at]}:51820 allowed-ips 192.168.92.0/24
-        ip link set alone mtu 1440 up`);
-  }
-
-  async function megabits(client: string, server: string, address: string): Promise<number> {
-    await far.sh(`${server} iperf3 --server --one-off --daemon`);
-    const json = await eventually(() => near.sh(`${client} iperf3 --client ${address} --time 6 --omit 1 --json`));
-    return JSON.parse(json).end.sum_received.bits_per_second / 1e6;
-  }
-
-  test('a stream between containers passes the tunnel, and its rate is noted', async ({ annotate }) => {
-    await addWireGuard();
+  test('a stream between containers passes the tunnel', async () => {
     const [from, to] = [await enter(near, 'idle'), await enter(far, 'site')];
     const address = await inside(near, 'idle.1', "nslookup -type=a tasks.site | awk '/^Address: /{print $2}'");
-    for (let round = 0; round < 5; round++) {
-      const rates = [await megabits('', '', '192.168.92.2'), await megabits(from, to, address)];
-      await annotate(`Mbit/s of WireGuard alone, and of the data path: ${rates.map((rate) => rate.toFixed(1))}`);
-      expect(Math.min(...rates)).toBeGreaterThan(0);
-    }
+    await far.sh(`${to} iperf3 --server --one-off --daemon`);
+    const json = await eventually(() => near.sh(`${from} iperf3 --client ${address} --bytes 20M --json`));
+    // The sender's buffers may still hold the rest when the stream ends.
+    expect(JSON.parse(json).end.sum_received.bytes).toBeGreaterThan(10e6);
   });
 
   test("the tunnel is back after firewalld reloads, and after a reboot under Ubuntu's profile for wg", async () => {
