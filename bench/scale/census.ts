@@ -8,8 +8,8 @@ import type { ClusterView } from '../../src/model/view.ts';
 export class Census {
   /** Nodes that are ready. */
   ready = 0;
-  /** How often a node stopped being ready. */
-  failures = 0;
+  /** Ids of the nodes that have stopped being ready at some time. */
+  readonly failed = new Set<string>();
   /** Ids of the tasks that run and are meant to, on nodes that are ready. */
   readonly running = new Set<string>();
   readonly #view: ClusterView;
@@ -43,7 +43,7 @@ export class Census {
     const is = after?.status.state === 'ready';
     if (was === is) return;
     this.ready += is ? 1 : -1;
-    if (was) this.failures += 1;
+    if (was) this.failed.add(before.id);
     for (const task of this.#view.tasksOfNode(after?.id ?? before?.id ?? '')) this.#task(undefined, task);
   }
 

@@ -39,6 +39,7 @@ const slowness = values['registration-ms'];
 const registrationMs = slowness === undefined ? 0 : count('registration-ms', slowness);
 const limitMs = 30 * 60_000;
 const loopLimitMs = 100;
+const silencedNode = 0;
 
 const cluster = await ScaleCluster.open(nodes);
 const meter = new Meter(cluster.member);
@@ -62,9 +63,8 @@ async function run(): Promise<void> {
   if (claims.length !== sites) throw new Error(`${claims.length} of ${sites} volumes have a claim`);
   await phase(`at rest for ${values.idle} s`, () => sleep(realClock, Number(values.idle) * 1000));
   await phase('a node dies', async () => {
-    const [lost] = view.list('node');
-    cluster.silence(0);
-    await until(() => view.get('node', lost?.id ?? '')?.status.state === 'down');
+    cluster.silence(silencedNode);
+    await until(() => view.get('node', `node${silencedNode}`)?.status.state === 'down');
     await until(() => census.running.size === services * replicas + sites);
   });
   await phase(`update of a service of ${replicas}`, async () => {
@@ -72,7 +72,7 @@ async function run(): Promise<void> {
     await until(() => view.serviceByName('service0')?.updateStatus?.state === 'completed');
   });
   await phase('two managers join', () => cluster.addManagers(until));
-  if (census.failures > 1) throw new Error(`the leader took ${census.failures - 1} healthy nodes for down`);
+  checkFailed('the leader', [...census.failed]);
   await loseLeader();
 }
 
@@ -105,8 +105,15 @@ async function loseLeader(): Promise<void> {
 /** No node may go down, even where the brake keeps its tasks in place. */
 async function lookAt(leader: Peer) {
   const seen = await leader.ask({ kind: 'look' }, 'seen');
-  if (seen.failures > 0) throw new Error(`the new leader took ${seen.failures} healthy nodes for down`);
+  checkFailed('the new leader', seen.failed);
   return seen;
+}
+
+/** A manager that joins may replay the death of the silenced node at any later time. */
+function checkFailed(who: string, failed: readonly string[]): void {
+  const healthy = failed.filter((id) => id !== `node${silencedNode}`);
+  if (healthy.length > 0)
+    throw new Error(`${who} took ${healthy.length} healthy nodes for down, such as ${healthy[0]}`);
 }
 
 async function phase(name: string, work: () => Promise<void>): Promise<void> {

@@ -19,7 +19,7 @@ export type PeerNews =
   | { readonly kind: 'parcels'; readonly parcels: readonly Parcel[] }
   | { readonly kind: 'begun' }
   | { readonly kind: 'cost'; readonly cost: Cost }
-  | { readonly kind: 'seen'; readonly version: number; readonly registered: number; readonly failures: number }
+  | { readonly kind: 'seen'; readonly version: number; readonly registered: number; readonly failed: readonly string[] }
   | { readonly kind: 'counted'; readonly running: string };
 
 interface Opened {
@@ -53,7 +53,6 @@ async function obey(order: PeerOrder): Promise<void> {
       return sessions.arrive(order.parcels);
     case 'begin':
       sessions.registrationMs = order.registrationMs;
-      member.census.failures = 0;
       end = meter.begin(order.phase);
       return tell({ kind: 'begun' });
     case 'end':
@@ -64,7 +63,7 @@ async function obey(order: PeerOrder): Promise<void> {
         kind: 'seen',
         version: member.store.view.version,
         registered: sessions.registered,
-        failures: member.census.failures,
+        failed: [...member.census.failed],
       });
     case 'census':
       return tell({ kind: 'counted', running: member.census.fingerprint() });
