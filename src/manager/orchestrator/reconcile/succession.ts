@@ -114,11 +114,20 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
     restarts,
     ...(failures === 0 ? {} : { failures }),
     ...(alike ? { like: last.id } : {}),
-    ...(isSame ? begunAfter(last, now) : {}),
+    ...(isSame || isAwaitedByUpdate(last, context) ? begunAfter(last, now) : {}),
     ...(renews !== undefined && !isCutOff && (alike || isSettled(last, service)) && { renews }),
     ...(waits ? { notBefore: dueAt ?? now } : {}),
     ...defined({ replaces: after?.id, moveBegunAt: last.runningSince === undefined ? last.moveBegunAt : undefined }),
   };
+}
+
+/**
+ * Whether the running update still waits for the task's release to work. The task may be of an
+ * earlier version of the spec, if only the placement has changed since.
+ */
+function isAwaitedByUpdate(task: Task, { service, nodeOf }: SlotContext): boolean {
+  if (service.updateStatus?.state !== 'updating' || workedSince(task) !== undefined) return false;
+  return !isOutdated(task, service, nodeOf(task.nodeId));
 }
 
 /**
