@@ -155,7 +155,8 @@ describe('an update', () => {
       'start-first',
     ];
     const more = ['--replicas', '4', '--constraint-add', 'node.role==manager', '--label-add', 'tier=front'];
-    expect(await dockerOk('service', 'update', ...flags, ...more, 'web')).toContain('converged');
+    // docker prints no "converged" if the update completes between two of its polls.
+    await dockerOk('service', 'update', ...flags, ...more, 'web');
     await reaches('web', 'completed'); // docker waits for the monitor period by its own clock
     expect(await running(first, 'web')).toHaveLength(4);
   });
