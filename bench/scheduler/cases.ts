@@ -15,7 +15,7 @@ export interface Case {
    */
   readonly path: 'group' | 'one-off';
   /** SwarmKit's time, ms. */
-  readonly peer?: number;
+  readonly peer: number;
 }
 
 /** Of SwarmKit's time. */
@@ -30,9 +30,6 @@ export const cases: readonly Case[] = [
   { ...group, name: '1k/10k', nodes: 1_000, tasks: 10_000, peer: 490 },
   { ...group, name: '1k/100k', nodes: 1_000, tasks: 100_000, peer: 5_690 },
   { ...group, name: '100k/1k', nodes: 100_000, tasks: 1_000, peer: 280 },
-  { ...group, name: '1k/1k constrained', nodes: 1_000, tasks: 1_000, constrained: true },
-  { ...group, name: '1k/10k constrained', nodes: 1_000, tasks: 10_000, constrained: true },
-  { ...group, name: '1k/100k constrained', nodes: 1_000, tasks: 100_000, constrained: true },
   { ...oneOff, name: '1k/1k one-off', nodes: 1_000, tasks: 1_000, peer: 82 },
   { ...oneOff, name: '1k/10k one-off', nodes: 1_000, tasks: 10_000, peer: 631 },
   { ...constrained, name: '1k/1k one-off constrained', nodes: 1_000, tasks: 1_000, peer: 103 },
@@ -46,6 +43,5 @@ const debounceMs = 50;
 
 /** The case with SwarmKit's time on a machine where the calibration takes `calibrationMs`. */
 export function scaled(one: Case, calibrationMs: number): Case {
-  if (one.peer === undefined) return one;
   return { ...one, peer: Math.round(debounceMs + ((one.peer - debounceMs) * calibrationMs) / recordedCalibrationMs) };
 }

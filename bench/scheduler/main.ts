@@ -37,11 +37,11 @@ const results = measured.map(({ one, ms }) => ({ one: scaled(one, calibration), 
 const head = ['nodes/tasks', 'SwarmKit', 'tscluster', 'ratio', 'per second', 'verdict'];
 const body = results.map(({ one, ms }) => [
   one.name,
-  one.peer === undefined ? '-' : `${one.peer} ms *`,
+  `${one.peer} ms *`,
   `${ms.toFixed(0)} ms`,
-  one.peer === undefined ? '' : (ms / one.peer).toFixed(3),
+  (ms / one.peer).toFixed(3),
   String(Math.round(one.tasks / (ms / 1000))),
-  one.peer === undefined ? '' : judge(ms / one.peer, 'less', ratioGoal),
+  judge(ms / one.peer, 'less', ratioGoal),
 ]);
 console.log(markdown(head, body));
 console.log(`\n* recorded earlier, and scaled to this machine: the calibration took ${calibration.toFixed(0)} ms\n`);
@@ -49,7 +49,6 @@ for (const { one, ms } of results) console.log(jsonLine(one, ms));
 
 function jsonLine({ name, peer }: Case, ms: number): string {
   const result = { bench: 'scheduler', case: name, value: Number(ms.toPrecision(3)), unit: 'ms' };
-  if (peer === undefined) return JSON.stringify(result);
   const ratio = Number((ms / peer).toPrecision(3));
   return JSON.stringify({ ...result, peer: 'SwarmKit 2.1.0', peerValue: peer, ratio, recorded: true });
 }

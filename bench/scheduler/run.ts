@@ -10,7 +10,7 @@ import { createStore, type MemoryStore } from '../../src/manager/store/store.ts'
 import { TaskState } from '../../src/model/task-state.ts';
 import type { Case } from './cases.ts';
 
-export async function measure(one: Case): Promise<number> {
+export async function measure(one: Omit<Case, 'peer'>): Promise<number> {
   const store = createStore({ proposer: null, now: () => realClock.now(), defer: (run) => realClock.defer(run) });
   await store.batch(numbers(one.nodes), (tx, at) => tx.create('node', node(at)));
   const placement = createPlacement({ store, clock: realClock, log: silentLog });
