@@ -1,4 +1,4 @@
-/** The loss of managers on real hosts, for the test and the benchmark of recovery. */
+/** The loss of managers on real hosts, for the tests of recovery. */
 import { join } from 'node:path';
 import { beCalm, formCluster, nodeTable, page, running } from './cluster.ts';
 import { type Host, type Hosts, until } from './hosts.ts';

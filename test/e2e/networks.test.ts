@@ -31,7 +31,7 @@ beforeAll(async () => {
   await bed.create('api', 2, '--network', 'front', '--network', 'name=back,alias=backend', ...masqueraded);
   const own = ['-p', 'mode=host,published=8083,target=80', '-p', 'mode=host,published=9083,target=9000,protocol=udp'];
   await bed.create('db', 2, '--network', 'back', '--endpoint-mode', 'dnsrr', ...own);
-  await bed.create('other', 2, '--network', 'twin');
+  await bed.create('other', 2, '--network', 'same-subnet');
   await bed.settled();
 });
 afterAll(() => bed?.down());
@@ -85,9 +85,9 @@ describe('the matrix of names, addresses and ports is what the store says', () =
     await bed.matrix();
 
     await bed.remove('other', ...names);
-    await removed('twin');
-    await bed.createTwin();
-    await bed.create('other', 2, '--network', 'twin');
+    await removed('same-subnet');
+    await bed.createSameSubnet();
+    await bed.create('other', 2, '--network', 'same-subnet');
     await bed.settled();
     await bed.matrix();
     const now = await truth(first);
@@ -405,7 +405,7 @@ test('removing everything leaves nothing of it on any host', async () => {
     ]);
   }
   await bed.remove(...bed.wanted.keys());
-  for (const name of ['front', 'twin', 'back']) await removed(name);
+  for (const name of ['front', 'same-subnet', 'back']) await removed(name);
   for (const host of hosts.hosts) {
     await until(`${host.name} is clean`, async () => {
       const found = await remains(host, published);

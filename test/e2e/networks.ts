@@ -35,7 +35,7 @@ export class Bed {
       await formCluster(hosts, 3);
       await bed.first.ok(beCalm);
       await bed.first.ok(['network', 'create', '-d', 'overlay', '--subnet', '10.77.0.0/24', 'front']);
-      await bed.createTwin();
+      await bed.createSameSubnet();
       await bed.first.ok(['network', 'create', '-d', 'overlay', '--ipv6', '--subnet', 'fd00:77::/64', 'back']);
     } catch (error) {
       await bed.down();
@@ -50,9 +50,9 @@ export class Bed {
     await this.hosts.down();
   }
 
-  async createTwin(): Promise<void> {
+  async createSameSubnet(): Promise<void> {
     const same = ['--subnet', '10.77.0.0/24', '-o', 'tscluster.shared-subnet=true'];
-    await this.first.ok(['network', 'create', '-d', 'overlay', ...same, 'twin']);
+    await this.first.ok(['network', 'create', '-d', 'overlay', ...same, 'same-subnet']);
   }
 
   async create(name: string, replicas: number, ...args: readonly string[]): Promise<void> {

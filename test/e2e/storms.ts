@@ -1,4 +1,4 @@
-/** Nodes that fall silent on real hosts, for the test and the benchmark of failover. */
+/** Nodes that fall silent on real hosts, for the tests of failover. */
 import { beCalm, formCluster, nodeTable, running } from './cluster.ts';
 import { type Host, type Hosts, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';

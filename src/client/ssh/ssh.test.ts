@@ -7,7 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { Client, createClient } from '../index.ts';
 
 /** Stands in for ssh: the command runs here. `test/e2e/ssh.test.ts` has the real one. */
-const standIn = `echo "$$ $*" >>"$0.log"
+const fakeSsh = `echo "$$ $*" >>"$0.log"
 while [ "$1" != -- ]; do shift; done
 echo Welcome; exec sh -c "$3"`;
 
@@ -29,7 +29,7 @@ async function setUp(script: string, socket = 'api.sock') {
 }
 
 test('the clients of an address log in once, and the last one leaves nothing behind', async () => {
-  const { client, dir, logins } = await setUp(standIn);
+  const { client, dir, logins } = await setUp(fakeSsh);
   const other = new Client(client.address);
   await Promise.all([client.ping(), client.ping(), other.ping()]);
   other.close();
@@ -42,14 +42,14 @@ test('the clients of an address log in once, and the last one leaves nothing beh
 });
 
 test('a client logs in again when ssh has ended', async () => {
-  const { client, logins } = await setUp(standIn);
+  const { client, logins } = await setUp(fakeSsh);
   await client.ping();
   process.kill(Number.parseInt(logins().join(), 10));
   await expect.poll(() => client.ping().then(logins)).toHaveLength(2);
 });
 
 test('a login outlasts a restart of the daemon', async () => {
-  const { client, server, dir, logins } = await setUp(standIn);
+  const { client, server, dir, logins } = await setUp(fakeSsh);
   await client.ping();
   await once(server.close(), 'close');
   for (let count = 0; count < 3; count++) await expect(client.ping()).rejects.toThrow('Check that the daemon runs');
@@ -59,7 +59,7 @@ test('a login outlasts a restart of the daemon', async () => {
 });
 
 test('a stream that nobody reads holds up no other, and its end reaches the daemon', async () => {
-  const { client, server } = await setUp(standIn);
+  const { client, server } = await setUp(fakeSsh);
   let isClosed = false;
   server.removeAllListeners('request').on('request', ({ url }, response) => {
     if (url === '/_ping') response.end();
@@ -73,7 +73,7 @@ test('a stream that nobody reads holds up no other, and its end reaches the daem
 });
 
 test('large uploads and downloads pass each other', async () => {
-  const { client, server } = await setUp(standIn);
+  const { client, server } = await setUp(fakeSsh);
   const text = 'a'.repeat(4 * 2 ** 20);
   server.removeAllListeners('request').on('request', (request, response) => request.pipe(response));
   const echoes = await Promise.all([1, 2, 3, 4].map(() => client.checkPlan(text)));
@@ -83,7 +83,7 @@ test('large uploads and downloads pass each other', async () => {
 test.each([
   ['Permission denied (publickey).', 'echo "Permission denied (publickey)." >&2; exit 255'],
   ["needs OpenSSH's client", 'exit 127'],
-  ['none.sock is missing there', standIn],
+  ['none.sock is missing there', fakeSsh],
 ])('a failure says: %s', async (text, script) => {
   const { client } = await setUp(script, 'none.sock');
   await expect(client.ping()).rejects.toMatchObject({ sent: false, message: expect.stringContaining(text) });
