@@ -57,7 +57,7 @@ const constrainedSpec = { ...spec, Placement: { Constraints: ['node.labels.bench
 const labels = {};
 const endpoint = {};
 
-function task({ constrained, path }: Case, at: number): Draft<'task'> {
+function task({ constrained, path }: Omit<Case, 'peer'>, at: number): Draft<'task'> {
   return {
     id: `task${String(at).padStart(21, '0')}`,
     serviceId: path === 'group' ? 'service' : `service${at}`,
