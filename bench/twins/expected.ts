@@ -93,6 +93,10 @@ export const expected: Readonly<Record<string, Difference>> = {
     reason: 'The load decides between equal zones. Swarm chooses by chance.',
     ours: { allOnOne: false },
   },
+  'restart-finished-then-changes': {
+    reason: "In a one-time service, a new task's exit with 0 is its success. Swarm pauses the update.",
+    ours: { reruns: 3, update: 'completed' },
+  },
   'restart-no-such-program': {
     reason: 'A container that cannot be created is rejected.',
     ours: { states: '3×rejected' },
