@@ -12,8 +12,11 @@ const withDocker = test.skipIf(findProgram('docker') === undefined);
 /** Runs until it is signalled to stop, and then stops at once. */
 const patient = "trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
 const quickVerdict = ['--update-monitor', '500ms', '--rollback-monitor', '500ms'];
-/** For what fails at once: a busy machine may need long to tell. */
-const patientVerdict = ['--update-monitor', '10s', '--rollback-monitor', '500ms'];
+/**
+ * For a release that crashes, which a busy machine may need long to report. Without the delay, the
+ * update would begin in the next slot as soon as the first new task runs, as in Swarm.
+ */
+const patientVerdict = ['--update-monitor', '10s', '--update-delay', '10s', '--rollback-monitor', '500ms'];
 
 let hosts: Hosts;
 let first: Host;
@@ -124,7 +127,8 @@ describe('jobs', () => {
 });
 
 describe('an update', () => {
-  const broken = ['--args', 'sh -c "exit 3"'];
+  /** It runs long enough for the managers to see it running. */
+  const broken = ['--args', 'sh -c "sleep 1; exit 3"'];
 
   withDocker('docker pauses at a failure, is taken back, and rolls out', async () => {
     await create('web', '--replicas', '3', ...patientVerdict);
