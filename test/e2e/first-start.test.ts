@@ -14,6 +14,8 @@ import { lacksPostgres } from './product.ts';
 
 let hosts: Hosts;
 let manager: Host;
+/** What the latest deploy has printed so far. */
+let printed = '';
 
 const cli = (line: string) => manager.cli(line.split(' '));
 const ok = (line: string) => manager.ok(line.split(' '));
@@ -51,7 +53,11 @@ function deploy(stack: string, script: string | undefined, service: object = {},
     ...service,
   };
   writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services: { db }, volumes: { data: {} } }));
-  return cli(`stack deploy ${flag} -c ${folder}/compose.yaml ${stack}`);
+  printed = '';
+  const args = `stack deploy ${flag} -c ${folder}/compose.yaml ${stack}`.split(' ');
+  return manager.cli(args, '', hangMs, (text) => {
+    printed += text;
+  });
 }
 
 describe.skipIf(lacksPostgres)('a database on real hosts', () => {
@@ -76,9 +82,9 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     await eventually(() => query('slow', 'select query from pg_stat_activity').catch(String)).toContain(
       "pg_stat_file('go'",
     );
+    await eventually(async () => printed).toContain('Connection refused');
     await manager.ok(['exec', 'slow_db', 'touch', '/var/lib/postgresql/data/go']);
-    const { code, stdout, stderr } = await deployed;
-    expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('Connection refused')]);
+    expect(await deployed).toMatchObject({ code: 0 });
     expect(await listTables('slow')).toBe('a\nb\n');
     expect(await listStates('slow')).toMatch(/^Running[^\n]*\n$/);
     expect(await askDoctor()).not.toContain('slow_db');

@@ -272,11 +272,17 @@ export class Host {
 
   /**
    * `tscluster ARGS` against this host's daemon. Runs in this process: starting one takes a hundred
-   * times as long, and tests ask often. Interrupted when it hangs, as by Ctrl-C.
+   * times as long, and tests ask often. Interrupted when it hangs, as by Ctrl-C. `onOutput` gets
+   * what the command prints while it still runs.
    */
-  async cli(args: readonly string[], input = '', limitMs = hangMs): Promise<Result> {
+  async cli(args: readonly string[], input = '', limitMs = hangMs, onOutput?: (text: string) => void): Promise<Result> {
     const output = { stdout: [] as Buffer[], stderr: [] as Buffer[] };
-    const into = (stream: Buffer[]) => ({ write: (text: string | Uint8Array) => stream.push(Buffer.from(text)) });
+    const into = (stream: Buffer[]) => ({
+      write(text: string | Uint8Array) {
+        onOutput?.(Buffer.from(text).toString());
+        return stream.push(Buffer.from(text));
+      },
+    });
     const interrupts = new Set<() => void>();
     const timer = setTimeout(() => interrupts.forEach((handle) => handle()), limitMs);
     const code = await run(args, {
