@@ -29,6 +29,7 @@ export const commitOf = {
   '0.5.0': 'aaf33e88fd7b518ffce4f81af77e44ddf6cc5f67',
   '0.6.0': '64d2bf37576baaeb52d966acb0177729fac2f931',
   '0.7.0': 'd6652cbe84152c5c056832ad1b379296a855d432',
+  '0.8.0': 'a67ed85a420dfc406f899c0f528db6f0dac6481a',
 } as const;
 /** Every released commit, oldest first. Each has a fixture, and the upgrade test starts from it. */
 export const releases: readonly string[] = Object.values(commitOf);
@@ -39,8 +40,12 @@ export function isBefore(commit: string, name: keyof typeof commitOf): boolean {
   return releases.indexOf(commit) < releases.indexOf(commitOf[name]);
 }
 
-/** Differs from this version even between releases, as it does in a real upgrade. */
-export const previousVersion = '0.0.0-previous';
+/** The version that a released commit reports. Its number decides whether today's leader accepts it. */
+export function getVersion(commit: string): string {
+  const name = Object.keys(commitOf)[releases.indexOf(commit)] ?? '';
+  return `${name.includes('.') ? name : '0.1.0'}+${commit.slice(0, 8)}`;
+}
+export const previousVersion = getVersion(lastRelease);
 
 /** Outside the clone, so that a fresh one finds them. */
 const cache = '/var/cache/tscluster-test-releases';
@@ -55,7 +60,7 @@ export async function previousProgram(commit: string): Promise<string> {
   const packages = createHash('sha256')
     .update(readFileSync(join(projectDir, 'package-lock.json')))
     .digest('hex');
-  const folder = join(cache, `${commit}-${packages.slice(0, 12)}`);
+  const folder = join(cache, `${getVersion(commit)}-${packages.slice(0, 12)}`);
   const program = join(folder, 'previous/bin/tscluster');
   if (existsSync(folder)) return program;
   mkdirSync(cache, { recursive: true });
@@ -100,7 +105,8 @@ export async function buildPrevious(folder: string, commit: string): Promise<str
   const input = execFileSync('git', [...git, 'archive', commit], { maxBuffer: 2 ** 30 });
   execFileSync('tar', ['-xC', root], { input });
   const manifest = join(root, 'package.json');
-  writeFileSync(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, 'utf8')), version: previousVersion }));
+  const version = getVersion(commit);
+  writeFileSync(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, 'utf8')), version }));
   symlinkSync(join(projectDir, 'node_modules'), join(folder, 'node_modules'));
   symlinkSync('../packages/raft-ts', join(root, 'node_modules/raft-ts'));
   await Promise.all([root, raft].map(stripTypes));

@@ -26,6 +26,7 @@ export const oldDebs = {
   aaf33e88: join(cache, 'aaf33e88/tscluster.deb'),
   '64d2bf37': join(cache, '64d2bf37/tscluster.deb'),
   d6652cbe: join(cache, 'd6652cbe/tscluster.deb'),
+  a67ed85a: join(cache, 'a67ed85a/tscluster.deb'),
 };
 export type Release = keyof typeof oldDebs;
 export const debName = (arch: string) => `tscluster_${versionNumber}_${arch}.deb`;

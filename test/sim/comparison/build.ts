@@ -13,13 +13,11 @@ import {
   rmSync,
   statSync,
   symlinkSync,
-  writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';
 import { writeAtomically } from '../../../src/lib/atomic-file.ts';
 import { installedPath } from '../../../src/lib/installation.ts';
-import { commitOf } from '../../e2e/previous-version.ts';
 import type { Ending, List } from './list.ts';
 import type { Played } from './player.ts';
 
@@ -39,13 +37,6 @@ function runGit(...args: readonly string[]): Buffer {
   return execFileSync('git', ['-c', 'safe.directory=*', '-C', projectDir, ...args], { maxBuffer: 2 ** 30 });
 }
 
-/** Gives 0.6.0 the `Rig` of 0.7.0, since its own has no passwords that fail. */
-function lendRig(root: string): void {
-  const path = 'test/sim/releases/rig.ts';
-  const text = `${runGit('show', `${commitOf['0.7.0']}:${path}`)}`;
-  writeFileSync(join(root, path), text.replace('model/services/file-versions', 'model/file-versions'));
-}
-
 /** Unpacks a commit with its own simulator and raft-ts, adds today's player, and returns its root. */
 function unpackCommit(name: string): string {
   const commit = `${runGit('rev-parse', '--verify', `${name}^{commit}`)}`.trim();
@@ -56,7 +47,6 @@ function unpackCommit(name: string): string {
     execFileSync('tar', ['-xC', draft], {
       input: runGit('archive', commit, 'package.json', 'src', 'packages', 'test'),
     });
-    if (commit === commitOf['0.6.0']) lendRig(draft);
     mkdirSync(join(draft, 'node_modules'));
     symlinkSync('../packages/raft-ts', join(draft, 'node_modules/raft-ts'));
     renameSync(draft, root);

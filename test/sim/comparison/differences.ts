@@ -5,7 +5,7 @@
 import { down, type Ending, type Outcome } from './list.ts';
 
 /** A command may take this much longer, since releases differ in when they look. */
-export const slackSeconds = 60;
+const slackSeconds = 60;
 
 export interface Difference {
   /** The index of the step after which it shows. */
