@@ -122,7 +122,7 @@ async function useTheRest(): Promise<void> {
   await cli(n2, 'service rm once');
   const stack = 'services: {a: {image: busybox, deploy: {replicas: 0}}}';
   const lines = [
-    ...['stack deploy -c - stack', 'service update --dry-run --replicas 1 stack_a', 'service scale -d stack_a=0'],
+    ...['stack deploy -d -c - stack', 'service update --dry-run --replicas 1 stack_a', 'service scale -d stack_a=0'],
     ...['service rollback -d stack_a', 'stack rm stack', 'secret create s -', 'secret rm s', 'config create c -'],
     ...['config rm c', 'volume create shared', 'volume create gone', 'volume ls', 'volume rm gone', 'image ls'],
     ...['access create laptop', 'access create gone', 'access rm gone', 'exec web.n3 true', 'top web.n3'],

@@ -369,7 +369,7 @@ test('a manager is demoted and promoted while it runs', async () => {
 
 test('a stack is deployed, shown, changed and removed', async () => {
   const file = join(projectDir, 'stacks/hello.yml');
-  await first.ok(['stack', 'deploy', '-c', file, '-q', 'hello']);
+  await first.ok(['stack', 'deploy', '-c', file, '-dq', 'hello']);
   const [task] = await settled(first, 'hello_web', 1);
   const text = await until('the page', () => page(named(task?.node ?? '').address, 8081));
   expect(text).toMatch(/secret/i);
@@ -377,7 +377,7 @@ test('a stack is deployed, shown, changed and removed', async () => {
   expect(await first.ok(['stack', 'ls'])).toMatch(/hello\s+2/);
   expect(await first.ok(['stack', 'services', 'hello'])).toContain('hello_web');
   expect(await first.ok(['stack', 'ps', 'hello'])).toContain('hello_web.1');
-  await first.ok(['stack', 'deploy', '-c', file, '-q', 'hello']);
+  await first.ok(['stack', 'deploy', '-c', file, '-dq', 'hello']);
   expect((await settled(first, 'hello_web', 1))[0]?.id).toBe(task?.id);
   await first.ok(['stack', 'rm', 'hello']);
   expect(await first.ok(['secret', 'ls', '-q'])).toBe('');

@@ -197,7 +197,7 @@ test('a bad route is refused with its value and line, and every site serves on',
     ['new.test:80,certificate=old', 'secret old: its certificate expired'],
   ]) {
     const text = `services:\n  web:\n    image: nginx\n    x-routes:\n      - "${route}"\n    ${more}\n${secrets}`;
-    const { code, stderr } = await manager.cli(['stack', 'deploy', '-c', file('bad.yml', text), 'bad']);
+    const { code, stderr } = await manager.cli(['stack', 'deploy', '-d', '-c', file('bad.yml', text), 'bad']);
     expect([code, stderr, stderr]).toEqual([
       1,
       expect.stringContaining(`bad.yml:${line}: `),
@@ -263,7 +263,7 @@ if (isAll)
         '/run/tscluster/tscluster.sock',
         manager.socket,
       );
-      const command = ['stack', 'deploy', '-c', file('traefik.yml', text), 'front'];
+      const command = ['stack', 'deploy', '-d', '-c', file('traefik.yml', text), 'front'];
       expect((await manager.cli(command)).stderr).toContain('services.traefik.ports: tcp/80 cannot be published');
       await manager.ok(['stack', 'rm', 'shop']);
       await manager.ok(command);

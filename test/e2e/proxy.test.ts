@@ -67,7 +67,7 @@ test('an update, a scaling, another route and a drain cost no request', async ()
 test('a deploy that swaps two addresses, and its rollback, cost no request', async () => {
   const deploy = (...names: string[]) => {
     const [blue, green] = names.map((name) => ({ image: 'whoami', 'x-routes': [`${name}.test:80,tls=internal`] }));
-    return manager.ok(['stack', 'deploy', '-c', '-', 'pair'], JSON.stringify({ services: { blue, green } }));
+    return manager.ok(['stack', 'deploy', '-d', '-c', '-', 'pair'], JSON.stringify({ services: { blue, green } }));
   };
   const answers = async (name: string, service: string) => {
     await expect.poll(() => running(manager, service)).toHaveLength(1);

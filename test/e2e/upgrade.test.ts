@@ -102,7 +102,7 @@ async function expectDatabaseMoves(): Promise<void> {
 async function startUnderCrun(): Promise<void> {
   const deploy = '{placement: {constraints: [node.hostname==n4]}, update_config: {monitor: 1s}}';
   const service = `{image: busybox, command: sleep 1d, runtime: crun, user: "999", stop_grace_period: 0s, deploy: ${deploy}}`;
-  await hosts.host(1).ok(['stack', 'deploy', '-c', '-', 'named'], `services: {crun: ${service}}`);
+  await hosts.host(1).ok(['stack', 'deploy', '-d', '-c', '-', 'named'], `services: {crun: ${service}}`);
   await until('a task under crun', async () => (await running(hosts.host(1), 'named_crun'))[0]);
 }
 

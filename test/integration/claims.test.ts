@@ -36,7 +36,7 @@ afterAll(() => dev?.down('SIGKILL'));
 
 test('services that share volumes begin on the node that fits them all', async () => {
   const services = { a: user(), b: user('', {}, ['logs:/d']), z: user('n3', {}, ['data:/d:ro', 'logs:/l:ro']) };
-  const plan = await ok('stack deploy -c - pair', file(services, { data: {}, logs: {} }));
+  const plan = await ok('stack deploy -d -c - pair', file(services, { data: {}, logs: {} }));
   expect(plan.match(/pair_.\.1 on n./g)).toEqual(['pair_z.1 on n3']);
   await eventually(() => nodesOf('pair_a', 'pair_b', 'pair_z')).toEqual(['n3', 'n3', 'n3']);
   expect([...(await folders('pair_data')), ...(await folders('pair_logs'))]).toHaveLength(2);
@@ -58,7 +58,7 @@ test('a later writer brings the volume to a node that fits both, and a job that 
 });
 
 test('a reader that is pinned away from the writer waits, also if it comes first', async () => {
-  await ok('stack deploy -c - far', file({ a: user('n1', {}, ['data:/d:ro']), b: user('n2') }));
+  await ok('stack deploy -d -c - far', file({ a: user('n1', {}, ['data:/d:ro']), b: user('n2') }));
   await eventually(() => nodesOf('far_b')).toEqual(['n2']);
   await eventually(() => ok('service ls')).toContain('far_a.1 is waiting for node n2');
   expect(await folders('far_data')).toEqual(['n2:far_b.1']);
@@ -81,7 +81,7 @@ test.each([
   ['global', { a: user('', { mode: 'global' }) }, 'is global', 3],
 ])('a name that is split (%s) is named with its remedy', async (stack, services, why, count) => {
   for (const flags of [' --dry-run', ''])
-    expect(await ok(`stack deploy${flags} -c - ${stack}`, file(services))).toMatch(
+    expect(await ok(`stack deploy -d${flags} -c - ${stack}`, file(services))).toMatch(
       new RegExp(`${why}.*x-one-node: true`),
     );
   await eventually(() => folders(`${stack}_data`)).toHaveLength(count);
@@ -95,7 +95,7 @@ test('autoscaling says that it ends the protection', async () => {
 
 test('x-one-node gives replicas one folder, which moves with all of them', async () => {
   const volumes = { data: { 'x-one-node': true } };
-  const said = await ok('stack deploy -c - one', file({ a: user('', { replicas: 3 }), b: user() }, volumes));
+  const said = await ok('stack deploy -d -c - one', file({ a: user('', { replicas: 3 }), b: user() }, volumes));
   expect(said).not.toContain('separate folder');
   await eventually(() => nodesOf('one_a', 'one_b')).toHaveLength(4);
   expect(await folders('one_data')).toHaveLength(1);
@@ -103,21 +103,23 @@ test('x-one-node gives replicas one folder, which moves with all of them', async
   await ok(`volume move one_data ${to}`);
   expect(await nodesOf('one_a', 'one_b')).toEqual([to, to, to, to]);
   const withOptions = { data: { ...volumes.data, driver_opts: { type: 'tmpfs', device: 'tmpfs' } } };
-  expect((await cli('stack deploy -c - opt', file({ a: user() }, withOptions))).stderr).toContain('x-one-node needs');
+  expect((await cli('stack deploy -d -c - opt', file({ a: user() }, withOptions))).stderr).toContain(
+    'x-one-node needs',
+  );
   const global = await cli('service create -d --mode global --mount source=one_data,target=/d redis');
   expect(global).toMatchObject({ code: 1, stderr: expect.stringContaining('x-one-node') });
 });
 
 test('a renamed service does not start beside its old self, and takes its volume to a new node', async () => {
-  await ok('stack deploy -c - shop', file({ db: user('n1') }));
+  await ok('stack deploy -d -c - shop', file({ db: user('n1') }));
   await eventually(() => nodesOf('shop_db')).toEqual(['n1']);
   const renamed = file({ pg: { ...user('n2'), image: 'redis:8' } });
-  expect(await cli('stack deploy -c - shop', renamed)).toMatchObject({
+  expect(await cli('stack deploy -d -c - shop', renamed)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('service rm shop_db'),
   });
   expect(await ok('service ls')).not.toContain('shop_pg');
-  await ok('stack deploy --prune -c - shop', renamed);
+  await ok('stack deploy -d --prune -c - shop', renamed);
   await eventually(() => folders('shop_data')).toEqual(['n1:', 'n2:shop_pg.1']);
 });
 

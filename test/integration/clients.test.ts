@@ -175,7 +175,7 @@ test.skipIf(findProgram('prometheus') === undefined)('Prometheus finds nodes, se
 test('the example stack for monitoring deploys without a warning', async () => {
   await host.ok(['secret', 'create', 'grafana_password', '-'], 'password');
   const file = join(projectDir, 'stacks/monitoring/stack.yml');
-  const { code, stderr } = await host.cli(['stack', 'deploy', '--resolve-image=never', '-c', file, 'monitoring']);
+  const { code, stderr } = await host.cli(['stack', 'deploy', '-d', '--resolve-image=never', '-c', file, 'monitoring']);
   expect([code, stderr]).toEqual([0, expect.not.stringMatching(/warning|ignor/i)]);
 });
 

@@ -61,7 +61,7 @@ test('every command has exactly one kind of output', async () => {
 });
 
 test('a deploy writes every service, with both streams closed', async () => {
-  expect((await runPiped(`stack deploy -c ${writeStack(1)} both 2>&1`)).code).toBe(0);
+  expect((await runPiped(`stack deploy -d -c ${writeStack(1)} both 2>&1`)).code).toBe(0);
   expect(listVersions('both')).toEqual(['V=1', 'V=1', 'V=1', 'V=1']);
 });
 
@@ -72,7 +72,7 @@ test('a deploy waits, and exits with its own verdict', async () => {
 });
 
 test.runIf(existsSync('/dev/full'))('a deploy whose output fills a disk finishes, and then fails', async () => {
-  const { code, stderr } = await runPiped(`stack deploy -c ${writeStack(3)} full >/dev/full`);
+  const { code, stderr } = await runPiped(`stack deploy -d -c ${writeStack(3)} full >/dev/full`);
   expect([code, listVersions('full')]).toEqual([1, ['V=3', 'V=3', 'V=3', 'V=3']]);
   expect(stderr.match(/the output is incomplete: ENOSPC/g)).toHaveLength(1);
 });

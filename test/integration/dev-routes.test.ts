@@ -36,7 +36,7 @@ test('tscluster dev serves routes as plain HTTP', async () => {
 
   const deploy = (route: string) =>
     node.cli(
-      ['stack', 'deploy', '-c', '-', 'shop'],
+      ['stack', 'deploy', '-d', '-c', '-', 'shop'],
       `services:\n  web:\n    image: nginx\n    x-routes:\n      - ${route}\n`,
     );
   expect((await deploy('shop.localhost:80')).stdout).toContain(`shop_web: http://shop.localhost:${port}\n`);

@@ -32,7 +32,7 @@ describe.concurrent('outcomes', () => {
   test('a service that fits no node is the same problem in every view', async () => {
     const file = { a: { image: 'x:1', deploy: { placement: { constraints: ['node.labels.no==such'] } } } };
     const yaml = JSON.stringify({ services: file });
-    await passes(run('stack deploy -c - unfit', yaml));
+    await passes(run('stack deploy -d -c - unfit', yaml));
     const text = 'unfit_a.1 is pending: no suitable node (scheduling constraints not satisfied on 3 nodes)';
     for (const line of ['service ls', 'stack ps unfit', 'service explain unfit_a', 'stack diff -c - unfit', 'doctor'])
       await until(

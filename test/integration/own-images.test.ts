@@ -138,7 +138,7 @@ describe('stack deploy', () => {
     expect(await imageOf('again_web')).toBe(image);
     await ok('stack rm --detach=false again');
     await ok('image rm again/web');
-    expect(await cli('stack deploy again')).toMatchObject(failure(/has no image yet/));
+    expect(await cli('stack deploy -d again')).toMatchObject(failure(/has no image yet/));
   });
 
   test('--build joins the platforms of the eligible nodes, and a foreign one mentions emulation', async () => {
@@ -197,28 +197,28 @@ describe('what runs is what was meant', () => {
     const [good, bad] = [await build('notes', 'good'), await build('notes', 'bad')];
     await ok('stack rollback -d notes');
     for (let at = 0; at < 11; at++) await ok(`service update -d --label-add at=${at} notes_web`);
-    const said = await ok('stack deploy notes');
+    const said = await ok('stack deploy -d notes');
     expect([await imageOf('notes_web'), await imageOf('notes_worker')]).toEqual([good, good]);
     await ok(`${/run: tscluster (.* notes_web)/.exec(said)[1].replaceAll("'", '')} -d`);
-    await ok('stack deploy notes');
+    await ok('stack deploy -d notes');
     expect([await imageOf('notes_web'), await imageOf('notes_worker')]).toEqual([bad, good]);
     await ok(`image load -i ${own}.tar --name notes`);
-    expect(await ok('stack deploy notes')).not.toContain('WARNING');
+    expect(await ok('stack deploy -d notes')).not.toContain('WARNING');
     expect(await imageOf('notes_worker')).toBe(bad);
   });
 
   test("another stack's build is taken with a warning, and after a rollback only under a new name", async () => {
     compose({ web: { ...web, image: 'both' } });
     const [first, second] = [await build('live', 'first'), await build('staging', 'second')];
-    expect(await ok('stack deploy live')).toMatch(/^WARNING: live_web takes .* the stack staging\./m);
+    expect(await ok('stack deploy -d live')).toMatch(/^WARNING: live_web takes .* the stack staging\./m);
     expect(await imageOf('live_web')).toBe(second);
     await ok('stack rollback -d live');
     await build('staging', 'second');
-    await ok('stack deploy live');
+    await ok('stack deploy -d live');
     expect(await imageOf('live_web')).toBe(first);
     await ok(`image load -i ${own}.tar --name both:2`);
     compose({ web: { ...web, image: 'both:2' } });
-    await ok('stack deploy live');
+    await ok('stack deploy -d live');
     expect(await imageOf('live_web')).toBe(second.replace('latest', '2'));
   });
 
@@ -325,13 +325,13 @@ describe("a build under a registry's name", () => {
     const built = await build(stack, 'today', unchanged);
     await ok(`stack diff ${stack}`, unchanged);
     compose({ web: { ...web, image, environment: { V: '2' } }, worker: { image } });
-    expect(await ok(`stack deploy ${stack}`, unchanged)).not.toContain('WARNING');
-    expect(await ok(`stack deploy ${stack}`, down)).toMatch(/WARNING: .* keeps the build .* cannot be asked/);
-    await ok(`stack deploy --resolve-image never ${stack}`);
+    expect(await ok(`stack deploy -d ${stack}`, unchanged)).not.toContain('WARNING');
+    expect(await ok(`stack deploy -d ${stack}`, down)).toMatch(/WARNING: .* keeps the build .* cannot be asked/);
+    await ok(`stack deploy -d --resolve-image never ${stack}`);
     const images = async () => [await imageOf(`${stack}_web`), await imageOf(`${stack}_worker`)];
     expect(await images()).toEqual([built, built]);
     for (const content of ['new', 'old']) {
-      await ok(`stack deploy ${stack}`, registry(content));
+      await ok(`stack deploy -d ${stack}`, registry(content));
       expect(new Set(await images())).toEqual(new Set([`${image}:latest@${digestOf(content)}`]));
     }
   });
@@ -350,7 +350,7 @@ describe("a build under a registry's name", () => {
     await build('locked', 'first', registry('old'));
     await ok(line, refusing);
     compose({ web: { ...web, image }, db: { image: 'registry.example/team/db' } });
-    await ok('stack deploy locked', registry('old'));
+    await ok('stack deploy -d locked', registry('old'));
     const before = await ok('image ls -q');
     prepare([dir, 'second']);
     expect(await cli(line, refusing)).toMatchObject(failure(/locked_db runs an image of that repository/));
@@ -361,11 +361,11 @@ describe("a build under a registry's name", () => {
     const [good, now] = [await build('undone', 'good', registry('older')), registry('old')];
     await build('undone', 'bad', now);
     await ok('stack rollback -d undone');
-    const said = await ok('stack deploy undone', now);
+    const said = await ok('stack deploy -d undone', now);
     expect(await imageOf('undone_web')).toBe(good);
     await ok(`${/run: tscluster (.* undone_web)/.exec(said)[1].replaceAll("'", '')} -d`);
     for (const stack of ['undone', 'apart']) {
-      await ok(`stack deploy ${stack}`, now);
+      await ok(`stack deploy -d ${stack}`, now);
       expect(await imageOf(`${stack}_web`)).toContain(digestOf('old'));
     }
   });

@@ -39,7 +39,7 @@ test.each(samples)('stacks/%s gets no advice about its volumes', async (name) =>
     await run(['secret', 'create', key, '-'], 'x');
   const images = Object.fromEntries(Object.keys(services).map((key) => [key, { image: services[key].image ?? key }]));
   await run(
-    ['stack', 'deploy', '--resolve-image', 'never', '-c', path, '-c', '-', 'app'],
+    ['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', path, '-c', '-', 'app'],
     JSON.stringify({ services: images }),
   );
   const { view } = api.node.store;

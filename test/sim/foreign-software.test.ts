@@ -53,7 +53,7 @@ test('an open port, a moving tag and a supervisor that gives up are each told on
   };
   const git = { image: 'supervised', ports: ['222:22'], environment: {}, 'x-routes': ['git.test:80,tls=off'] };
   const file = { services: { flows, git }, volumes: { flows: {} }, secrets: { staff: { content: 'ann:pw' } } };
-  const deploy = (flags = '') => scene.shell.ok(`stack deploy ${flags} -c - app`, JSON.stringify(file));
+  const deploy = (flags = '') => scene.shell.ok(`stack deploy -d ${flags} -c - app`, JSON.stringify(file));
   const listWarnings = (text: string) => text.match(/^WARNING: .*/gm) ?? [];
 
   moveTag('a');

@@ -17,7 +17,7 @@ import { databaseFolder } from './files.ts';
 import { Shell } from './shell.ts';
 
 const root = createAuthority(new VirtualClock().now());
-const deploy = 'stack deploy --resolve-image never app';
+const deploy = 'stack deploy -d --resolve-image never app';
 
 // These simulated managers run no agent, and would count as nodes that cannot be asked.
 const { findPaths } = Client.prototype;
@@ -353,7 +353,7 @@ const rows: Readonly<Record<string, Row>> = {
       await p.shell.ok('network create -d overlay a-proxy');
       p.file.networks = { 'a-proxy': { external: true } };
       const other = { services: { db: { image: 'x', networks: ['a-proxy'] } }, networks: p.file.networks };
-      await p.shell.ok('stack deploy --resolve-image never -c - blog', JSON.stringify(other));
+      await p.shell.ok('stack deploy -d --resolve-image never -c - blog', JSON.stringify(other));
       p.set('a', { networks: ['default', 'a-proxy'], environment: { DB: 'db' } });
     },
     says: /"db" leads to blog_db/,

@@ -61,17 +61,17 @@ describe("another cluster's backups", () => {
       await expectTold(false, line, 0);
     await expectTold(false, 'secret update offsite -', 0, env);
     await expectTold(false, 'volume restore shop_data', 1);
-    expect(await scene.sh('stack deploy shop')).not.toContain('backup');
+    expect(await scene.sh('stack deploy -d shop')).not.toContain('backup');
     expect(scene.problems()).toEqual([]);
   });
 
   test('get a warning from a deploy that starts empty beside them', async () => {
     const scene = await besideOldBackups();
     await scene.sh('update --backup-to offsite');
-    expect(await scene.sh('stack deploy shop')).toMatch(
+    expect(await scene.sh('stack deploy -d shop')).toMatch(
       /WARNING: volume "shop_data" starts empty, although .* 5 hours ago .* another cluster made.*backups ls/,
     );
-    expect(await scene.sh('stack deploy blog')).not.toContain('backup');
+    expect(await scene.sh('stack deploy -d blog')).not.toContain('backup');
   });
 
   test('are counted over all clusters, without runs that were cut and snapshots of other programs', async () => {
@@ -102,7 +102,7 @@ describe("another cluster's backups", () => {
     const ci = new Shell(scene.world, [...scene.view.list('access')][0].id);
     writeStack(ci, { db: ['data'] });
     expect(await ci.ok('backups ls --format json')).toBe('');
-    expect(await ci.ok('stack deploy shop')).not.toContain('backup');
+    expect(await ci.ok('stack deploy -d shop')).not.toContain('backup');
   });
 
   test('refuse no repository whose listing fails', async () => {

@@ -39,7 +39,7 @@ async function openSite(first: string, settings = {}, firstKeys = {}) {
       return shell.run(`stack deploy --resolve-image never ${flags} shop`);
     },
     async begin(image: string, ms = 4_000, keys = {}) {
-      expect(await site.deploy(image, '', keys)).toMatchObject({ code: 0 });
+      expect(await site.deploy(image, '--detach', keys)).toMatchObject({ code: 0 });
       await world.pass(ms);
     },
     get containers() {

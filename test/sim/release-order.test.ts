@@ -219,7 +219,7 @@ test('the wait outlives the client and the leader, and holds no crashed, added o
       .filter((task) => task?.serviceName === 'shop_worker');
   services.db.deploy.placement = { constraints: ['node.labels.ssd==1'] };
   environment.WORD = 'two';
-  await deploy(0, '');
+  await deploy(0, '--detach');
   scene.exits.clear();
   const [first] = listWorkers();
   scene.host(first.nodeId).executor.exit(first.id, 1);

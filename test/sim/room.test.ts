@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { Scene } from './scene.ts';
 import { Shell } from './shell.ts';
 
-const deploy = 'stack deploy --resolve-image never shop';
+const deploy = 'stack deploy -d --resolve-image never shop';
 const onA2 = { placement: { constraints: ['node.hostname==a2'] } };
 /** Each of the five nodes has 4. */
 const reserving = (cpus: number, more = {}) => ({

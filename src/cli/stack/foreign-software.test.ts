@@ -40,7 +40,7 @@ async function makeCluster() {
   };
   const shared = { secrets: { staff: { content: 'ann:pw' } }, volumes: { data: {} } };
   const deploy = (web: object) =>
-    run('stack deploy -c - app', { ...shared, services: { web: { image: 'x', ...web } } });
+    run('stack deploy -d -c - app', { ...shared, services: { web: { image: 'x', ...web } } });
   return { cwd, registry, run, deploy };
 }
 
@@ -145,7 +145,7 @@ test.each(examples)('stacks/%s gets none of these, when it is deployed and chang
       key,
       { image, environment: { RELEASE } },
     ]);
-    const words = ['stack', 'deploy', '-c', join(stacks, path), '-c', '-', 'app'];
+    const words = ['stack', 'deploy', '-d', '-c', join(stacks, path), '-c', '-', 'app'];
     const text = await run(words, { services: Object.fromEntries(changed) }, variables);
     for (const warning of Object.values(said)) expect(text).not.toContain(warning);
   }

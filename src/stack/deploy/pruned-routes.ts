@@ -26,7 +26,7 @@ function warnOfOutage(old: ServiceSpec, heir: ServiceSpec): readonly Notice[] {
   if (taken.length === 0) return [];
   const outage = `${listed(taken)} will be down from the removal of ${old.Name} until ${heir.Name} works, and no rollback brings ${old.Name} back`;
   const text = `${outage}. To avoid that, keep both services in the file for two deploys, and prune afterwards:
-    1. Deploy with --detach=false, while ${old.Name} keeps the x-routes.
+    1. Deploy, while ${old.Name} keeps the x-routes.
     2. Once ${heir.Name} listens, move the x-routes to it, and deploy again.`;
   return [{ kind: 'pruned-route', text }];
 }

@@ -93,7 +93,7 @@ function fromSpecs(name: string, specs: readonly ServiceSpec[]): Application {
 function fromStackFile(path: string): readonly Application[] {
   const { services, secrets = {} } = parse(readFileSync(join(stacks, path), 'utf8'), { merge: true });
   if (services === undefined) return [];
-  const deploy = (cluster: SmallCluster, release: number, flags = '') => {
+  const deploy = (cluster: SmallCluster, release: number, flags = '--detach') => {
     const overrides = Object.entries(services).map(([key, { image = `registry.example/${key}:1` }]) => [
       key,
       { image, environment: { [releaseVariable]: String(release) } },
