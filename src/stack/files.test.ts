@@ -123,22 +123,38 @@ describe('env_file', () => {
 
 describe.each([
   ['s.yml', 'services:\n  a:\n    image: x # Grüße\n    environment: { A: Müller }\n', {}],
+  [
+    'base.yml',
+    'services:\n  a: { image: x, environment: { A: Müller } } # Grüße\n',
+    { 's.yml': service('extends: { file: base.yml, service: a }') },
+  ],
+  [
+    'part.yml',
+    'services:\n  a: { image: x, environment: { A: Müller } } # Grüße\n',
+    { 's.yml': 'include: [part.yml]' },
+  ],
   ['.env', '# Grüße\nB=1\n\nA=Müller\n', { 's.yml': service('environment: [A]') }],
   ['e', '# Grüße\n#\n\nA=Müller\n', { 's.yml': service('env_file: e') }],
   ['raw', '# Grüße\n#\n\nA=Müller\n', { 's.yml': service('env_file: [{ path: raw, format: raw }]') }],
 ])('%s as people save it', (name, text, others) => {
   const saved = async (content: string | Buffer) => (await read({ ...others, [name]: content })).env;
 
-  test('other line ends and UTF-16 give the same', async () => {
+  test('CRLF and UTF-16 with a byte order mark give the same', async () => {
     const wide = () => Buffer.from(`\ufeff${text}`, 'utf16le');
-    for (const content of [text.replaceAll('\n', '\r'), text.replaceAll('\n', '\r\n'), wide(), wide().swap16()])
+    for (const content of [text.replaceAll('\n', '\r\n'), wide(), wide().swap16()])
       expect(await saved(content)).toEqual({ A: 'Müller' });
   });
 
-  test('Latin-1 is refused in a value, and does no harm in a comment', async () => {
-    await expect(saved(Buffer.from(text, 'latin1'))).rejects.toThrow(new RegExp(`${name}.*4.* is not UTF-8`));
-    expect(await saved(Buffer.from(text.replace('Mü', 'Mi'), 'latin1'))).toEqual({ A: 'Miller' });
-    await expect(saved(Buffer.from(text, 'utf16le'))).rejects.toThrow(`${name} has null characters`);
+  test('any other encoding is refused with the name of the file', async () => {
+    const ascii = text.replace(/[üß]/g, 'u');
+    const utf32 = Buffer.from(Uint32Array.from(`\ufeff${ascii}`, (letter) => letter.charCodeAt(0)).buffer);
+    const inComment = Buffer.from(text.replace('Mü', 'Mi'), 'latin1');
+    for (const content of [Buffer.from(text, 'latin1'), inComment, Buffer.from(ascii, 'utf16le'), utf32])
+      await expect(saved(content)).rejects.toThrow(`${name} is not UTF-8: save it as UTF-8`);
+  });
+
+  test('lines that end in CR are refused, and not read as one', async () => {
+    await expect(saved(text.replaceAll('\n', '\r'))).rejects.toThrow(`${name} has a line that ends in CR`);
   });
 });
 

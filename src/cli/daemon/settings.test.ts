@@ -51,6 +51,6 @@ test('a file in UTF-16 is named once, and so is a variable that systemd has pass
 
 test('saving replaces all lines of a value, and adds nothing that would not be read', () => {
   expect(withVariables('# c\nA="a\nb"\nB=b', { A: '$"' })).toBe('# c\nB=b\nA="\\$\\""\n');
-  for (const text of ['B="b\n', 'B=b\\\n', 'B\0=\0'])
+  for (const text of ['B="b\n', 'B=b\\\n', 'B\0=\0', '# M\ufffdller\n'])
     expect(() => withVariables(text, { A: 'a' })).toThrow('daemon.env');
 });

@@ -76,13 +76,15 @@ export function parseVariables(text: string): Variables {
  * could not be read back.
  */
 export function withVariables(text: string, variables: Variables): string {
+  // Writing the text back would destroy the bytes that were not UTF-8.
+  if (/[\0\ufffd]/.test(text)) throw new ClusterError('invalid', 'daemon.env is not UTF-8: save it as UTF-8');
   const replaced = entriesOf(text).filter(({ name }) => Object.hasOwn(variables, name));
   const kept = [0, ...replaced.map(({ end }) => end)].map((from, at) => text.slice(from, replaced[at]?.start)).join('');
   const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"\n`);
   const result = [kept, kept === '' || kept.endsWith('\n') ? '' : '\n', ...added].join('');
   const found = parseVariables(result);
-  if (!text.includes('\0') && Object.entries(variables).every(([name, value]) => found[name] === value)) return result;
-  throw new ClusterError('invalid', 'no setting can be added to daemon.env: it is not UTF-8, or ends inside a value');
+  if (Object.entries(variables).every(([name, value]) => found[name] === value)) return result;
+  throw new ClusterError('invalid', 'no setting can be added to daemon.env: it ends inside a value');
 }
 
 /**

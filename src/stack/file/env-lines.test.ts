@@ -70,7 +70,7 @@ describe('properties', () => {
   const marks = [...'aü😀 \t#=:$"\'{}-?\\0n'];
   const variablesOf = (value: fc.Arbitrary<string>) => fc.dictionary(fc.stringMatching(/^[A-Z][\w.]{0,5}$/), value);
   const saved = fc.record({
-    end: fc.constantFrom('\n', '\r\n', '\r'),
+    end: fc.constantFrom('\n', '\r\n'),
     encoding: fc.constantFrom('utf8', 'utf16le'),
     gap: fc.constantFrom('', '\n', '  # "c\n'),
   });

@@ -68,7 +68,7 @@ const forMe = ({ authorization }: Seen): Answer => [
 describe("a company's CA", () => {
   const secure = { insecureRegistries: [] };
 
-  test.each(['PEM', 'DER'])('works once certs.d has it as %s, for that registry only', async (format) => {
+  test('works once certs.d has it as PEM, for that registry only', async () => {
     const ca = testCa();
     const [one, other] = [
       await serve('r.test', () => found, ca.issue('r.test')),
@@ -77,7 +77,9 @@ describe("a company's CA", () => {
     const { resolve, place } = node(secure);
     expect((await resolve(one.host)).message).toMatch(/unable to verify .*: add its CA to .*\/r\.test:\d+\/ca\.crt or/);
     place(one.host, 'empty.crt', '');
-    place(one.host, 'ca.crt', format === 'PEM' ? ca.pem.replaceAll('\n', '\r\n') : new X509Certificate(ca.pem).raw);
+    place(one.host, 'ca.crt', new X509Certificate(ca.pem).raw);
+    expect((await resolve(one.host)).message).toMatch(/ca\.crt is not UTF-8: save it as UTF-8.* convert it to PEM/);
+    place(one.host, 'ca.crt', ca.pem.replaceAll('\n', '\r\n'));
     expect(await resolve(one.host)).toBe(digest);
     expect((await resolve(other.host)).message).toContain('unable to verify');
   });

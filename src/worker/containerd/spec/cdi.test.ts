@@ -40,10 +40,10 @@ test('a node has each GPU of its files once; a file that makes no sense is left 
 const saved = 'kind: a.test/b\ndevices:\n  - name: ü\n';
 
 test.each([
-  ['with CR', saved.replaceAll('\n', '\r'), 'a.test/b=ü'],
+  ['with CR', saved.replaceAll('\n', '\r'), 'a.yaml has a line that ends in CR'],
   ['in UTF-16', Buffer.from(`\ufeff${saved}`, 'utf16le'), 'a.test/b=ü'],
   ['in Latin-1', Buffer.from(saved, 'latin1'), 'is not UTF-8'],
-  ['with a comment in Latin-1', Buffer.from(saved.replace('ü', 'u # ü'), 'latin1'), 'a.test/b=u'],
+  ['with a comment in Latin-1', Buffer.from(saved.replace('ü', 'u # ü'), 'latin1'), 'a.yaml is not UTF-8'],
   ['from a web page', `\`\`\`\n${saved}`, 'line 1 has a Markdown fence'],
   ['with many keys', saved + Array.from({ length: 60_000 }, (_, at) => `k${at}:\n`).join(''), 'a.test/b=ü'],
   ['that is too deep', '['.repeat(20_000), 'at most 100 levels deep'],
