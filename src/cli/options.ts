@@ -2,7 +2,7 @@
  * Readers for flag values. They throw commander's InvalidArgumentError, which names the flag and
  * ends with exit code 125.
  */
-import { InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import type { Filters } from '../client/index.ts';
 import { messageOf } from '../lib/errors.ts';
 import { convertDays, parseDuration } from '../model/values/duration.ts';
@@ -89,3 +89,8 @@ export function collectLabel(text: string, previous: readonly string[] | undefin
 /** The help text of `--format`. */
 export const formatHelp = `Output format: 'table', 'table TEMPLATE', 'json' or a Go template`;
 export const inspectFormatHelp = `Output format: 'json' or a Go template`;
+
+/** Adds `--show-values` to a command that prints changes. See `showChange`. */
+export function addShowValuesOption(command: Command): void {
+  command.option('--show-values', 'Show the values of changed variables, commands, labels, health checks and headers');
+}

@@ -14,6 +14,7 @@ import { sameService, sameSpec } from '../model/equal.ts';
 import { findPrevious, followSkip } from '../model/releases/rollback.ts';
 import { describeSkip } from '../model/releases/update.ts';
 import { whatDecides } from '../model/schedules/autoscale.ts';
+import type { ValueOptions } from '../model/services/change-text.ts';
 import { stackLabel } from '../model/services/labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { describeUpdate } from './plan-text.ts';
@@ -24,7 +25,7 @@ export interface Action extends Plan {
   apply(): Promise<unknown>;
 }
 
-interface Request {
+interface Request extends ValueOptions {
   readonly kind: string;
   /** The id of a service, stack, node or volume. */
   readonly id: string;
@@ -156,7 +157,12 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
   const lookup = request.kind === 'image' && !image.includes('@') && (await lookUpImage(client, { image, service }));
   const spec = lookup ? pinImage(changed, lookup, (text) => notices.push(text)) : changed;
   const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID);
-  const update = { from: service.Spec, to: spec, rollback: rollback || to !== undefined };
+  const update = {
+    from: service.Spec,
+    to: spec,
+    rollback: rollback || to !== undefined,
+    showValues: request.showValues,
+  };
   const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });
   return {
     effects,

@@ -1,4 +1,5 @@
 /** Says in sentences what a change will do. Pure. */
+
 import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
 import type { EffectiveUpdateConfig } from '../model/defaults.ts';
@@ -6,21 +7,26 @@ import { defaultUpdateConfig, replicasOf } from '../model/defaults.ts';
 import type { Forecast } from '../model/messages/explain.ts';
 import { stopsAll } from '../model/releases/interruption.ts';
 import { inheritsStartFirst } from '../model/releases/rollback.ts';
-import { changeText, diffSpecs, type FieldChange } from '../model/services/spec-diff.ts';
+import { showChange, type ValueOptions } from '../model/services/change-text.ts';
+import { diffSpecs } from '../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { formatDuration } from '../model/values/duration.ts';
 import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import type { Plan } from './protocol.ts';
 
-interface Update {
+interface Change extends ValueOptions {
   readonly from: ServiceSpec;
   readonly to: ServiceSpec;
-  readonly rollback: boolean;
   /** The names of the networks, by id. */
   readonly networks?: ReadonlyMap<string, string>;
 }
 
-export function describeUpdate(forecast: Forecast, { from, to, rollback, networks }: Update): Plan {
+interface Update extends Change {
+  readonly rollback: boolean;
+}
+
+export function describeUpdate(forecast: Forecast, update: Update): Plan {
+  const { from, to, rollback } = update;
   const { Created, More, Kept, Replaced, Removed } = forecast;
   const added = Created.length + More - Replaced;
   const inherited =
@@ -32,7 +38,7 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback, network
   const hosts = hostsOf(forecast);
   return {
     effects: sentences(
-      ...changesOf(from, to, networks),
+      ...changesOf(update),
       added > 0 && `Starts ${plural(added, 'new task')}${Replaced === 0 && hosts !== '' ? ` on ${hosts}` : ''}.`,
       Removed > 0 && `Stops ${plural(Removed, 'task')}.`,
       ...(Replaced > 0 && !onlyScales ? pace(Replaced, config) : []),
@@ -48,18 +54,8 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback, network
   };
 }
 
-export function changesOf(from: ServiceSpec, to: ServiceSpec, networks: Update['networks']): string[] {
-  return diffSpecs(from, to, networks).map(withoutEnvironment).map(changeText);
-}
-
-/**
- * Hides the value of an environment variable. The CLI hides only what looks like a password, but a
- * page may be shown on a wall screen, so it gets no value at all.
- */
-export function withoutEnvironment(change: FieldChange): FieldChange {
-  const { Field, Old, New } = change;
-  if (!Field.startsWith('environment.')) return change;
-  return { Field, ...(Old && { Old: '(hidden)' }), ...(New && { New: '(hidden)' }) };
+export function changesOf({ from, to, networks, showValues }: Change): string[] {
+  return diffSpecs(from, to, networks).map((change) => showChange(change, { showValues }).Text);
 }
 
 function pace(replaced: number, config: EffectiveUpdateConfig): string[] {

@@ -113,6 +113,9 @@ export interface LogLine {
   readonly text: string;
 }
 
+/** Whether an answer has the values of variables, commands, labels, health checks and headers. */
+export type Values = 'hidden' | 'shown';
+
 /** `POST /api/NAME?PARAMS`. A failure is `{ message }`. */
 export interface Calls {
   /** The times are in seconds since the epoch. `text` is what each line must contain. */
@@ -145,12 +148,15 @@ export interface Calls {
   names: { params: Record<string, never>; result: readonly { readonly kind: ListKind; readonly name: string }[] };
   /** The moves of tasks or volumes that are under way or have failed. */
   moves: { params: { of: 'tasks' | 'volumes' }; result: readonly Status[] };
-  service: { params: { id: string }; result: ServiceDetails };
+  service: { params: { id: string; values: Values }; result: ServiceDetails };
   task: { params: { id: string }; result: TaskDetails };
   /** What the node reports as wrong, such as a full disk. */
   problems: { params: { id: string }; result: readonly string[] };
   usage: { params: Selection; result: ClusterUsage };
-  plan: { params: { kind: ActionKind; id: string; value: string }; result: Plan & { readonly id: string } };
+  plan: {
+    params: { kind: ActionKind; id: string; value: string; values: Values };
+    result: Plan & { readonly id: string };
+  };
   /** Applies the plan with this id. */
   apply: { params: { id: string }; result: null };
 }

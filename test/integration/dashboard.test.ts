@@ -418,16 +418,24 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Earlier failures'), 'mailer:1.2');
     expect(await region(page, 'Failures').count()).toBe(0);
     await expect.poll(async () => (await client.services.history('mailer'))[0]?.Outcome).toBe('applied');
-    await ok('service update -d --env-add GREETING=hunter2 mailer');
+    await ok('service update -d --env-add GREETING=howdy mailer');
     await ok('service update -d --reserve-cpu 0.1 --autoscale min=1,max=2,cpu=70 mailer');
     await click(page, 'link', 'Definition');
     await sees(region(page, 'Scale and schedule'), 'min=1,max=2,cpu=70');
+    await sees(region(page, 'Environment'), '(hidden)');
+    await click(page, 'button', 'Show values');
+    await sees(region(page, 'Environment'), 'howdy');
     await click(page, 'link', 'Revisions');
+    await row(/environment.GREETING: \(none\) -> howdy/).waitFor();
+    await click(page, 'button', 'Hide values');
+    await row(/environment.GREETING: \(none\) -> \(hidden\)/).waitFor();
     const second = row(/^2 applied .*image: mailer:1.2 -> mailer:1.3.*socket.*@n1/);
     await second.waitFor();
     await screenshot(page, 'revisions');
     await click(second, 'button', 'Return to this');
     await sees(dialog(), 'environment.GREETING: (hidden) -> (none)');
+    await click(dialog(), 'button', 'Show values');
+    await sees(dialog(), 'environment.GREETING: howdy -> (none)');
     await confirm('Return');
     await row(/^5 \(current\) rollback/).waitFor();
     expect((await spec('mailer')).TaskTemplate.ContainerSpec.Env ?? []).toEqual([]);
@@ -495,7 +503,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
   });
 
-  test('no value of a variable, secret or config has reached the browser', async () => {
+  test('no value of a variable, secret or config has reached the browser unasked', async () => {
     const all = received.join();
     expect([all.includes('nginx:1.27'), /hunter2|aHVudGVyMg/.test(all)]).toEqual([true, false]);
   });

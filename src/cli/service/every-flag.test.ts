@@ -1,11 +1,13 @@
 /** Types do not notice a misspelt key of a spec, so each flag shows here what it stores. */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
-import { changeText, diffSpecs } from '../../model/services/spec-diff.ts';
+import { showChange } from '../../model/services/change-text.ts';
+import { diffSpecs } from '../../model/services/spec-diff.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
 import { define as defineCreate } from './create.ts';
 import { define as defineUpdate } from './update.ts';
@@ -178,13 +180,13 @@ async function create(flags = '') {
 
 function expectChange(before, line: string): void {
   const networks = new Map([...api.node.store.view.list('network')].map(({ id, spec }) => [id, spec.Name]));
-  const lines = diffSpecs(before, readSpec(), networks).map(changeText);
+  const lines = diffSpecs(before, readSpec(), networks).map((change) => showChange(change, { showValues: true }).Text);
   expect(lines, lines.join('; ')).toContain(line);
 }
 
 test.each([
   ['create', defineCreate, creates, []],
-  ['update', defineUpdate, updates, ['--rollback']],
+  ['update', defineUpdate, updates, ['--rollback', '--show-values']],
 ])('each flag of service %s has a row', (_, define, rows, more) => {
   const command = new Command();
   define(command, {});

@@ -1,6 +1,7 @@
 import { printable } from '../../lib/text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
-import { changeText, diffSpecs } from '../../model/services/spec-diff.ts';
+import { showChange, type ValueOptions } from '../../model/services/change-text.ts';
+import { diffSpecs } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context, Output } from '../context.ts';
@@ -23,11 +24,11 @@ export function showForecast(
 export async function printChanges(
   ctx: Context,
   output: Output,
-  before: ServiceSpec,
-  after: ServiceSpec,
+  [before, after]: readonly [ServiceSpec, ServiceSpec],
+  options: ValueOptions,
 ): Promise<void> {
   const hasNetworks = [before, after].some(({ TaskTemplate }) => TaskTemplate.Networks !== undefined);
   const networks = hasNetworks ? await (await ctx.client()).networks.list() : [];
   for (const change of diffSpecs(before, after, networkNames(networks)))
-    output.write(`${printable(changeText(change))}\n`);
+    output.write(`${printable(showChange(change, options).Text)}\n`);
 }

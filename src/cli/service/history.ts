@@ -1,13 +1,14 @@
 import type { Command } from 'commander';
 import type { ApiRevision } from '../../client/index.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
-import { changeText, diffSpecs, type FieldChange } from '../../model/services/spec-diff.ts';
+import { type ShownChange, showChange, type ValueOptions } from '../../model/services/change-text.ts';
+import { diffSpecs } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { shortenDigest } from '../../presentation/images.ts';
 import { outcomeText, shortenCommit } from '../../presentation/update-text.ts';
 import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context } from '../context.ts';
-import { formatHelp } from '../options.ts';
+import { addShowValuesOption, formatHelp } from '../options.ts';
 import { getWidth } from '../output/screen.ts';
 import { type Column, printList } from '../output/table.ts';
 import { imageWithoutDigest } from '../output/text.ts';
@@ -19,16 +20,23 @@ interface Row extends ApiRevision {
   readonly changes: readonly string[];
 }
 
+interface Options extends ValueOptions {
+  readonly format?: string;
+  readonly quiet?: true;
+}
+
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] SERVICE')
     .argument('<service>')
     .option('--format <format>', formatHelp)
     .option('-q, --quiet', 'Only display revision numbers')
-    .action((name: string, options: { format?: string; quiet?: true }) => list(ctx, name, options));
+    .action((name: string, options: Options) => list(ctx, name, options));
+  addShowValuesOption(command);
 }
 
-async function list(ctx: Context, name: string, { format, quiet }: { format?: string; quiet?: true }): Promise<void> {
+async function list(ctx: Context, name: string, options: Options): Promise<void> {
+  const { format, quiet } = options;
   const client = await ctx.client();
   const revisions = await client.services.history(name);
   if (quiet === true && format === undefined) {
@@ -37,10 +45,13 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
   }
   const networks = networkNames(await client.networks.list());
   const current = revisions.find(({ StillRuns }) => StillRuns) ?? revisions[0];
-  const describe = format === undefined && getWidth(ctx.stdout) !== undefined ? describeBriefly : changeText;
+  const isBrief = format === undefined && getWidth(ctx.stdout) !== undefined;
   const rows = revisions.map((revision, at): Row => {
     const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
-    return { ...revision, isCurrent: revision === current, changes: changes.map(describe) };
+    const texts = changes
+      .map((change) => showChange(change, options))
+      .map((one) => (isBrief ? describeBriefly(one) : one.Text));
+    return { ...revision, isCurrent: revision === current, changes: texts };
   });
   // Programs read the output of `--format`, so a format that does not name the commit gives what it
   // always gave.
@@ -53,9 +64,8 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
  * Describes a change briefly. A changed image is shown by its new digest if its name stays, and
  * otherwise by its old and new name alone.
  */
-function describeBriefly(change: FieldChange): string {
-  const { Field, Old = '', New = '' } = change;
-  if (Field !== 'image') return changeText(change);
+function describeBriefly({ Field, Old = '', New = '', Text }: ShownChange): string {
+  if (Field !== 'image') return Text;
   const [oldName, newName] = [imageWithoutDigest(Old), imageWithoutDigest(New)];
   if (oldName !== newName) return `image: ${oldName} -> ${newName}`;
   return `image: ${shortenDigest(New).replace(/.*@/, '')}`;

@@ -2,16 +2,17 @@ import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
 import { findPrevious } from '../../model/releases/rollback.ts';
 import { isScaled } from '../../model/releases/update.ts';
+import type { ValueOptions } from '../../model/services/change-text.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
-import { uint } from '../options.ts';
+import { addShowValuesOption, uint } from '../options.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { printServiceMigrations } from '../stack/rollback/not-undone.ts';
 import { printChanges } from './forecast.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 
-export interface RollbackOptions extends WaitOptions {
+export interface RollbackOptions extends WaitOptions, ValueOptions {
   readonly detach?: boolean;
   /** The number of the revision to return to. Absent: the spec from before the last change. */
   readonly to?: number;
@@ -25,6 +26,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-q, --quiet', 'Suppress progress output')
     .option('--to <revision>', 'Go back to this revision (see "service history") but keep the number of replicas', uint)
     .action((name: string, options: RollbackOptions) => rollback(ctx, name, options));
+  addShowValuesOption(command);
   addTimeoutOption(command);
 }
 
@@ -33,7 +35,7 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   const { warnings, before } = await ask(ctx, name, options.to);
   // The rollback is stored. An error here would invite a second rollback, which would undo the
   // first.
-  if (options.quiet !== true) await sayWhereTo(ctx, before, options.to).catch(() => {});
+  if (options.quiet !== true) await sayWhereTo(ctx, before, options).catch(() => {});
   for (const warning of warnings) printServiceWarning(ctx, warning);
   await printServiceMigrations(ctx, before);
   ctx.stdout.write(`${name}\n`);
@@ -41,7 +43,8 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   if (await waitForServices(ctx, [{ ref: name, before }], options)) await warnAfterRollback(ctx, [before.Spec]);
 }
 
-async function sayWhereTo(ctx: Context, before: ApiService, to: number | undefined): Promise<void> {
+async function sayWhereTo(ctx: Context, before: ApiService, options: RollbackOptions): Promise<void> {
+  const { to } = options;
   const { ID, Spec } = before;
   const [now, ...earlier] = await (await ctx.client()).services.history(ID);
   if (now === undefined || earlier[0] === undefined) return;
@@ -50,7 +53,7 @@ async function sayWhereTo(ctx: Context, before: ApiService, to: number | undefin
   // If the rollback skips a revision, the leader's warning says where it goes.
   if (to !== undefined || findPrevious(earlier, before)?.SkipsTo === undefined)
     ctx.stderr.write(`${Spec.Name} returns to ${number === undefined ? 'its previous spec' : where}\n`);
-  await printChanges(ctx, ctx.stderr, earlier[0].Spec, now.Spec);
+  await printChanges(ctx, ctx.stderr, [earlier[0].Spec, now.Spec], options);
 }
 
 async function ask(ctx: Context, name: string, to: number | undefined) {

@@ -131,7 +131,7 @@ function Screen({ state, section, id, tab }: { state: ClusterState; section: str
     return id === '' ? <StacksScreen state={state} /> : <StackScreen state={state} name={decoded(id)} />;
   if (section === 'services' && id === '') return <ServicesScreen state={state} />;
   if (section === 'nodes' && id === '') return <NodesScreen state={state} />;
-  if (service !== undefined) return <ServiceScreen state={state} service={service} tab={tab} />;
+  if (service !== undefined) return <ServiceScreen key={service.id} state={state} service={service} tab={tab} />;
   if (task !== undefined) return <TaskScreen state={state} task={task} tab={tab} />;
   if (node !== undefined) return <NodeScreen state={state} node={node} tab={tab} />;
   return (

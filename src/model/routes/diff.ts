@@ -1,5 +1,7 @@
 /** What differs between two lists of routes, in the words of a stack file. Pure. */
+
 import { isKind } from '../../lib/errors.ts';
+import { hiddenValue } from '../values/hidden.ts';
 import { parseRoute, type Route, routeAddress } from './route.ts';
 
 const none = '(none)';
@@ -8,7 +10,9 @@ const none = '(none)';
  * Describes the differences between two labels of routes. Unchanged routes are left out, and so are
  * the unchanged keys of a changed route.
  */
-export function describeRouteChanges(before = '', after = ''): string {
+export function describeRouteChanges(before = '', after = '', showValues = false): string {
+  const formatEntries = (old: string, fresh: string) =>
+    showValues ? formatChange(old, fresh) : formatChange(hideHeaders(old), hideHeaders(fresh));
   const [olds, news] = [listEntries(before), listEntries(after)];
   const removed = new Set([...olds].filter((entry) => !news.has(entry)));
   const added = new Set([...news].filter((entry) => !olds.has(entry)));
@@ -17,14 +21,19 @@ export function describeRouteChanges(before = '', after = ''): string {
   for (const [address, old] of readRoutes(removed)) {
     const fresh = successors.get(address);
     if (fresh === undefined) continue;
-    const changes = compareKeys(old.route, fresh.route);
+    const changes = compareKeys(old.route, fresh.route, showValues);
     if (changes.length === 0) continue;
     parts.push(`${address} ${changes.join(', ')}`);
     removed.delete(old.entry);
     added.delete(fresh.entry);
   }
-  if (removed.size + added.size > 0) parts.push(formatChange([...removed].join(' '), [...added].join(' ')));
-  return parts.join('; ') || formatChange(before, after);
+  if (removed.size + added.size > 0) parts.push(formatEntries([...removed].join(' '), [...added].join(' ')));
+  return parts.join('; ') || formatEntries(before, after);
+}
+
+/** Hides the values of the headers in a label of routes. They are its only free text. */
+export function hideHeaders(label: string): string {
+  return label.replace(/(?<=^|[\s,])(header=[^\s,:]*:)[^\s,]+/g, `$1${hiddenValue}`);
 }
 
 function listEntries(label: string): ReadonlySet<string> {
@@ -49,11 +58,13 @@ function readRoutes(entries: Iterable<string>): ReadonlyMap<string, { entry: str
   return routes;
 }
 
-function compareKeys(before: Route, after: Route): readonly string[] {
+function compareKeys(before: Route, after: Route, showValues: boolean): readonly string[] {
+  const show = (key: string, value: string | undefined) =>
+    value && !showValues && key.startsWith('headers.') ? hiddenValue : value;
   const [olds, news] = [listKeys(before), listKeys(after)];
   return [...new Set([...olds.keys(), ...news.keys()])]
     .filter((key) => olds.get(key) !== news.get(key))
-    .map((key) => `${key}: ${formatChange(olds.get(key), news.get(key))}`);
+    .map((key) => `${key}: ${formatChange(show(key, olds.get(key)), show(key, news.get(key)))}`);
 }
 
 function listKeys({ headers = {}, stripAuth, tls, ...rest }: Route): ReadonlyMap<string, string> {

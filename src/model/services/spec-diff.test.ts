@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import type { ContainerSpec, ServiceSpec } from '../spec.ts';
+import { showChange } from './change-text.ts';
 import { ownLabels } from './labels.ts';
-import { changeText, diffSpecs } from './spec-diff.ts';
+import { diffSpecs } from './spec-diff.ts';
 
 const base: ServiceSpec = {
   Name: 'web',
@@ -14,8 +15,12 @@ const container = (more: Partial<ContainerSpec>) => ({
   TaskTemplate: { ContainerSpec: { Image: 'a:1', ...more } },
 });
 const task = (more: object) => ({ ...base, TaskTemplate: { ...base.TaskTemplate, ...more } });
-const lines = (after: ServiceSpec, before = base) =>
-  diffSpecs(before, after, new Map([['n1', 'back']])).map(changeText);
+const route = (more: string) => ({
+  ...base,
+  Labels: { [ownLabels.routes.name]: `a.test:80,auth=staff,header=X-Frame-Options:DENY${more}` },
+});
+const lines = (after: ServiceSpec, before = base, showValues = true) =>
+  diffSpecs(before, after, new Map([['n1', 'back']])).map((change) => showChange(change, { showValues }).Text);
 
 test.each([
   ['image: a:1 -> a:2', container({ Image: 'a:2' })],
@@ -24,7 +29,7 @@ test.each([
   ['environment.A: (none) -> ""', container({ Env: ['A='] })],
   ['stop_grace_period: 10s -> 1m0s', container({ StopGracePeriod: 60e9 })],
   ['dns_opt: (none) -> ndots:1', container({ DNSConfig: { Options: ['ndots:1'] } })],
-  ['labels.Some.Key2x: (none) -> (hidden)', container({ Labels: { 'Some.Key2x': 'v' } })],
+  ['labels.Some.Key2x: (none) -> v', container({ Labels: { 'Some.Key2x': 'v' } })],
   ['networks.back: (none) -> attached', task({ Networks: [{ Target: 'n1' }] })],
   ['deploy.resources.limits.memory: (none) -> 64M', task({ Resources: { Limits: { MemoryBytes: 2 ** 26 } } })],
   [
@@ -55,12 +60,19 @@ test.each(Object.values(ownLabels).filter(({ stackKey }) => stackKey))(
 
 test.each<(word: string) => ServiceSpec>([
   (word) => container({ Env: [`DB_PASSWORD=${word}`] }),
-  (word) => container({ Env: [`URL=postgres://me:${word}@db/x`] }),
-  (word) => container({ Env: [`REPO=https://${word}@git.example.com/x`] }),
-  (word) => container({ Env: [`SLACK_WEBHOOK=https://example.com/${word}`] }),
-  (word) => container({ Env: [`HASH_SALT=${word}`] }),
-  (word) => container({ Env: [`PAYMENTS=live_8fj29dk3Hs7d${word}`] }),
-  (word) => container({ Args: ['redis-server', '--requirepass', word] }),
+  (word) => container({ Env: [`PGPW=${word}`] }),
+  (word) => container({ Env: [`ADMIN_LOGIN=admin:${word}`] }),
+  (word) => container({ Env: [`JWT_SIGNING=correct-horse-${word}`] }),
+  (word) => container({ Args: ['app', '--license', word] }),
+  (word) => container({ Command: ['app', word] }),
+  (word) => container({ Healthcheck: { Test: ['CMD', 'check', word] } }),
+  (word) => container({ Labels: { note: word } }),
+  (word) => ({ ...base, Labels: { note: word } }),
+  (word) => ({ ...base, Labels: { 'com.docker.stack.note': word } }),
+  (word) => container({ Mounts: [{ Type: 'volume', Target: '/d', VolumeOptions: { Labels: { note: word } } }] }),
+  (word) => route(`,header=Content-Security-Policy:report-uri%20/r?token=${word}`),
+  (word) => route(` b.test:80,later=1,header=Server:${word}`),
+  (word) => route(` header=Server:${word},host=${word.at(-1)}.test,port=80`),
   (word) => task({ LogDriver: { Name: 'splunk', Options: { 'splunk-token': word } } }),
   (word) =>
     container({
@@ -72,10 +84,11 @@ test.each<(word: string) => ServiceSpec>([
         },
       ],
     }),
-])('a changed password is a change, and is not shown (%#)', (spec) => {
+])('a changed password is a change, and is shown only on request (%#)', (spec) => {
   const changes = diffSpecs(spec('hush1'), spec('hush2'));
   expect(changes).toHaveLength(1);
-  expect(JSON.stringify(changes)).not.toContain('hush');
+  expect(JSON.stringify(showChange(changes[0], {}))).not.toContain('hush');
+  expect(showChange(changes[0], { showValues: true }).Text).toMatch(/hush1.* -> .*hush2/);
 });
 
 test.each([
@@ -85,16 +98,23 @@ test.each([
   ['a:80 b:80 c:80', '(none) -> c:80'],
   ['b:80 a:80', 'a:80 b:80 -> b:80 a:80'],
 ])('a change of routes names only those that differ: %s', (New, text) => {
-  expect(changeText({ Field: 'x-routes', Old: 'a:80 b:80', New })).toBe(`x-routes: ${text}`);
+  expect(showChange({ Field: 'x-routes', Old: 'a:80 b:80', New }, {}).Text).toBe(`x-routes: ${text}`);
 });
 
-test('a header that leaves a route with a password is named alone, and without its secret', () => {
-  const route = (more: string) => ({
-    ...base,
-    Labels: { [ownLabels.routes.name]: `a.test:80,auth=staff${more},header=X-Frame-Options:DENY` },
-  });
-  expect(lines(route(''), route(',header=Content-Security-Policy:report-uri%20/r?key=hush'))).toEqual([
-    'x-routes: a.test headers.Content-Security-Policy: "report-uri /r?key=(hidden)" -> (none)',
+test('a header that changes or leaves is named alone, and without its value', () => {
+  const policy = (word: string) => route(`,header=Content-Security-Policy:report-uri%20/r?token=${word}`);
+  const head = 'x-routes: a.test headers.Content-Security-Policy';
+  expect(lines(policy('fig'), policy('plum'), false)).toEqual([`${head}: (hidden) -> (hidden)`]);
+  expect(lines(route(''), policy('plum'), false)).toEqual([`${head}: (hidden) -> (none)`]);
+});
+
+test('settings that are no free text keep their values', () => {
+  const Labels = { 'com.docker.stack.namespace': 'shop', [ownLabels.securityOptions.name]: 'no-new-privileges' };
+  expect(lines({ ...container({ Image: 'a:2', User: 'app' }), Labels }, base, false)).toEqual([
+    'image: a:1 -> a:2',
+    'user: (none) -> app',
+    'deploy.labels.com.docker.stack.namespace: (none) -> shop',
+    'deploy.labels.tscluster.security-opt: (none) -> no-new-privileges',
   ]);
 });
 

@@ -5,7 +5,7 @@ import { type FlagGroups, groupFlags } from '../../flag-groups.ts';
 const groups: FlagGroups = [
   [
     'Service',
-    /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|detach|quiet|timeout)\b(?!-max)/,
+    /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|show-values|detach|quiet|timeout)\b(?!-max)/,
   ],
   ['Network', /^--(network|publish|route|endpoint-mode|dns|host(?!name)|drain-)/],
   ['Files and storage', /^--(config|secret|mount|read-only|exclusive)/],

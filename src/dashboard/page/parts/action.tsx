@@ -1,12 +1,15 @@
 /** A button that changes the cluster. It shows the plan first, and applies only that plan. */
+
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../../lib/errors.ts';
 import { capitalize } from '../../../lib/text.ts';
-import type { ActionKind, Calls } from '../../protocol.ts';
+import { hiddenValue } from '../../../model/values/hidden.ts';
+import type { ActionKind, Calls, Values } from '../../protocol.ts';
 import { call } from '../api.ts';
 import { clock } from '../clock.ts';
 import { type Answer, useAbout } from '../hooks.ts';
 import { Dialog, Problem } from './basics.tsx';
+import { ValuesButton } from './values.tsx';
 
 interface Props {
   kind: ActionKind;
@@ -56,7 +59,9 @@ export function Action(props: Props) {
 function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClose(): void }) {
   const [value, setValue] = useState(field?.value ?? '');
   const [attempt, setAttempt] = useState({ number: 0, isRunning: false, error: '' });
-  const { data: plan, error } = usePlan({ kind, id: target.id, value: value.trim() }, attempt.number);
+  const [values, setValues] = useState<Values>('hidden');
+  const { data: plan, error } = usePlan({ kind, id: target.id, value: value.trim(), values }, attempt.number);
+  const hasValues = values === 'shown' || plan?.effects.some((text) => text.includes(hiddenValue));
   const title = `${verbs[kind]} ${target.name}`;
   const onSubmit = (event: Event) => {
     event.preventDefault();
@@ -82,6 +87,7 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
               <li key={text}>{text}</li>
             ))}
           </ul>
+          {hasValues && <ValuesButton values={values} onChange={setValues} />}
           {plan?.warnings.map((text) => (
             <p key={text} class="notice warning">
               {text}

@@ -1,3 +1,4 @@
+import { useState } from 'preact/hooks';
 import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize } from '../../../lib/text.ts';
 import type { ServiceExplanation } from '../../../model/messages/explain.ts';
@@ -5,7 +6,7 @@ import { isTrouble, replicasText, serviceStatus } from '../../../presentation/he
 import { scheduleText } from '../../../presentation/schedule.ts';
 import { hasEnded, hasFailed } from '../../../presentation/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../presentation/state.ts';
-import type { ServiceDetails } from '../../protocol.ts';
+import type { ServiceDetails, Values } from '../../protocol.ts';
 import { clock } from '../clock.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';
@@ -17,6 +18,7 @@ import { Logs } from '../parts/logs.tsx';
 import { ProblemList } from '../parts/problems.tsx';
 import { Failure, TaskTable, Waiting } from '../parts/tasks.tsx';
 import { Usage } from '../parts/usage.tsx';
+import { ValuesButton } from '../parts/values.tsx';
 
 interface Props {
   state: ClusterState;
@@ -33,7 +35,8 @@ const recentMs = 10 * 60_000;
 export function ServiceScreen({ state, service, tab }: Props & { tab: string }) {
   const { id, name, mode, stack, image, schedule, stopped } = service;
   const tasks = [...state.tasks.values()].filter(({ serviceId }) => serviceId === id);
-  const { data, error } = useCall('service', { id }, JSON.stringify([service, tasks, state.error]));
+  const [values, setValues] = useState<Values>('hidden');
+  const { data, error } = useCall('service', { id, values }, JSON.stringify([service, tasks, state.error]));
   const routes = useAbout()?.routes.filter(({ ServiceID }) => ServiceID === id) ?? [];
   return (
     <>
@@ -60,6 +63,7 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
       <Tabs base={linkTo('service', id)} others={['definition', 'revisions', 'logs', 'activity']} current={tab} />
       <Problem text={state.error === '' ? error : ''} />
       {tab === '' && <Summary state={state} service={service} tasks={tasks} data={data} />}
+      {['definition', 'revisions'].includes(tab) && <ValuesButton values={values} onChange={setValues} />}
       {tab === 'definition' && data && <Definition definition={data.definition} />}
       {tab === 'revisions' && data && <Revisions service={service} revisions={data.revisions} />}
       {tab === 'logs' && <Logs state={state} selection={{ service: id }} />}
