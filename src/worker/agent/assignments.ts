@@ -3,28 +3,20 @@ import { defined } from '../../lib/defined.ts';
 import { Signal } from '../../lib/signal.ts';
 import type { AssignedConfig, AssignedSecret, AssignedTask, AssignmentSet } from '../../model/messages/assignment.ts';
 import type { Dependencies } from '../executor/port.ts';
+import { SetParts } from './set-parts.ts';
 
 /** Reassembles multi-part assignment sets and detects gaps. */
 export class AssignmentInbox {
-  #version = 0;
-  #parts: AssignmentSet[] = [];
+  readonly #parts = new SetParts<AssignmentSet>();
 
   /** Prepares for a new session, which starts with a full set. */
   reset(): void {
-    this.#version = 0;
-    this.#parts = [];
+    this.#parts.reset();
   }
 
   add(part: AssignmentSet): AssignmentSet | 'incomplete' | 'gap' {
-    const [first] = this.#parts;
-    if (first !== undefined && (first.kind !== part.kind || first.resultsIn !== part.resultsIn)) return 'gap';
-    if (part.kind === 'incremental' && (this.#version === 0 || part.appliesTo !== this.#version)) return 'gap';
-    this.#parts.push(part);
-    if (part.more === true) return 'incomplete';
-    const parts = this.#parts;
-    this.#parts = [];
-    this.#version = part.resultsIn;
-    return merge(part, parts);
+    const parts = this.#parts.add(part);
+    return typeof parts === 'string' ? parts : merge(part, parts);
   }
 }
 

@@ -11,10 +11,10 @@ import type { NetworkProblem } from '../../model/objects.ts';
 import type { TrustRecord } from '../../model/routes/proxy.ts';
 import type { Reader } from '../../model/values/parse.ts';
 import { recordReaders } from '../network/readers.ts';
+import { SetParts } from './set-parts.ts';
 
 export class NetworkInbox {
-  #version = 0;
-  #parts: NetworkSet[] = [];
+  readonly #parts = new SetParts<NetworkSet>();
   #self: SelfRecord | undefined;
   #selfProblem: readonly string[] = [];
   readonly #peers = new Records('node', 'nodeId', recordReaders.peers);
@@ -30,20 +30,13 @@ export class NetworkInbox {
    * arrives.
    */
   reset(): void {
-    this.#version = 0;
-    this.#parts = [];
+    this.#parts.reset();
   }
 
   /** Adds one part of a set. Returns `applied` if the part completes a new state. */
   add(part: NetworkSet): 'applied' | 'incomplete' | 'gap' {
-    const [first] = this.#parts;
-    if (first !== undefined && (first.kind !== part.kind || first.resultsIn !== part.resultsIn)) return 'gap';
-    if (part.kind === 'incremental' && (this.#version === 0 || part.appliesTo !== this.#version)) return 'gap';
-    this.#parts.push(part);
-    if (part.more === true) return 'incomplete';
-    const parts = this.#parts;
-    this.#parts = [];
-    this.#version = part.resultsIn;
+    const parts = this.#parts.add(part);
+    if (typeof parts === 'string') return parts;
     this.#merge(part.kind, parts);
     return 'applied';
   }
@@ -54,12 +47,12 @@ export class NetworkInbox {
    */
   state(): NetworkState | undefined {
     const self = this.#self;
-    if (this.#version === 0) return undefined;
+    if (this.#parts.version === 0) return undefined;
     const peers = this.#peers.snapshot();
     const sites = this.#sites.snapshot();
     const unreachable = new Set(this.#unreachable().map(({ nodeId }) => nodeId));
     return {
-      version: this.#version,
+      version: this.#parts.version,
       ...defined({ self }),
       peers: unreachable.size === 0 ? peers : new Map([...peers].filter(([nodeId]) => !unreachable.has(nodeId))),
       networks: this.#networks.snapshot(),
