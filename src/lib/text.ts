@@ -52,11 +52,12 @@ export function ellipsis(text: string, width: number): string {
   return chars.length <= width ? text : `${chars.slice(0, width - 1).join('')}…`;
 }
 
-/** `12.3MB`, in powers of 1,000 as Docker shows sizes. */
-export function humanSize(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  return `${Number((bytes / 1000 ** power).toPrecision(4))}${units[power]}`;
+const sizeUnits = { 1000: ['B', 'kB', 'MB', 'GB', 'TB', 'PB'], 1024: ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] };
+
+/** `12.3MB`, in powers of 1,000 as Docker shows most sizes, or `11.73MiB` as it shows memory. */
+export function humanSize(bytes: number, base: 1000 | 1024 = 1000): string {
+  const power = sizeUnits[base].findLastIndex((_, at) => at === 0 || base ** at <= bytes);
+  return `${Number((bytes / base ** power).toPrecision(4))}${sizeUnits[base][power]}`;
 }
 
 /**

@@ -33,9 +33,7 @@ export function optionalPercent(share: number | undefined): string {
 
 /** Formats a size in binary units: `12.34MiB`. */
 export function binarySize(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${Number((bytes / 1024 ** power).toPrecision(4))}${units[power]}`;
+  return humanSize(bytes, 1024);
 }
 
 export function coresText(cores: number): string {

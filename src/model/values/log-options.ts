@@ -2,6 +2,7 @@
 import { invalid } from '../../lib/errors.ts';
 import type { TaskSpec } from '../spec.ts';
 import { logTarget } from './log-targets.ts';
+import { bytesIn } from './size.ts';
 
 export interface LogLimits {
   readonly fileBytesMax: number;
@@ -59,7 +60,9 @@ export function logLimits(driver: LogDriver): LogLimits {
   if (!Number.isInteger(filesMax) || filesMax < 1) {
     throw invalid(`invalid log option max-file: "${files ?? ''}": use a number from 1`);
   }
-  const fileBytesMax = size === undefined ? defaults.fileBytesMax : sizeBytes(size);
+  // Docker counts this size in powers of 1,000: `10m` is 10,000,000 bytes.
+  const fileBytesMax = size === undefined ? defaults.fileBytesMax : (bytesIn(size, 1000) ?? 0);
+  if (fileBytesMax === 0) throw invalid(`invalid log option max-size: "${size}": use a size like 10m`);
   return { fileBytesMax, filesMax: Math.min(filesMax, filesMost), discards };
 }
 
@@ -83,13 +86,4 @@ export function logWarnings({
     ...(without.length > 0 ? [`log options without effect here: ${without.sort().join(', ')}`] : []),
     ...(Number(options['max-file']) > filesMost ? [`at most ${filesMost} log files of a task are kept`] : []),
   ];
-}
-
-/** Parses a size as Docker does here, in powers of 1,000: `10m` is 10,000,000 bytes. */
-function sizeBytes(text: string): number {
-  const match = /^(\d+(?:\.\d+)?) ?([kmgt]?)i?b?$/i.exec(text.trim());
-  const power = ['', 'k', 'm', 'g', 't'].indexOf((match?.[2] ?? '').toLowerCase());
-  const bytes = Math.floor(Number(match?.[1] ?? 0) * 1000 ** power);
-  if (bytes <= 0) throw invalid(`invalid log option max-size: "${text}": use a size like 10m`);
-  return bytes;
 }

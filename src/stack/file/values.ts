@@ -1,15 +1,12 @@
 /** Parsers for values in Docker's flags and Compose files: sizes, CPU counts, shell words. */
 import { invalid } from '../../lib/errors.ts';
 import { capability } from '../../model/values/capabilities.ts';
-
-const sizeUnits = 'bkmgtp';
+import { bytesIn } from '../../model/values/size.ts';
 
 /** Parses a size such as `64m`, `1.5GiB` or `512` to bytes. Units are powers of 1024. */
 export function parseBytes(text: string): number {
-  const match = /^(\d+(?:\.\d+)?) ?([bkmgtp]?)i?b?$/i.exec(text.trim());
-  if (match === null) throw invalid(`invalid size: '${text}'`);
-  const power = Math.max(sizeUnits.indexOf((match[2] ?? '').toLowerCase()), 0);
-  const bytes = Math.floor(Number(match[1]) * 1024 ** (match[2] === '' ? 0 : power));
+  const bytes = bytesIn(text, 1024);
+  if (bytes === undefined) throw invalid(`invalid size: '${text}'`);
   if (bytes > Number.MAX_SAFE_INTEGER) throw invalid(`invalid size: '${text}' is too large`);
   return bytes;
 }
