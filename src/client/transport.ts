@@ -7,6 +7,7 @@ import http, { type Agent, type IncomingHttpHeaders, type IncomingMessage, type 
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { abortable } from '../lib/abortable.ts';
+import { readUpTo } from '../lib/chunks.ts';
 import type { Cancel } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { decodeDetails, detailsHeader } from '../lib/error-details.ts';
@@ -289,18 +290,13 @@ function queryString(query: Query | undefined): string {
 }
 
 async function readAll(response: IncomingMessage, address: Address): Promise<string> {
-  const chunks: Buffer[] = [];
-  let size = 0;
   try {
-    for await (const chunk of response) {
-      size += (chunk as Buffer).length;
-      if (size > bodyBytesMax) throw new Error(`the answer is larger than ${bodyBytesMax} bytes`);
-      chunks.push(chunk as Buffer);
-    }
+    const body = await readUpTo(response, bodyBytesMax);
+    if (body === undefined) throw new Error(`the answer is larger than ${bodyBytesMax} bytes`);
+    return body.toString();
   } catch (error) {
     throw brokenConnection(address, error);
   }
-  return Buffer.concat(chunks).toString('utf8');
 }
 
 function daemonError({ statusCode: status = 500, headers }: IncomingMessage, text: string, path: string): DaemonError {

@@ -1,6 +1,7 @@
 /** Reads the files that users give. Each kind has a limit, which LIMITS.md lists. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { readUpTo } from './chunks.ts';
 import { ClusterError, invalid, messageOf } from './errors.ts';
 
 const mebibyte = 1024 * 1024;
@@ -33,21 +34,19 @@ export async function readUserFile(path: string, kind: FileKind, name = path): P
 
 /** Reads a stream whole, and fails as soon as it exceeds the limit of its kind. */
 export async function readUserStream(chunks: AsyncIterable<Uint8Array>, kind: FileKind, name: string): Promise<Buffer> {
-  const read: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of chunks) {
-    size += chunk.length;
-    checkSize(size, kind, name);
-    read.push(chunk);
-  }
-  return Buffer.concat(read);
+  const bytes = await readUpTo(chunks, bytesMax[kind]);
+  if (bytes === undefined) throw tooLarge(kind, name);
+  return bytes;
 }
 
 export function checkSize(size: number, kind: FileKind, name: string): void {
+  if (size > bytesMax[kind]) throw tooLarge(kind, name);
+}
+
+function tooLarge(kind: FileKind, name: string): ClusterError {
   const max = bytesMax[kind];
-  if (size <= max) return;
   const limit = max % mebibyte === 0 ? `${max / mebibyte} MiB` : `${max} bytes`;
-  throw invalid(`${name} is too large: ${kind} may have at most ${limit}`);
+  return invalid(`${name} is too large: ${kind} may have at most ${limit}`);
 }
 
 const reasons: Readonly<Record<string, string>> = {

@@ -195,13 +195,3 @@ export class BlobFetch {
 }
 
 class WrongBytes extends ClusterError {}
-
-/**
- * Joins the bytes into one buffer. Use this only for manifests and configs, whose size the caller
- * has checked.
- */
-export async function joined(bytes: AsyncIterable<Uint8Array>): Promise<Buffer> {
-  const parts = [];
-  for await (const part of bytes) parts.push(part);
-  return Buffer.concat(parts);
-}

@@ -1,8 +1,8 @@
 /** A world whose hosts store blobs and fetch the images of their tasks, with a registry outside. */
+import { buffer } from 'node:stream/consumers';
 import { expect } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
-import { joined } from '../../src/rpc/blobs.ts';
 import { pinnedDigest } from '../../src/tasks/images/cluster-images.ts';
 import { fromFirstSource } from '../../src/worker/executor/image-sources.ts';
 import type { Dependencies } from '../../src/worker/executor/port.ts';
@@ -101,7 +101,7 @@ export class ImageWorld extends World {
     };
     const fetch = fromManagers(top);
     await fromFirstSource(spec.ContainerSpec.Image, imageCopy, {
-      managers: () => walk((blob) => fetch.whole(blob, signal, joined)),
+      managers: () => walk((blob) => fetch.whole(blob, signal, buffer)),
       registry: () =>
         walk(async ({ digest }) => {
           this.registryRequests += 1;

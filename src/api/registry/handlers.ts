@@ -6,6 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { finished, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { readUpTo } from '../../lib/chunks.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, isKind, messageOf, toClusterError } from '../../lib/errors.ts';
 import { isDigest } from '../../model/images/blob-store.ts';
@@ -191,15 +192,10 @@ function readRegistryTag(request: FastifyRequest): RegistryTag | undefined {
 }
 
 async function putManifest({ images, request, repository, reference, by }: Asked): Promise<Answer> {
-  const parts: Buffer[] = [];
-  let size = 0;
-  for await (const part of bodyOf(request.raw)) {
-    size += part.length;
-    if (size > manifestBytesMax)
-      return refusal(413, 'MANIFEST_INVALID', `a manifest may have at most ${manifestBytesMax} bytes`);
-    parts.push(part);
-  }
-  const manifest = { mediaType: request.headers['content-type']?.split(';')[0] ?? '', body: Buffer.concat(parts) };
+  const body = await readUpTo(bodyOf(request.raw), manifestBytesMax);
+  if (body === undefined)
+    return refusal(413, 'MANIFEST_INVALID', `a manifest may have at most ${manifestBytesMax} bytes`);
+  const manifest = { mediaType: request.headers['content-type']?.split(';')[0] ?? '', body };
   const name = defined({ repository, reference, standsFor: readRegistryTag(request) });
   const { digest, warning } = await images.putManifest(name, manifest, by);
   // The status is not 503, because Docker shows the reason only for a 4xx. 429 says that a retry

@@ -1,11 +1,11 @@
 /** What an image consists of, read from the blobs of this manager. */
 
+import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../lib/errors.ts';
 import type { BlobStore } from '../../model/images/blob-store.ts';
 import type { ImageSummary } from '../../model/images/image.ts';
 import { declaredType, type Manifest, parseImageConfig, parseManifest } from '../../model/images/manifest.ts';
 import { manifestBytesMax, PushError } from '../../model/messages/cluster-images.ts';
-import { joined } from '../../rpc/blobs.ts';
 
 export interface Contents {
   readonly summary: ImageSummary;
@@ -22,7 +22,7 @@ export async function readDocument(blobs: BlobStore, digest: string): Promise<Bu
   const size = await blobs.size(digest);
   if (size === undefined) throw missing(digest);
   if (size > manifestBytesMax) throw new PushError('MANIFEST_INVALID', `${digest} is larger than 4 MiB`);
-  return joined(blobs.read(digest, 0));
+  return buffer(blobs.read(digest, 0));
 }
 
 export function manifestOf(body: Uint8Array): Manifest {

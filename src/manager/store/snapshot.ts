@@ -4,6 +4,8 @@
  * capture is an array of references, taken at once; the text is made slice by slice while it is
  * read, so that a large snapshot never delays the loop.
  */
+
+import { LineSplitter } from '../../lib/chunks.ts';
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Document } from './codec.ts';
@@ -72,15 +74,12 @@ export interface Restored {
 /** Reads a snapshot into a new state; throws when it is damaged, cut short or of a later format. */
 export async function deserialise(chunks: AsyncIterable<Uint8Array>, interner: Interner): Promise<Restored> {
   const reader = new SnapshotReader(interner);
-  const decoder = new TextDecoder('utf-8', { fatal: true });
-  let rest = '';
+  const tooLong = () => malformed('a line without an end');
+  const lines = new LineSplitter({ charsMax: lineCharsMax, tooLong, fatal: true });
   for await (const chunk of chunks) {
-    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
-    rest = lines.pop() ?? '';
-    if (rest.length > lineCharsMax) throw malformed('a line without an end');
-    for (const line of lines) reader.line(line);
+    for (const line of lines.split(chunk)) reader.line(line);
   }
-  if (rest !== '') throw malformed('a snapshot that was cut short');
+  if (lines.rest !== '') throw malformed('a snapshot that was cut short');
   return reader.end();
 }
 

@@ -1,5 +1,6 @@
 /** Answers of HTTP servers: bodies as streams with an idle time, redirects, errors in words. */
 import type { IncomingMessage } from 'node:http';
+import { readUpTo } from '../../lib/chunks.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
@@ -89,14 +90,9 @@ export function responseOf(clock: Clock, message: IncomingMessage, url: URL): Ht
     },
     stream: () => read(clock, message, url),
     async text(bytesMax) {
-      const parts: Buffer[] = [];
-      let sizeBytes = 0;
-      for await (const part of read(clock, message, url)) {
-        sizeBytes += part.length;
-        if (sizeBytes > bytesMax) throw new ClusterError('exhausted', `${url.host}: answer is too large`);
-        parts.push(part);
-      }
-      return Buffer.concat(parts);
+      const body = await readUpTo(read(clock, message, url), bytesMax);
+      if (body === undefined) throw new ClusterError('exhausted', `${url.host}: answer is too large`);
+      return body;
     },
     // A complete answer leaves its connection to the next request.
     discard: () => void (message.complete ? message.resume() : message.destroy()),

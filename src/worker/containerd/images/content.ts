@@ -1,5 +1,6 @@
 /** containerd's content store: verified, resumable writes and small reads. */
 import { Backoff } from '../../../lib/backoff.ts';
+import { readUpTo } from '../../../lib/chunks.ts';
 import { type Clock, sleep } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, isKind } from '../../../lib/errors.ts';
@@ -45,19 +46,19 @@ export class ContentStore {
 
   /** Reads a whole blob. Undefined if it is not in this namespace. */
   async read(digest: string): Promise<Buffer | undefined> {
-    const parts: Buffer[] = [];
-    let sizeBytes = 0;
     try {
-      for await (const part of this.#containerd.stream(ContentService.read, { digest, offset: 0, size: 0 })) {
-        sizeBytes += part.data.length;
-        if (sizeBytes > readBytesMax) throw new ClusterError('exhausted', `${digest} is too large to read`);
-        parts.push(Buffer.from(part.data));
-      }
+      const blob = await readUpTo(this.#stream(digest), readBytesMax);
+      if (blob === undefined) throw new ClusterError('exhausted', `${digest} is too large to read`);
+      return blob;
     } catch (error) {
       if (isKind(error, 'not_found')) return undefined;
       throw error;
     }
-    return Buffer.concat(parts);
+  }
+
+  async *#stream(digest: string): AsyncGenerator<Uint8Array> {
+    for await (const { data } of this.#containerd.stream(ContentService.read, { digest, offset: 0, size: 0 }))
+      yield data;
   }
 
   async label(digest: string, labels: Readonly<Record<string, string>>, lease?: string): Promise<void> {

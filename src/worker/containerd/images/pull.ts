@@ -3,11 +3,12 @@
  * unpacked.
  */
 
+import { buffer } from 'node:stream/consumers';
 import { ClusterError, isKind } from '../../../lib/errors.ts';
 import { Semaphore } from '../../../lib/semaphore.ts';
 import type { BlobStore } from '../../../model/images/blob-store.ts';
 import { canonicalName, type ImageReference } from '../../../model/values/image-reference.ts';
-import { type BlobFetch, discardIfDamaged, joined } from '../../../rpc/blobs.ts';
+import { type BlobFetch, discardIfDamaged } from '../../../rpc/blobs.ts';
 import type { RegistryAuth } from '../../registry/auth.ts';
 import {
   chainIds,
@@ -59,7 +60,7 @@ export function registrySource(
 
 export function managersSource(fetch: BlobFetch): ImageSource {
   return {
-    manifest: async (digest, signal) => ({ body: await fetch.whole({ digest }, signal, joined), mediaType: '' }),
+    manifest: async (digest, signal) => ({ body: await fetch.whole({ digest }, signal, buffer), mediaType: '' }),
     blob: (blob, offset, signal) => fetch.read(blob, offset, signal),
   };
 }

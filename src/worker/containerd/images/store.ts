@@ -4,6 +4,7 @@
  * half an image.
  */
 
+import { buffer } from 'node:stream/consumers';
 import { abortable } from '../../../lib/abortable.ts';
 import { BoundedCache } from '../../../lib/bounded-cache.ts';
 import { ClusterError, isKind, messageOf } from '../../../lib/errors.ts';
@@ -309,11 +310,8 @@ export class ImageStore {
       );
     }
     if (manifest.config.size > 1024 * 1024) return [];
-    const parts: Buffer[] = [];
-    for await (const part of this.#options.registry.blob(reference, manifest.config.digest, 0, auth, signal)) {
-      parts.push(part);
-    }
-    const config = parseImageConfig(Buffer.concat(parts));
+    const blob = this.#options.registry.blob(reference, manifest.config.digest, 0, auth, signal);
+    const config = parseImageConfig(await buffer(blob));
     if (config.os === '' || config.architecture === '') return [];
     return [{ os: config.os, architecture: config.architecture, variant: config.variant }];
   }
