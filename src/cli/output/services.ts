@@ -4,13 +4,14 @@ import type { ApiService } from '../../client/index.ts';
 import { compareStrings } from '../../lib/compare.ts';
 import { isJobSpec } from '../../model/services/job.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { hostText } from '../../presentation/ports.ts';
 import { scheduleText } from '../../presentation/schedule.ts';
 import { updateText } from '../../presentation/update-text.ts';
 import { serviceProgress } from '../../tasks/progress.ts';
 import type { Context } from '../context.ts';
 import { type Column, printList } from './table.ts';
-import { imageWithoutDigest, naturally, shortId } from './text.ts';
+import { naturally, shortId } from './text.ts';
 import { printProblems } from './warnings.ts';
 
 export interface ServiceListOptions {

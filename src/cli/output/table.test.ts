@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { ellipsis } from '../../lib/text.ts';
 import { humanDuration } from '../../model/values/duration.ts';
+import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { portsText } from './services.ts';
 import { renderTable } from './table.ts';
-import { imageWithoutDigest, naturally } from './text.ts';
+import { naturally } from './text.ts';
 
 test('columns are at least ten wide, three apart, the last one not padded', () => {
   const table = renderTable([

@@ -4,6 +4,7 @@ import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { capitalize, printableLines } from '../../lib/text.ts';
 import { isServer } from '../../model/routes/routing.ts';
 import { isJobSpec } from '../../model/services/job.ts';
+import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { portText } from '../../presentation/ports.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
@@ -11,7 +12,7 @@ import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
 import { outputLines } from './explain.ts';
 import { type Column, printList } from './table.ts';
-import { imageWithoutDigest, naturally, shortId } from './text.ts';
+import { naturally, shortId } from './text.ts';
 import { ago } from './time.ts';
 import { printProblems } from './warnings.ts';
 

@@ -4,6 +4,7 @@ import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import { type ShownChange, showChange, type ValueOptions } from '../../model/services/change-text.ts';
 import { diffSpecs } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { shortenDigest } from '../../presentation/images.ts';
 import { outcomeText, shortenCommit } from '../../presentation/update-text.ts';
 import { networkNames } from '../../stack/deploy/operations.ts';
@@ -11,7 +12,6 @@ import type { Context } from '../context.ts';
 import { addShowValuesOption, formatHelp } from '../options.ts';
 import { getWidth } from '../output/screen.ts';
 import { type Column, printList } from '../output/table.ts';
-import { imageWithoutDigest } from '../output/text.ts';
 import { ago } from '../output/time.ts';
 
 interface Row extends ApiRevision {

@@ -112,3 +112,11 @@ function tooLong(): ClusterError {
 function malformed(): ClusterError {
   return invalid('invalid reference format');
 }
+
+/**
+ * Drops the digest: `nginx:1.27@sha256:…` becomes `nginx:1.27`. Without a tag, Docker shows the
+ * name alone.
+ */
+export function imageWithoutDigest(image: string): string {
+  return image.replace(/@.*/s, '');
+}

@@ -4,7 +4,7 @@ import type { ApiService, ApiTask } from '../../../client/index.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
 import type { Lack } from '../../../model/task.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { imageWithoutDigest } from '../../output/text.ts';
+import { imageWithoutDigest } from '../../../model/values/image-reference.ts';
 import { readTask } from '../../read-task.ts';
 
 /**

@@ -1,6 +1,7 @@
 /** What a command other than a deploy says about held code that it keeps or releases. */
 import type { Service } from '../../../model/objects.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
+import { imageWithoutDigest } from '../../../model/values/image-reference.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { sameStack } from '../../../tasks/releases/change.ts';
 import { listRequiredMigrations } from '../../../tasks/releases/dependencies.ts';
@@ -36,7 +37,7 @@ function describeRetries(view: ClusterView, service: Service): string | undefine
 function describeChange(before: ClusterView, earlier: Service, tx: Transaction, service: Service): string | undefined {
   const { Name, TaskTemplate } = service.spec;
   const { Image } = TaskTemplate.ContainerSpec;
-  const code = `the held update of ${Name} (${Image.replace(/@.*/, '')})`;
+  const code = `the held update of ${Name} (${imageWithoutDigest(Image)})`;
   const wait = findReleaseWait(tx, service, tx.now);
   const failure = wait?.hasFailed === false ? describeRetries(tx, service) : wait?.text;
   if (failure !== undefined) {
