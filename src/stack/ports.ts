@@ -61,10 +61,22 @@ function parseLongPort(text: string): FullPort {
  * address that means all addresses.
  */
 export function checkHostIp(text: string): string {
-  const address = text.replace(/^\[(.*)\]$/, '$1');
+  const address = removeBrackets(text);
   const parsed = parseAddress(address);
   if (parsed === undefined) throw invalid(`invalid host_ip (${text}): value must be an IP address`);
   return parsed.value === 0n ? '' : address;
+}
+
+/** The address with which a stack file opens a port to all on purpose. */
+export const allAddresses = '0.0.0.0';
+
+/** Whether the text is 0.0.0.0, or one of the ways to write that in IPv6. */
+export function isAllAddresses(text: string): boolean {
+  return parseAddress(removeBrackets(text))?.value === 0n;
+}
+
+function removeBrackets(address: string): string {
+  return address.replace(/^\[(.*)\]$/, '$1');
 }
 
 function checkSource(value: string): NonNullable<PortConfig['Source']> {
@@ -109,15 +121,21 @@ function port({ protocol, target, published, mode, hostIp = '', source }: PortPa
   };
 }
 
-/** Parses `[ip:][published[-last]:]target[-last][/protocol]`. */
-export function parseShortPort(text: string): FullPort[] {
+/** Splits `[ip:][published[-last]:]target[-last][/protocol]`. The protocol's default is tcp. */
+export function splitShortPort(text: string): Readonly<Record<'hostIp' | 'published' | 'target' | 'protocol', string>> {
   const [address = '', protocolText = ''] = splitOnce(text, '/');
   const protocol = checkProtocol(protocolText.toLowerCase() || 'tcp');
   const parts = /^(?:(\[[^\]]*\]|[^:]*):)?(?:([^:]*):)?([^:]+)$/.exec(address);
   if (parts === null) throw invalid(`invalid publish opts format (should be name=value but got '${text}')`);
-  const [hostIpText, publishedText] = parts[2] === undefined ? ['', parts[1] ?? ''] : [parts[1] ?? '', parts[2]];
+  const [, first = '', second, target = ''] = parts;
+  return { hostIp: second === undefined ? '' : first, published: second ?? first, target, protocol };
+}
+
+/** Parses the short form of a port, which may be a range. */
+export function parseShortPort(text: string): FullPort[] {
+  const { hostIp: hostIpText, published: publishedText, target: targetText, protocol } = splitShortPort(text);
   const hostIp = hostIpText === '' ? '' : checkHostIp(hostIpText);
-  const target = portRange(parts[3] ?? '', text);
+  const target = portRange(targetText, text);
   // 0 means any free port.
   const published = /^0*$/.test(publishedText) ? undefined : portRange(publishedText, text);
   const targets = target.last - target.first;

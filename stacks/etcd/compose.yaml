@@ -17,7 +17,7 @@ services:
     healthcheck: { test: "etcdctl endpoint health", interval: 10s, start_period: 2m, start_interval: 2s }
     volumes: ["data:/var/lib/etcd"]
     # Whoever reaches a node can read and write all keys. Remove this if only services use them.
-    ports: ["2379:2379"]
+    ports: ["0.0.0.0:2379:2379"]
     deploy:
       replicas: 3
       placement: { max_replicas_per_node: 1 } # a lost host then costs one member

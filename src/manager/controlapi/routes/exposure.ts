@@ -1,6 +1,7 @@
 /** Warnings about what routes serve, to whom and where. None of them changes anything. Pure. */
 import { groupBy } from '../../../lib/group-by.ts';
 import type { Node, Service } from '../../../model/objects.ts';
+import { listBypassedRoutes } from '../../../model/routes/bypass.ts';
 import { listProtections, type Route, routeAddress } from '../../../model/routes/route.ts';
 import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../../model/routes/routing.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
@@ -95,8 +96,9 @@ function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly Serv
 /** Warns once for each container port that a route protects and that the service also publishes. */
 function warnOfOpenPorts({ id, spec }: Service): readonly Exposure[] {
   const ports = new Map(listReachablePorts(spec).map((port) => [port.TargetPort, port]));
-  return [...ports].flatMap(([target, { PublishedPort: published, PublishMode }]): readonly Exposure[] => {
-    const route = routesOf(spec).find((one) => one.port === target && listProtections(one).length > 0);
+  return [...ports].flatMap(([target, port]): readonly Exposure[] => {
+    const { PublishedPort: published, PublishMode } = port;
+    const [route] = listBypassedRoutes(spec, port);
     if (route === undefined) return [];
     const keys = `"${listProtections(route).join('" and "')}"`;
     const removal = PublishMode === 'host' ? `target=${target},mode=host` : target;
