@@ -1,19 +1,21 @@
 /** Masks the passwords in the options of volume and log drivers. Pure. */
+
 import { defined } from '../lib/defined.ts';
 import type { Cluster, Service } from '../model/objects.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { redactOptions } from '../model/values/volume-options.ts';
+import { hideServiceVariables } from './variables.ts';
 
 /**
- * Masks the passwords of a service. Use this only for clients that cannot update services: the
- * others post the spec back as they read it, and would store the masks.
+ * Masks the passwords and the variables of a service. Use this only for clients that cannot update
+ * services: the others post the spec back as they read it, and would store the masks.
  */
 export function maskService(service: Service): Service {
   const { spec, previousSpec } = service;
   return {
     ...service,
-    spec: maskServiceSpec(spec),
-    ...(previousSpec && { previousSpec: maskServiceSpec(previousSpec) }),
+    spec: hideServiceVariables(maskServiceSpec(spec)),
+    ...(previousSpec && { previousSpec: hideServiceVariables(maskServiceSpec(previousSpec)) }),
   };
 }
 

@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { changedRoot, rotationEnded } from '../../manager/ca/rotation.ts';
 import type { RootCa } from '../../model/objects.ts';
+import { diffSpecs } from '../../model/services/spec-diff.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { createAuthority } from '../../pki/root.ts';
 import { createInternalRoot } from '../../pki/site.ts';
@@ -40,7 +41,10 @@ async function fill({ api }: World): Promise<Readonly<Record<string, string>>> {
     method: 'POST',
     url: '/services/create',
     headers: { 'x-registry-auth': registryAuth },
-    payload: { Name: 'thing', TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets, Mounts }, LogDriver } },
+    payload: {
+      Name: 'thing',
+      TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets, Mounts, Env: [`A=${secretText}`] }, LogDriver },
+    },
   });
   expect(status).toBe(201);
   const service = api.node.store.view.serviceByName('thing')?.id ?? '';
@@ -66,6 +70,7 @@ describe('rights', () => {
       expect(await passwords(writer, path)).toEqual(new Set([secretText]));
       expect(await passwords(reader, path)).toEqual(new Set(['********']));
     }
+    expect(await passwords(reader, '/containers/thing/json')).toEqual(new Set(['********']));
     for (const path of ['/tasks', '/tasks/task1', '/containers/task2/json', '/tscluster/services/thing/history']) {
       expect(await passwords(writer, path)).toEqual(new Set(['********']));
     }
@@ -119,6 +124,69 @@ describe('rights', () => {
     expect((await world.ask(reader, 'GET /containers/x/json')).status).toBe(404);
     expect((await world.ask(writer, 'GET /v1.41/swarm')).text).toContain('manager-0');
     expect((await world.ask(writer, 'DELETE /services/thing')).status).toBe(200);
+  });
+
+  test('read-only access gets the names of variables on every route, and never a value', async () => {
+    world = await World.make();
+    const { api } = world;
+    api.node.images = { list: async () => [] };
+    await runContainer(api);
+    const specOf = (word: string) => ({
+      Name: 'app',
+      TaskTemplate: {
+        ContainerSpec: { Image: 'nginx', Env: [`PW=marked-${word}`, 'T=marked={{.Task.Slot}}', 'BARE'] },
+      },
+    });
+    const id = await api.service(specOf('plum'));
+    const stored = () => api.node.store.view.get('service', id) ?? expect.fail();
+    await api.node.addNode('gone', { status: { state: 'down', message: '', addr: '10.0.0.9', since: 0 } });
+    const ended = { state: TaskState.failed, timestamp: 0, message: '', err: 'exit 1' };
+    const spec = stored().spec.TaskTemplate;
+    await api.node.addTask('running', id, { spec });
+    await api.node.addTask('failed', id, { spec, slot: 2, status: ended, output: { log: 'bye' } });
+    await api.node.addTask('unknown', id, { spec, slot: 3, nodeId: 'gone' });
+    expect((await api.post(`/services/app/update?version=${stored().meta.version}`, specOf('fig'))).status).toBe(200);
+    const [reader, writer] = [await world.give('reader', true), await world.give('writer', false)];
+    const carriers = new Set<string>();
+    const routes = Object.keys(rights).filter((route) => route.startsWith('GET') && !/logs|stats|\*/.test(route));
+    for (const route of routes.filter((one) => ['any', 'read'].includes(rights[one]))) {
+      for (const name of route.includes(':id') ? ['app', id, 'app.1', 'running', 'failed', 'unknown', selfId] : ['']) {
+        for (const query of ['until=1', 'until=1&all=1&status=1&output=1', 'until=1&insertDefaults=1&verbose=1']) {
+          const asked = `${route.replace(':id', name)}?${query.replace('1', `${api.node.clock.now() / 1000}&since=1`)}`;
+          // Each access also asks after the other, so that neither gets an answer that was cached for the other.
+          const [first, whole, again] = [
+            await world.ask(reader, asked),
+            await world.ask(writer, asked),
+            await world.ask(reader, asked),
+          ];
+          expect(first.text + again.text, asked).not.toContain('marked');
+          expect([200, 404], `${asked}: ${again.text}`).toContain(again.status);
+          expect(whole.text, asked).not.toContain('(hidden)');
+          if (!whole.text.includes('marked')) continue;
+          carriers.add(route.slice('GET '.length));
+          expect(again.text, asked).toContain('["PW=(hidden)","T=(hidden)","BARE"]');
+        }
+      }
+    }
+    expect([...carriers].join(' ')).toBe(
+      '/containers/:id/json /services /services/:id /tasks /tasks/:id /tscluster/services/:id/history',
+    );
+    const history = JSON.parse((await world.ask(reader, 'GET /tscluster/services/app/history')).text);
+    expect(diffSpecs(history[1].Spec, history[0].Spec).map(({ Field }) => Field)).toEqual(['environment.PW']);
+  });
+
+  test('read-only access cannot confirm a guess, with a dry run or with a filter', async () => {
+    world = await World.make();
+    const spec = { Name: 'app', TaskTemplate: { ContainerSpec: { Image: 'nginx', Env: ['PW=plum'] } } };
+    const id = await world.api.service(spec);
+    await world.api.node.addTask('running', id, { spec: spec.TaskTemplate });
+    const reader = await world.give('reader', true);
+    for (const route of Object.keys(rights).filter((one) => /dry-run|plan\//.test(one)))
+      expect((await world.ask(reader, `${route}?id=${id}`, spec)).status, route).toBe(403);
+    for (const path of ['/services', '/tasks', '/containers/json']) {
+      const ask = (key: string, guess: string) => world.ask(reader, `GET ${path}?filters={"${key}":["PW=${guess}"]}`);
+      for (const key of ['label', 'env', 'name']) expect(await ask(key, 'plum')).toEqual(await ask(key, 'fig'));
+    }
   });
 
   test('a signal from read-only access ends its own wait, and not that of another client', async () => {

@@ -2,6 +2,7 @@
  * The containers of the whole cluster. Lists and details come from this manager's copy of the
  * state: nodes are asked only about their images, and for the results of health checks.
  */
+
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { clusterNetworkOf } from '../../model/cluster/labels.ts';
@@ -11,9 +12,11 @@ import { isReadOnly } from '../access/rights.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { parseFilters } from '../filters.ts';
 import { imageIdPattern } from '../images/select.ts';
+import { maskService } from '../passwords.ts';
 import { flag, param, pathId } from '../query.ts';
 import { convertService } from '../services/convert.ts';
 import { convertTask } from '../tasks/convert.ts';
+import { hideTaskVariables, hideVariables } from '../variables.ts';
 import { unknown } from '../volumes/convert.ts';
 import { type ContainerFacts, inspectedContainer, listedContainer } from './convert.ts';
 import { findContainer, serviceNamed } from './find.ts';
@@ -37,8 +40,11 @@ export function addContainerHandlers(app: FastifyInstance, context: ApiContext):
     const reference = pathId(request);
     const task = findContainer(view, reference);
     const facts = await readVisibleFacts(context, request, task);
-    const container = { ...inspectedContainer(view, task, facts), ...sizes(request) };
-    const object = swarmObject(view, reference);
+    const isMasked = isReadOnly(context, request);
+    const inspected = inspectedContainer(view, task, facts);
+    const Config = isMasked ? { ...inspected.Config, Env: hideVariables(inspected.Config.Env) } : inspected.Config;
+    const container = { ...inspected, Config, ...sizes(request) };
+    const object = swarmObject(view, reference, isMasked);
     return respond.json(reply, object === undefined ? container : { ...object, ...container, Id: object.ID });
   });
 }
@@ -57,11 +63,12 @@ async function readVisibleFacts(context: ApiContext, request: FastifyRequest, ta
  * containers first and prints that response, so the response must include the service or task
  * fields that scripts expect.
  */
-function swarmObject(view: ClusterView, reference: string) {
+function swarmObject(view: ClusterView, reference: string, isMasked: boolean) {
   const task = view.get('task', reference);
-  if (task !== undefined) return convertTask(task, view.get('node', task.nodeId));
+  if (task !== undefined) return convertTask(isMasked ? hideTaskVariables(task) : task, view.get('node', task.nodeId));
   const service = serviceNamed(view, reference);
-  return service === undefined ? undefined : convertService(service, clusterNetworkOf(view.cluster()).ingressPool);
+  if (service === undefined) return undefined;
+  return convertService(isMasked ? maskService(service) : service, clusterNetworkOf(view.cluster()).ingressPool);
 }
 
 async function listContainers(context: ApiContext, request: FastifyRequest): Promise<readonly Task[]> {

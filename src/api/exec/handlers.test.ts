@@ -167,6 +167,16 @@ describe('a command in a container', () => {
   });
 
   test.each([
+    [['true', '-pSECRET'], 'true'],
+    [['true -pSECRET'], 'true'],
+    [['PW=SECRET', 'true'], 'PW'],
+  ])("of %j leaves only its program in the daemon's log", async (command, program) => {
+    await (await start(await create(command))).text();
+    expect(records[0]).toMatchObject({ action: `exec_start: ${program}` });
+    expect(JSON.stringify(records)).not.toContain('SECRET');
+  });
+
+  test.each([
     ['/containers/nope/exec', { Cmd: ['a'] }, 404, 'No such container: nope'],
     ['/containers/web/exec', {}, 400, 'No exec command specified'],
     ['/exec/abc/start', {}, 404, 'No such exec instance: abc'],
