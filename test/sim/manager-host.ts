@@ -6,6 +6,7 @@ import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { newNode } from '../../src/manager/ca/ca.ts';
 import type { Internet } from '../../src/manager/internet.ts';
+import { migrationCount } from '../../src/manager/legacy/migrate.ts';
 import { Manager } from '../../src/manager/manager.ts';
 import { MembershipGuard } from '../../src/manager/raft/guard.ts';
 import { joinGroup } from '../../src/manager/raft/join.ts';
@@ -308,6 +309,7 @@ export class ManagerHost {
         rootCa: { ...authority, joinTokens: { worker: 'w', manager: managerToken } },
         removedNodes: {},
         nextRaftId: 2,
+        convertedUpTo: migrationCount,
       });
       for (const { name, agent } of this.#world.managers)
         tx.create('node', {

@@ -10,7 +10,7 @@ import { claimSlotsMax, getLatestGeneration, lostClaimsMax } from '../../model/v
 import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import { reportedVolumesMax } from '../../model/volumes/volume.ts';
 import { hostnameOf, parseSlot } from '../../tasks/name.ts';
-import { hasContainer, isKept, isLive } from '../../tasks/task.ts';
+import { hasContainer, isLive } from '../../tasks/task.ts';
 import { ownsVolume } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
@@ -23,12 +23,10 @@ import {
   isFormerSlot,
   listConsumers,
   listCopies,
-  listOwners,
   rankCopies,
 } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
-import { findHomes } from '../../volumes/home.ts';
 import { findActiveMove, usesAny } from '../../volumes/moves.ts';
 import { compareCopies, listLatest } from '../../volumes/order.ts';
 import type { Transaction } from '../store/port.ts';
@@ -179,24 +177,11 @@ export function transferClaim(
     putClaim(tx, from.node.id, volume, undefined);
   }
   putClaim(tx, to.id, volume, { volume, state, slots, stamp: next });
-  for (const consumer of from.node.id === to.id ? [] : listOwners(tx, reread(tx, target)))
-    if (findHomes(tx, consumer).every(({ node }) => node.id === to.id)) pointHistoryAt(tx, consumer, to);
-}
-
-/**
- * Writes the node into the slot's last tasks. A leader of an earlier release would otherwise send
- * the slot to the node of its last task.
- */
-export function pointHistoryAt(tx: Transaction, { task: { serviceId, slot } }: VolumeConsumer, { id }: Node): void {
-  const tasks = tx.tasksOfSlot(serviceId, slot);
-  const newest = [tasks.at(-1), tasks.findLast(isKept), tasks.findLast((task) => isKept(task) && !isLive(task))];
-  for (const task of tasks)
-    if (newest.includes(task) || task.movesTo !== undefined) tx.update('task', { ...task, movesTo: id });
 }
 
 /**
  * Binds the claims of a task whose container starts, since the folders of its volumes then exist.
- * Nodes of earlier releases report those folders no sooner.
+ * The node's report of those folders may come later, or never if the node dies.
  */
 export function bindClaims(tx: Transaction, task: Task): void {
   const { state } = task.status;

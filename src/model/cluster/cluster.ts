@@ -62,8 +62,8 @@ export interface Cluster extends StoreObject {
    * grows.
    */
   readonly kinds?: readonly string[];
-  /** The tasks that the first release stored have been converted (`manager/legacy/objects.ts`). */
-  readonly isConverted?: true;
+  /** How many migrations the store has had (`manager/legacy/migrate.ts`). Absent: none. */
+  readonly convertedUpTo?: number;
   /** The cluster was created by a release in which rebalancing is on by default. */
   readonly rebalances?: true;
   readonly rebalancing?: Rebalancing;
@@ -158,8 +158,8 @@ export interface Notice {
   /** The problem has come back soon after its end, or has got worse again. */
   readonly isFlapping: boolean;
   /**
-   * This field and `parts` record how bad the receiver was told that the problem is. 0.2.0 stores
-   * neither, so a bad problem is then reported again.
+   * This field and `parts` record how bad the receiver was told that the problem is. Without them,
+   * a bad problem is reported again.
    */
   readonly isCritical?: boolean;
   readonly parts?: readonly string[];

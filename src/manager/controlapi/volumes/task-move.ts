@@ -4,7 +4,7 @@ import { nonEmpty } from '../../../lib/defined.ts';
 import { ClusterIndex, planTaskMove } from '../../../scheduler/index.ts';
 import { hostnameOf } from '../../../tasks/name.ts';
 import { warnOfCutOffTasks } from '../../../volumes/given-up.ts';
-import { pointHistoryAt, recordSlot, transferClaim } from '../../writes/claims.ts';
+import { recordSlot, transferClaim } from '../../writes/claims.ts';
 import { askToLeave } from '../../writes/leave.ts';
 import type { Handler } from '../context.ts';
 
@@ -23,7 +23,6 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
       recordSlot(tx, consumer, { node: target, volume: home.volume }, state);
     }
     for (const { volume, state } of lost) recordSlot(tx, consumer, { node: target, volume }, state);
-    pointHistoryAt(tx, consumer, target);
     const homes = switches.map(({ home }) => home);
     return { hostname, ...nonEmpty({ warnings: warnOfCutOffTasks(tx, homes) }) };
   });
