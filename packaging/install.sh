@@ -31,6 +31,14 @@ check_host() {
   [ -z "$missing" ] || fail "these programs are missing:$missing. On Debian: @INSTALL@"
 }
 
+# A restart would put the new daemon beside nodes that it cannot share a cluster with.
+check_running_version() {
+  systemctl -q is-active tscluster.service 2>/dev/null || return 0
+  running=$("$prefix/bin/tscluster" --version | sed 's/.* //')
+  printf '%s\n' 0.8.0 "$running" | sort -CV ||
+    fail "this host runs $running, and this release shares a cluster only with 0.8.0 or newer. Write a backup, and stop every older daemon, on the managers first. Then install and start tscluster on those nodes, on the workers first"
+}
+
 # Copies everything before it renames anything, so a full disk leaves the old version complete.
 copy_files() {
   new=$source/lib/tscluster/manifest
@@ -50,6 +58,7 @@ copy_files() {
 install_all() {
   check_host
   if [ -e "$lib/manifest" ]; then is_first=false; else is_first=true; fi
+  $is_first || check_running_version
   copy_files
   "$lib/configure.sh"
   if $is_first && command -v systemctl >/dev/null; then systemctl --quiet enable tscluster.service; fi

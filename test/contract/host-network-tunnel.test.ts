@@ -23,7 +23,6 @@ interface Path {
 class TunnelLab extends Lab {
   /** Undefined: each node is alone, and has no routing rule. */
   path: Path | undefined;
-  answersKnock = true;
   readonly keys = new Map<string, string | undefined>();
 
   override stateFor(node: LabNode): NetworkState {
@@ -34,7 +33,7 @@ class TunnelLab extends Lab {
     const peers = this.nodes
       .filter((other) => other !== node)
       .map((other) => {
-        const tunnel = defined({ tunnelKey: this.keys.get(other.id), answersKnock: this.answersKnock });
+        const tunnel = defined({ tunnelKey: this.keys.get(other.id) });
         return [other.id, { ...other.peer, underlay: underlayOf(other), ...tunnel }] as const;
       });
     const self = { ...node.self, underlay: underlayOf(node), ...(isPlain !== true && { tunnel: encryptedAtInit }) };
@@ -87,7 +86,6 @@ beforeAll(async () => {
 });
 
 afterEach(async () => {
-  lab.answersKnock = true;
   await onBoth(`for pref in $(ip -d rule | grep -v 'proto kernel' | cut -d: -f1); do ip rule delete pref $pref; done
     for table in 'ip filter' 'inet other'; do nft "table $table {}; delete table $table"; done`);
 });
@@ -192,13 +190,10 @@ describe('an encrypted data path', () => {
     await expect.poll(() => reportsOf(one)).toEqual([]);
   });
 
-  test('a knock tells traffic from a mere handshake, unless the peer cannot answer one', async () => {
+  test('a knock tells traffic from a mere handshake', async () => {
     await expect.poll(() => one.call('reach')).toBe('traffic');
     await dropInput('udp dport 4789');
     expect(await one.call('reach')).toBe('handshake');
-    lab.answersKnock = false;
-    await lab.tell();
-    expect(await one.call('reach')).toBe('traffic');
   });
 
   test('VXLAN is not tracked, unless a firewall admits it only as a new connection', async () => {

@@ -1,10 +1,12 @@
 /** Rules about this repository that no linter knows. */
+
 import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
+import { oldestPeer } from '../../src/model/oldest-peer.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const files = execFileSync(
@@ -129,4 +131,8 @@ test('no file leads out of the repository', () => {
   expect(lines.filter(({ name, line }) => leadsOut(name, line))).toEqual([]);
   expect(leadsOut('test/a.ts', "new URL('../../other/data', import.meta.url)")).toBe(true);
   expect(leadsOut('bench/a.ts', "resolve(projectDir, process.env['DIR'] ?? '../other')")).toBe(true);
+});
+
+test.each(['packaging/debian/preinst', 'packaging/install.sh'])('%s names no release but the oldest peer', (name) => {
+  expect(new Set(read(name).match(/\b\d+\.\d+\.\d+/g))).toEqual(new Set([oldestPeer]));
 });

@@ -58,6 +58,8 @@ export class AgentHost {
   /** False: like an earlier release, from its next start on. */
   checksPorts = true;
   readonly programs: Programs;
+  /** The release that the daemon reports from its next start on. */
+  version = memoryDescription.engine.version;
   #attempts = 0;
   /** A power cut aborts it, which also ends the runtime's preparations. */
   #power = new AbortController();
@@ -70,12 +72,13 @@ export class AgentHost {
     this.#world = world;
     const { clock, random } = world;
     const memoryBytes = () => this.#memoryBytes;
+    const engine = () => ({ ...memoryDescription.engine, version: this.version });
     this.executor = new MemoryExecutor({
       clock,
       random,
       get description() {
         const resources = { ...memoryDescription.resources, MemoryBytes: memoryBytes() };
-        return { ...memoryDescription, hostname: name, resources };
+        return { ...memoryDescription, hostname: name, resources, engine: engine() };
       },
       get prepareMs() {
         return world.slowContainers ? slowMs : ([10, 800] as const);

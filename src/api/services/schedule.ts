@@ -1,7 +1,7 @@
 /** Extension: the runs of a scheduled job in a service's document, and their routes. */
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
-import { readableKinds } from '../../model/kinds.ts';
+import { forLastRelease } from '../../model/last-release.ts';
 import type { ApiService } from '../../model/messages/api-types.ts';
 import type { ApiRun } from '../../model/messages/schedule.ts';
 import type { Service } from '../../model/objects.ts';
@@ -18,8 +18,8 @@ export function addScheduleHandlers(app: FastifyInstance, context: ApiContext): 
     return context.respond.json(reply, { Iteration: iteration }, 201);
   });
 
-  // A client asks before it sends a label that an older daemon would accept and ignore.
-  app.get('/tscluster/kinds', (_, reply) => context.respond.json(reply, readableKinds()));
+  const { path, answer } = forLastRelease.kindsRoute;
+  app.get(path, (_, reply) => context.respond.json(reply, answer));
 }
 
 export function scheduleFields(service: Service): Pick<ApiService, 'Schedule' | 'UpdateStatus'> {

@@ -1,9 +1,11 @@
 /** The folder that `npm run package` writes. */
+
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { join } from 'node:path';
 import { invalid, messageOf } from '../../lib/errors.ts';
 import { codeOf, fileError, readUserFile } from '../../lib/user-file.ts';
+import { isTooOld, oldestPeer } from '../../model/oldest-peer.ts';
 
 export interface Package {
   readonly path: string;
@@ -21,13 +23,15 @@ const advice = '--package takes the folder that "npm run package" writes';
 
 /**
  * Reads the folder of a release, and verifies its packages. A copy of the folder may leave packages
- * out.
- * Errors: `invalid` for a damaged package, or a folder that is no release.
+ * out. Errors: `invalid` for a damaged package, a release that is too old, or a folder that is no
+ * release.
  */
 export async function readRelease(folder: string): Promise<Release> {
   const version = await readText(join(folder, 'VERSION'));
   const number = /^(\d+\.\d+\.\d+[\w.-]*)(\+[\w.-]+)?$/.exec(version)?.[1];
   if (number === undefined) throw invalid(`${join(folder, 'VERSION')} has no version: ${advice}`);
+  if (isTooOld(version))
+    throw invalid(`${folder} has ${version}, and this client installs ${oldestPeer} or newer: give a newer --package`);
   const sums = await readText(join(folder, 'SHA256SUMS'));
   const packages = new Map<string, Package>();
   for (const [, sha256 = '', name = '', arch = ''] of sums.matchAll(/([0-9a-f]{64})[ \t*]+(\S+_(\w+)\.deb)\s*$/gm)) {

@@ -6,6 +6,7 @@ import { CliError } from '../failure.ts';
 import type { Host } from './host.ts';
 import { notYet, patiently, steadyNodes } from './patience.ts';
 import {
+  ageObstacles,
   clusterObstacles,
   foundingObstacles,
   type Goal,
@@ -43,6 +44,7 @@ export async function survey(
   { goal, given }: { readonly goal: Goal; readonly given: Client | undefined },
 ): Promise<Survey> {
   const found = await examineAll(ctx, hosts, goal);
+  refuse(ageObstacles(found, []));
   const entered = found.some(isLocked) ? await askForKey(ctx) : undefined;
   const targets = await Promise.all(found.map(async (one) => (isLocked(one) ? unlock(ctx, one, entered ?? '') : one)));
   const managers = targets.filter(({ info }) => info?.Swarm.ControlAvailable === true);
@@ -57,6 +59,7 @@ export async function survey(
   const nodes = await patiently(ctx.clock, () => steadyNodes(manager), electionLimitMs).catch((error: unknown) => {
     throw refusal(messageOf(error).split('\n'));
   });
+  refuse(ageObstacles([], nodes));
   const { Swarm } = await patiently(ctx.clock, () => manager.info());
   refuse([...clusterObstacles(targets, nodes), ...vxlanObstacles(targets, goal, Swarm.Cluster)]);
   const restartsManager = managers.some((one) => !isCurrent(one, goal.release));

@@ -141,10 +141,6 @@ beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'tsc-flags-'));
   writeFileSync(join(folder, 'variables'), 'A=b\n');
   api = await TestApi.make();
-  const [node] = api.node.store.view.list('node');
-  await api.node.store.transact((tx) =>
-    tx.update('node', { ...node, description: { ...node.description, leases: true } }),
-  );
   await api.app.listen({ path: join(folder, 'api.sock') });
   await api.post('/networks/create', { Name: 'ingress', Driver: 'overlay', Ingress: true });
   for (const line of ['network create -d overlay back', 'secret create login -', 'config create conf -'])

@@ -26,8 +26,7 @@ export class Certificates {
 
   /**
    * Asks a node that has registered to renew its certificate, if the issuer or the trusted roots
-   * are outdated. `shown` is the node's certificate, or undefined if the node's version does not
-   * report it.
+   * are outdated. `shown` is the node's certificate, if it has described one.
    */
   registered(nodeId: string, shown: NodeCertificate | undefined): void {
     const desired = shown && this.#options.desired();

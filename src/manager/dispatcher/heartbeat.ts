@@ -90,6 +90,7 @@ export function* registrationWindows(
   const workerWindowMs = Math.max(windowMs, recoveryWindowMs(view, now));
   for (const { id, role, status } of view.list('node')) {
     if (status.state === 'ready') yield [id, role === 'worker' ? workerWindowMs : windowMs];
-    else if (status.state === 'disconnected') yield [id, limits.leaveGraceMs];
+    else if (status.state === 'disconnected')
+      yield [id, status.isOutdated ? limits.outdatedGraceMs : limits.leaveGraceMs];
   }
 }

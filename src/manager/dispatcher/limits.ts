@@ -5,6 +5,8 @@ export interface DispatcherLimits {
   readonly registerWindowMs: number;
   /** How long after a graceful disconnect a node is marked down. */
   readonly leaveGraceMs: number;
+  /** How long a node that is too old may be silent. Its remedy stops the daemon for an install. */
+  readonly outdatedGraceMs: number;
   /** The heartbeat period stretches in proportion beyond this many nodes… */
   readonly nodesPerPeriod: number;
   /** …up to this many times. */
@@ -31,6 +33,7 @@ export const defaultDispatcherLimits: DispatcherLimits = {
   missedHeartbeats: 3,
   registerWindowMs: 6_000,
   leaveGraceMs: 30_000,
+  outdatedGraceMs: 600_000,
   nodesPerPeriod: 500,
   stretchMax: 10,
   registrationBurst: 10,

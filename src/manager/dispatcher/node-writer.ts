@@ -16,6 +16,7 @@ export interface NodeUpdate {
   readonly message?: string;
   readonly addr?: string;
   readonly braked?: boolean;
+  readonly isOutdated?: boolean;
   readonly cloneAddrs?: readonly string[];
   readonly description?: NodeDescription;
   readonly networkProblems?: readonly NetworkProblem[];
@@ -102,6 +103,7 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
   const { description = node.description, networkProblems = reported } = update;
   const since = node.status.state === state ? node.status.since : tx.now;
   const isBraked = state === 'down' && (update.braked ?? node.status.braked) === true;
+  const isOutdated = state === 'disconnected' && (update.isOutdated ?? node.status.isOutdated) === true;
   const { cloneAddrs = node.status.cloneAddrs ?? [] } = update;
   const status: NodeStatus = {
     state,
@@ -110,6 +112,7 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
     since,
     ...nonEmpty({ cloneAddrs }),
     ...(isBraked ? { braked: true } : {}),
+    ...(isOutdated && { isOutdated }),
   };
   const readmission = state === 'ready' ? undefined : asked;
   const tunnel = withOwnKey(tx, node, update.tunnel) ?? node.tunnel;
@@ -145,7 +148,7 @@ function same(
   [status, ...others]: readonly [NodeStatus, ...unknown[]],
   [storedStatus, ...stored]: readonly [NodeStatus, ...unknown[]],
 ): boolean {
-  const sameStatus = (['state', 'message', 'addr', 'braked'] as const).every(
+  const sameStatus = (['state', 'message', 'addr', 'braked', 'isOutdated'] as const).every(
     (key) => status[key] === storedStatus[key],
   );
   return (

@@ -41,8 +41,6 @@ export interface PeerRecord extends NodeNetwork {
   readonly down?: boolean;
   /** The peer's public WireGuard key. */
   readonly tunnelKey?: string;
-  /** The peer's release answers at `knockPort`. */
-  readonly answersKnock?: boolean;
 }
 
 /** A network that a task of this node is on. */
@@ -78,7 +76,7 @@ export interface TaskRecord {
    */
   readonly names: readonly string[];
   readonly attachments: readonly NetworkAddresses[];
-  /** Equal for the active tasks of one release of its service. Leaders up to 0.4.0 send none. */
+  /** Equal for the active tasks of one release of its service. */
   readonly release?: string;
   /** The task's address in its node's gateway subnet, once known. */
   readonly gateway?: string;

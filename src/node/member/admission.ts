@@ -4,7 +4,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { minuteText } from '../../lib/text.ts';
-import { readableKinds } from '../../model/kinds.ts';
+import { forLastRelease } from '../../model/last-release.ts';
 import type { JoinRequest } from '../../model/messages/control.ts';
 import type { JoinToken } from '../../pki/join-token.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
@@ -35,7 +35,7 @@ export async function admission(
         csrPem,
         token: request.joinToken.trim(),
         availability: request.availability,
-        reads: readableKinds(),
+        ...forLastRelease.issueRequest,
       };
       const issued = await peer.issueCertificate(issue).finally(() => peer.close());
       return { issued: { ...issued, caPem }, remote };

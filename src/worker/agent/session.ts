@@ -12,6 +12,7 @@ import type { Log } from '../../lib/log.ts';
 import { fraction, type Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { readableKinds } from '../../model/kinds.ts';
+import { forLastRelease } from '../../model/last-release.ts';
 import type { AgentMessage, ManagerMessage, ManagerPeer } from '../../model/messages/assignment.ts';
 import type { TunnelReport } from '../../model/networks/data-path.ts';
 import type { NodeCertificate, NodeDescription } from '../../model/objects.ts';
@@ -125,7 +126,7 @@ export class ManagerSession {
 
   #completed(host: NodeDescription): NodeDescription {
     const certificate = this.#options.certificate();
-    return { reads: readableKinds(), ...host, leases: true, streams: true, ...defined({ certificate }) };
+    return { reads: readableKinds(), ...host, ...forLastRelease.description, ...defined({ certificate }) };
   }
 
   /** Replaces the session, e.g. after a gap or to present a new certificate. */

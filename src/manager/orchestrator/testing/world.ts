@@ -301,7 +301,6 @@ export function nodeDraft(id: string): Omit<Node, 'meta'> {
       platform: { architecture: 'x86_64', os: 'linux' },
       resources: { NanoCPUs: 4_000_000_000, MemoryBytes: 8_000_000_000 },
       engine: { version: '1', labels: {}, plugins: [] },
-      leases: true,
     },
     status: { state: 'ready', message: '', addr: '10.0.0.1', since: 0 },
   };

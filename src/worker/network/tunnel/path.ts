@@ -61,15 +61,11 @@ export class TunnelPath {
     return { stale: staleOf(this.#handshakes, monotonic).slice(0, unheardMax), ...defined({ detour: problem }) };
   }
 
-  /**
-   * Finds out what passes the tunnel, by knocking at the peers that have made a handshake. A peer
-   * of an earlier release answers no knock, so its handshake counts as traffic.
-   */
+  /** Finds out what passes the tunnel, by knocking at the peers that have made a handshake. */
   async reach(ends: Ends): Promise<Reach> {
     const latest = await this.#latestHandshakes(ends);
     const greeted = peersUp(ends).filter(({ nodeId }) => (latest.get(nodeId) ?? 0) > 0);
     if (greeted.length === 0) return 'nothing';
-    if (greeted.some(({ answersKnock }) => answersKnock !== true)) return 'traffic';
     const answers = await Promise.all(greeted.slice(0, unheardMax).map((peer) => knock(ends.self, peer)));
     return answers.includes(true) ? 'traffic' : 'handshake';
   }
