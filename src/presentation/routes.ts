@@ -23,7 +23,7 @@ export function routeWarnings(routes: readonly ApiRoute[]): readonly string[] {
 }
 
 export function describeAccess({ Protections }: ApiRoute): string {
-  return Protections === undefined ? '' : Protections.join(', ') || 'open';
+  return Protections.join(', ') || 'open';
 }
 
 export function targetText({ Port, Redirect }: ApiRoute): string {

@@ -113,7 +113,7 @@ export function waitOf(task: Task): WaitReason | undefined {
   const { state, err } = task.status;
   if (!isWanted(task) || state >= TaskState.assigned || err === '') return undefined;
   if (state === TaskState.new) return { code: 'addresses' };
-  // A leader of an earlier release records no reason.
+  // A stored task may lack the reason.
   return task.waitsFor ?? { code: 'node' };
 }
 

@@ -39,7 +39,7 @@ export function findReported(node: Node | undefined, name: string): ReportedVolu
 /**
  * Says how far the move has taken the volume, judging by the disks. `between`: the target still has
  * this move's mark, so no task has written there. `elsewhere`: the files have left both nodes. Only
- * marks count, since nodes of earlier releases keep no stamps.
+ * marks count, since a folder may have no stamp.
  */
 export function locateFiles(
   view: ClusterView,

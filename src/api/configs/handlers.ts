@@ -44,7 +44,7 @@ export function addConfigHandlers(app: FastifyInstance, context: ApiContext): vo
     const version = versionParam(request, 'config');
     const spec = decodeBody(request.body, configSpec);
     const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
-    const { id = update.id, services = [], warnings = [] } = await control.call('config.update', update);
+    const { id, services, warnings = [] } = await control.call('config.update', update);
     return respond.json(reply, { ID: id, Services: services, ...nonEmpty({ Warnings: warnings }) });
   });
 

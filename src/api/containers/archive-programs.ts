@@ -1,7 +1,7 @@
 /**
  * Implements `cp` with the container's own `stat` and `tar`, which run with the container's rights.
- * This is the fallback where the node cannot copy by itself: with an older release, an old kernel,
- * or a runtime such as gVisor that hides the files.
+ * This is the fallback where the node cannot copy by itself: with an old kernel, or a runtime such
+ * as gVisor that hides the files.
  */
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';

@@ -18,7 +18,7 @@ export async function adviseOnPorts(context: ApiContext, services: readonly Serv
   return services.flatMap((service) => findWrongPorts(manager(context).view, service, findings));
 }
 
-/** Returns the nodes' findings by task. A node that is silent or too old adds none. */
+/** Returns the nodes' findings by task. A node that is silent adds none. */
 export async function examinePorts(
   context: ApiContext,
   services: readonly Service[],

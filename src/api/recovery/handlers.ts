@@ -44,7 +44,7 @@ export function addRecoveryHandlers(app: FastifyInstance, context: ApiContext): 
     return respond.json(reply, nodeId);
   });
 
-  // A rehearsal has its own path, because an older daemon would ignore a parameter and restore.
+  // A rehearsal has its own path, so that a lost parameter never turns it into a restore.
   for (const [path, method, wayOn] of [
     ['/tscluster/restore/repository', 'restoreFrom', waysOn.restore],
     ['/tscluster/rehearsal', 'rehearse', waysOn.rehearsal],

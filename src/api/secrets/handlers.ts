@@ -46,7 +46,7 @@ export function addSecretHandlers(app: FastifyInstance, context: ApiContext): vo
     const spec = decodeBody(request.body, secretSpec);
     const ofBackups = await prepareBackupSecret(context, { spec });
     const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
-    const { id = update.id, services = [], warnings = [] } = await control.call('secret.update', update);
+    const { id, services, warnings = [] } = await control.call('secret.update', update);
     return respond.json(reply, { ID: id, Services: services, ...nonEmpty({ Warnings: [...ofBackups, ...warnings] }) });
   });
 

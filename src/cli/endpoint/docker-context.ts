@@ -132,8 +132,8 @@ async function readText(path: string, kind: FileKind): Promise<string> {
 }
 
 /**
- * Builds the archive of a context. `hosts` has commas between the addresses. Docker's client and
- * earlier releases use only the first address.
+ * Builds the archive of a context. `hosts` has commas between the addresses. Docker's client uses
+ * only the first address.
  */
 export function contextArchive(name: string, hosts: string, { ca, cert, key }: TlsFiles): Buffer {
   const meta = {

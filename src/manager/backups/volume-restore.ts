@@ -108,7 +108,6 @@ export class VolumeRestore {
       volume,
       target: this.#node,
       home,
-      hadFolder: this.#hadFiles,
       oldCopy: this.#oldCopy,
       stopped,
     };

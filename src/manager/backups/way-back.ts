@@ -12,12 +12,7 @@ interface Replacement {
   readonly target: Node;
   /** The node whose files were in use, if any were. */
   readonly home: Node | undefined;
-  /** Whether the target had reported a folder of the volume before the restore. */
-  readonly hadFolder: boolean;
-  /**
-   * The name of the old copy that has that folder's files now. Nodes up to 0.3.0 do not report the
-   * name.
-   */
+  /** The name of the old copy that has the target's earlier files. Undefined: it had none. */
   readonly oldCopy: string | undefined;
   /** The tasks that the restore has stopped. */
   readonly stopped: readonly Task[];
@@ -25,10 +20,11 @@ interface Replacement {
 
 /** Returns lines that say where the earlier files are, and which commands bring them back. */
 export function describeWayBack(view: ClusterView, replacement: Replacement): readonly string[] {
-  const { volume, target, home, hadFolder, oldCopy } = replacement;
-  const stay = `files that it had on node ${hostnameOf(target)} stay as an old copy`;
-  const unnamed = hadFolder ? [`any ${stay}: see "tscluster volume ls"`] : [];
-  const onTarget = oldCopy === undefined ? unnamed : [`the ${stay}: ${oldCopy}`];
+  const { volume, target, home, oldCopy } = replacement;
+  const onTarget =
+    oldCopy === undefined
+      ? []
+      : [`the files that it had on node ${hostnameOf(target)} stay as an old copy: ${oldCopy}`];
   if (home !== undefined && home.id !== target.id) {
     const removal = `tscluster volume rm --node ${nodeReference(view, home)} ${volume}`;
     const onHome = `its earlier files stay on node ${hostnameOf(home)}, until "${removal}"`;

@@ -31,10 +31,7 @@ export interface EndedRun extends RunMark {
   readonly cuts: number;
   /** Why old backups were not removed. */
   readonly pruneError?: string;
-  /**
-   * The pauses of the run, longest first. Absent: the run has paused nothing, or the leader was of
-   * 0.2.0.
-   */
+  /** The pauses of the run, longest first. Absent: the run has paused nothing. */
   readonly pauses?: readonly Pause[];
 }
 

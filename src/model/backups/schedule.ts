@@ -36,6 +36,6 @@ export function computeNextBackupAt({ spec, meta, backups }: Cluster, now: numbe
     const due = parseCron(backupSettings.backupSchedule.read(spec.Labels), 'UTC')(after);
     return isRetried ? Math.min(due, last.endedAt + retry.afterMs) : due;
   } catch {
-    return Number.POSITIVE_INFINITY; // an older leader has stored the schedule unchecked
+    return Number.POSITIVE_INFINITY; // a stored schedule may never have been checked
   }
 }

@@ -29,11 +29,8 @@ export interface BackupJob {
   readonly Refusal?: string;
   /** The names of the services that a restore has given all their volumes. */
   readonly Services: readonly string[];
-  /**
-   * The slots of those services that own a restored volume, such as `db.2`. Leaders up to 0.3.0
-   * name none.
-   */
-  readonly Slots?: readonly string[];
+  /** The slots of those services that own a restored volume, such as `db.2`. */
+  readonly Slots: readonly string[];
 }
 
 /** A complete run in the repository. */
@@ -44,10 +41,7 @@ export interface BackupRun {
   readonly Size: number;
   /** How many volumes the run could not save. The images together count as one more. */
   readonly Failed: number;
-  /**
-   * What the run saved and the repository no longer has. Absent: nothing, or a manager up to 0.6.0
-   * answers.
-   */
+  /** What the run saved and the repository no longer has. Absent: nothing. */
   readonly Removed?: { readonly Volumes: number; readonly Images: boolean };
   readonly Volumes: readonly BackupOfVolume[];
   /** The id of the cluster that has made the run, unless that is this one. */
@@ -58,7 +52,7 @@ export interface BackupRun {
 export interface BackupListing {
   /** This cluster's runs, oldest first. */
   readonly Runs: readonly BackupRun[];
-  /** Absent: no other cluster has a backup there, the access is limited, or 0.7.0 answers. */
+  /** Absent: no other cluster has a backup there, or the access is limited. */
   readonly Others?: OtherBackups;
 }
 

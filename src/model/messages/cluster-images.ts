@@ -55,7 +55,7 @@ export interface PushedManifest {
 
 /**
  * One manager's side of a push. Besides {@link PushError}, methods throw `unavailable` without a
- * quorum, and `failed_precondition` while a manager is too old to store images.
+ * quorum.
  */
 export interface ClusterImages {
   /** Lists the tags of a repository, sorted. */

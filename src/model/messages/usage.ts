@@ -24,7 +24,7 @@ export interface UsageRates {
    * highest one. Absent: there is no limit, or the node is older.
    */
   readonly throttled?: number;
-  /** The fullest disk. Set only for a host, and not in histories. Older nodes report none. */
+  /** The fullest disk. Set only for a host, and not in histories. */
   readonly disk?: DiskRoom;
 }
 
@@ -60,11 +60,8 @@ export interface ClusterUsage {
   readonly nodes: Readonly<Record<string, UsageRates>>;
   /** The nodes that did not answer, with the reason. The sums lack their tasks. */
   readonly unreported: Readonly<Record<string, string>>;
-  /**
-   * When the manager answered, by the clock of `history`. Absent: the manager is of an earlier
-   * release.
-   */
-  readonly at?: number;
+  /** When the manager answered, by the clock of `history`. */
+  readonly at: number;
   /** The sum of the selection, oldest first. `at`: ms since the epoch. */
   readonly history: readonly (UsageRates & { readonly at: number })[];
 }

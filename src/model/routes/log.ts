@@ -35,7 +35,7 @@ export interface RouteLogQuery {
 }
 
 export interface RouteLog {
-  /** Ordered by their start. Releases up to 0.4.0 order them by their end. */
+  /** Ordered by their start. */
   readonly requests: readonly LoggedRequest[];
   readonly cursor: string;
   /** Some requests since `after` are missing. */
@@ -54,7 +54,7 @@ export function statusPattern(text: string): string {
   throw invalid(`${quote(text)} is not a status: use a number such as 502, or a class such as 5xx`);
 }
 
-/** Tells whether the query asks for more than releases up to 0.4.0 understand. */
+/** Tells whether the query searches by time or duration, which may read many files. */
 export function isSearch({
   since,
   until,
@@ -63,7 +63,7 @@ export function isSearch({
   return (since ?? until ?? slowerThanMs) !== undefined;
 }
 
-/** Says how long a proxy may read its files. Managers up to 0.4.0 wait three seconds. */
+/** Says how long a proxy may read its files. */
 export function getReadLimitMs(query: RouteLogQuery): number {
   return isSearch(query) ? 20_000 : 1_500;
 }

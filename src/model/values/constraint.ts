@@ -67,10 +67,7 @@ export function matcherOf(expressions: readonly string[]): Matcher {
   return matcher;
 }
 
-/**
- * Matches a node against a stored spec's constraints. An unparsable one (from an older version)
- * matches no node.
- */
+/** Matches a node against a stored spec's constraints. An unparsable one matches no node. */
 export function constraintsMatch(expressions: readonly string[] | undefined, node: NodeFacts): boolean {
   return expressions === undefined || expressions.length === 0 || matcherOf(expressions)(node);
 }

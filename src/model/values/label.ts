@@ -20,8 +20,8 @@ export interface Label<T> {
   /** Returns the label's value, or the default if the label is absent. Errors: `invalid`. */
   parse(labels: Labels | undefined): T;
   /**
-   * Returns the label's value like `parse`, but never fails, because an earlier release may have
-   * stored any text.
+   * Returns the label's value like `parse`, but never fails, because a stored label may never have
+   * been checked.
    */
   read(labels: Labels | undefined): T;
 }

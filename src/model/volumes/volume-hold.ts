@@ -3,9 +3,7 @@
 /**
  * Reserves a volume for a restore or an import. While the hold lasts, no task starts on the copies
  * of the nodes `to` and `from`, and no other command touches the volume. The cluster object stores
- * the hold. Holds are not a kind (`kinds.ts`), because a dead manager of an earlier release must
- * not keep a restore from working. A leader of such a release ignores the hold, and the node's lock
- * then guards the files.
+ * the hold.
  */
 export interface VolumeHold {
   readonly id: string;

@@ -56,7 +56,7 @@ export function prepareAdvice(view: ClusterView, now: number): MoveContext {
 
 /**
  * Returns the task's error, with advice if the task waits for a volume. The reason is found anew,
- * because leaders of earlier releases store their reason with advice in it.
+ * because the stored one may have advice in it.
  */
 export function explainError(context: MoveContext, task: Task): string {
   return waitOf(task)?.code === 'volume' ? adviseOnError(context, task).text : task.status.err;

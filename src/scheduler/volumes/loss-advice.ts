@@ -95,7 +95,7 @@ function listLosses(view: ClusterView, consumer: VolumeConsumer): readonly Loss[
     const home = lost === undefined ? findHome(view, consumer, volume) : undefined;
     if (lost === undefined && (home === undefined || !isOutOfReach(view, home))) return [];
     const lineage = home === undefined ? lost?.lineage : getStamp(home)?.lineage;
-    // Earlier releases have left copies without a stamp.
+    // A copy may have no stamp.
     const isRelated = (copy: VolumeCopy) =>
       getStamp(copy) === undefined
         ? copy.reported?.mark !== undefined || copy.reported?.usedBy === consumer.slot

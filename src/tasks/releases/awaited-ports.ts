@@ -45,6 +45,6 @@ export function listOwedPorts(task: Task): readonly number[] {
  */
 export function workedSince(task: Task): number | undefined {
   const { acceptingSince, awaitedPorts, runningSince } = task;
-  // An older leader does not record `acceptingSince`.
+  // A stored task may lack `acceptingSince`.
   return acceptingSince ?? (awaitedPorts === undefined || isServing(task, awaitedPorts) ? runningSince : undefined);
 }

@@ -6,7 +6,7 @@ import { endedByItself, isOnNode } from '../task.ts';
 
 /**
  * Returns the service's hold, which lasts until the update or the first task of its code begins.
- * The hold of a replaced revision is ignored: a leader of an earlier release leaves it behind.
+ * The hold of a replaced revision is ignored.
  */
 export function getHold(view: ClusterView, service: Service): Hold | undefined {
   const { id, hold, revision = 1, updateStatus, jobStatus } = service;

@@ -36,7 +36,7 @@ export interface AppliedNetworks {
 /** A state whose `apply` threw is tried again after this. */
 const retryMs = 1_000;
 /**
- * The version in a `networkAck` that only reports problems, and acknowledges nothing. Every release
+ * The version in a `networkAck` that only reports problems, and acknowledges nothing. The leader
  * ignores this version, but refuses 0.
  */
 export const noVersion = Number.MAX_SAFE_INTEGER;

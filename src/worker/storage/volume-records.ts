@@ -37,7 +37,7 @@ export interface VolumeRecord extends VolumeKind {
   readonly labels: Labels;
   /** Set for an anonymous volume. */
   readonly taskId?: string;
-  /** Absent: an older version made the volume. */
+  /** Absent: unknown. */
   readonly createdAt?: number;
 }
 

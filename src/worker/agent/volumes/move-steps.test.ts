@@ -14,7 +14,7 @@ test('the files that are under way when a copy is removed do not stay behind', a
     close: () => ending.abort(),
     send: () => {},
     async *messages() {
-      yield { kind: 'proceed', volume: { name: 'data', labels: {}, options: {} } };
+      yield { kind: 'proceed', pass: { id: '1' }, volume: { name: 'data', labels: {}, options: {} } };
     },
   };
   const steps = new MoveSteps();
@@ -39,7 +39,7 @@ test.each([
     ended: new AbortController().signal,
     send: () => {},
     async *messages() {
-      yield { kind: 'proceed', volume: { ...facts, createdAt } };
+      yield { kind: 'proceed', pass: { id: '1' }, volume: { ...facts, createdAt } };
     },
     async *chunks() {
       yield { bytes: Buffer.from('new files') };

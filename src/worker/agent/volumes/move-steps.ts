@@ -1,7 +1,7 @@
 /** This node's part in the move of a volume. Every step can be repeated. */
 import { channels } from '../../../lib/byte-stream.ts';
 import { defined } from '../../../lib/defined.ts';
-import { ClusterError, refused, toClusterError } from '../../../lib/errors.ts';
+import { ClusterError, invalid, refused, toClusterError } from '../../../lib/errors.ts';
 import { SerialQueues } from '../../../lib/serial-queue.ts';
 import type { ManagerStream, MoveStep, Pass, TaskTryout } from '../../../model/messages/node-stream.ts';
 import { isLocalVolume, type VolumeFacts } from '../../../model/volumes/volume.ts';
@@ -37,13 +37,17 @@ export class MoveSteps {
         stream.send({ kind: 'claimed', lastPass, ...defined({ volume: own }) });
         const { value: answer } = await stream.messages().next();
         if (answer?.kind !== 'proceed' || stream.ended.aborted) return;
-        const { pass } = answer;
         this.#lastPasses.delete(name);
-        if (action === 'unmark') await unmark(moves, own, step);
-        else if (action === 'receive') await makeRoom({ volumes, moves }, own, answer.volume, step);
+        if (action === 'unmark') {
+          await unmark(moves, own, step);
+          return void stream.send({ kind: 'moved', digest: '' });
+        }
+        const { pass } = answer;
+        if (pass === undefined) throw invalid(`the manager has named no pass for "${name}"`);
+        if (action === 'receive') await makeRoom({ volumes, moves }, own, answer.volume, step);
         else if (isFinal) await moves.mark(name, { state: 'old', moveId: step.moveId });
-        const digest = action === 'unmark' ? '' : await moves.transfer(buildTransfer(stream, step, pass));
-        if (pass !== undefined && !isFinal) this.#lastPasses.set(name, { id: pass.id, moveId: step.moveId });
+        const digest = await moves.transfer(buildTransfer(stream, step, pass));
+        if (!isFinal) this.#lastPasses.set(name, { id: pass.id, moveId: step.moveId });
         stream.send({ kind: 'moved', digest });
       });
     } finally {
@@ -113,7 +117,7 @@ async function makeRoom(
   await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces, oldGeneration }) });
 }
 
-function buildTransfer(stream: ManagerStream, { name, action, isFinal }: MoveStep, pass: Pass | undefined): Transfer {
+function buildTransfer(stream: ManagerStream, { name, action, isFinal }: MoveStep, pass: Pass): Transfer {
   async function* input(): AsyncGenerator<Uint8Array> {
     for await (const { bytes } of stream.chunks()) {
       if (bytes.length === 0) return;
@@ -121,13 +125,12 @@ function buildTransfer(stream: ManagerStream, { name, action, isFinal }: MoveSte
     }
   }
   const write = (bytes: Uint8Array) => stream.write(channels.output, bytes);
-  const onProgress = pass && (() => stream.send({ kind: 'working' }));
   return {
     name,
     sends: action === 'send',
     isFinal,
-    changes: pass?.changes,
-    onProgress,
+    changes: pass.changes,
+    onProgress: () => stream.send({ kind: 'working' }),
     input: input(),
     write,
     signal: stream.ended,
