@@ -25,7 +25,7 @@ test.each([
   expect(await plan(volume, { MODE: 'live' })).toEqual([label, []]);
 });
 
-// Files could use the key freely in earlier releases.
+// Other tools use this key too.
 test.each(['daily', 'no', '0', '{ keep: 7 }', '[false]', '[live]', '$MODE'])(
   'x-backup: %s only warns, and the volume is saved',
   async (value) => {

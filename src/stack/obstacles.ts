@@ -11,13 +11,14 @@ export async function withObstacles<T>(work: (refuse: Refuse) => Promise<T>): Pr
     found.set(error.message, error);
   };
   const result = await work(refuse).catch((error: unknown) => {
-    throw joined([...found.set(messageOf(error), error).values()]);
+    throw joinObstacles([...found.set(messageOf(error), error).values()]);
   });
-  if (found.size > 0) throw joined([...found.values()]);
+  if (found.size > 0) throw joinObstacles([...found.values()]);
   return result;
 }
 
-function joined(errors: readonly unknown[]): unknown {
+/** Makes one error of several. */
+export function joinObstacles(errors: readonly unknown[]): unknown {
   if (errors.length === 1) return errors[0];
   const count = errors.length > obstaclesMax ? `more than ${obstaclesMax}` : errors.length;
   return invalid([`the stack has ${count} errors:`, ...errors.slice(0, obstaclesMax).map(messageOf)].join('\n'));

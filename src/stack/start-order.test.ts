@@ -15,7 +15,7 @@ async function plan(needed: unknown, profiles: readonly string[] = []) {
 }
 
 test.each([false, '${NEEDED:-false}'])(
-  'required: %s adds a label, and leaves the one that 0.5.0 reads',
+  'required: %s adds a label, and leaves the label of the conditions',
   async (required) => {
     const needed = { migrate: { condition: 'service_healthy', required: true }, seed: { required } };
     const { labels, lines } = await plan(needed, ['demo']);

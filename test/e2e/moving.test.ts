@@ -100,9 +100,9 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('the shop', () => {
     const [dump, change, load, start] = blocksIn('docs/databases.md', 'Upgrade PostgreSQL to a new major version');
     const { services, volumes } = parse(change.text);
     const upgraded = { services: { ...shopFile.services, db: { ...shopFile.services.db, ...services.db } }, volumes };
-    const deploy = (file: object) => {
+    const deploy = (file: object, left: string) => {
       site.laptop.write({ 'compose.yaml': JSON.stringify(file) });
-      return site.deploy(host(2));
+      return site.deploy(host(2), '--leave-volume', left);
     };
     await follow(2, [dump]);
     site.laptop.write({ 'compose.yaml': JSON.stringify(upgraded) });
@@ -112,9 +112,9 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('the shop', () => {
     const owner = "select datdba::regrole from pg_database where datname = 'books'";
     expect([await countOrders(host(2)), await queryShop(host(2), owner)]).toEqual([1002, 'clerk']);
     await addOrder(2, 1003);
-    await deploy(shopFile);
+    await deploy(shopFile, 'shop_data18');
     expect(await countOrders(host(2))).toBe(1002);
-    await deploy(upgraded);
+    await deploy(upgraded, 'shop_data');
     expect(await countOrders(host(2))).toBe(1003);
   });
 

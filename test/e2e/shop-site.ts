@@ -58,9 +58,9 @@ export class ShopSite {
   }
 
   /** Returns the deploy's warnings. */
-  async deploy(host: Host): Promise<string> {
+  async deploy(host: Host, ...flags: string[]): Promise<string> {
     const file = join(this.laptop.dir, 'compose.yaml');
-    const { code, stderr } = await host.cli(['stack', 'deploy', '--detach=false', '-c', file, 'shop']);
+    const { code, stderr } = await host.cli(['stack', 'deploy', '--detach=false', ...flags, '-c', file, 'shop']);
     expect(code, stderr).toBe(0);
     return stderr;
   }

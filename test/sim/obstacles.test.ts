@@ -151,8 +151,17 @@ const rows: Readonly<Record<string, Row>> = {
     says: /cannot be asked/,
   },
   replacesData: {
+    async provoke(p) {
+      for (const { volumes } of p.world.agents) volumes.paths.add('/srv/files');
+      p.mounts('/srv/files:/d:ro');
+      await p.deployed();
+      p.mounts('./d:/d');
+    },
+    says: /take the place of the node's/,
+  },
+  leavesData: {
     provoke: (p) => p.set('db', { volumes: [`./moved:${databaseFolder}`] }),
-    says: /take the place of volume/,
+    says: /in place of volume "app\.pg/,
   },
   replacesUpload: {
     async provoke(p) {
@@ -254,13 +263,12 @@ const rows: Readonly<Record<string, Row>> = {
     says: /writes to it fail. Add :ro/,
     remedy: (p) => p.mounts('./d:/d:ro'),
   },
-  'other-data': {
-    provoke: (p) => (p.set('db', { volumes: [`new:${databaseFolder}`] }), (p.file.volumes.new = {})),
-    says: /in place of volume "app\.pg/,
-  },
   'files-appeared': {
     provoke: async (p) => (p.mounts('./Caddyfile:/c'), await p.deployed(), p.write('Caddyfile', 'text')),
     says: /are not uploaded/,
+    remedy: async (p, text) => (
+      writeMount(p, text), expect((await p.attempt(/--leave-volume \S+/.exec(text)[0])).code).toBe(0)
+    ),
   },
   'loose-database': {
     async provoke(p) {
@@ -303,14 +311,6 @@ const rows: Readonly<Record<string, Row>> = {
     remedy: (p, text) => (
       p.world.files.giveUp(p.data, { text: p.repository.archives(p.data)[0].text }), runCommand(p, text)
     ),
-  },
-  'earlier-reading': {
-    provoke(p) {
-      p.set('db', { volumes: [`pg:${databaseFolder}`] });
-      p.file.volumes.pg = { name: `\${COMPOSE_PROJECT_NAME:-${p.data}}`, 'x-one-node': true };
-    },
-    says: /as earlier versions did/,
-    remedy: (p, text) => (p.file.volumes.pg.name = /its data in "(.*?)"/.exec(text)[1]),
   },
   'no-hostname': {
     provoke: (p) => p.mounts('./queue:/var/lib/rabbitmq'),

@@ -53,7 +53,8 @@ describe('volumes of all nodes', () => {
     const list = vi.spyOn(first, 'list');
     const { body } = await api.get('/volumes/data');
     expect(list.mock.calls).toEqual([[false, 'data']]);
-    expect(body).toEqual((await api.get('/volumes')).body['Volumes'][0]);
+    expect(body).toMatchObject((await api.get('/volumes')).body['Volumes'][0]);
+    expect(body['Status'].Nodes).toMatchObject([{ IsEmpty: true, LastUsedBy: ['web.1'] }, { IsEmpty: true }]);
   });
 
   test('are removed with their files, on one node or on all that answer', async () => {

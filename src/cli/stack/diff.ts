@@ -34,7 +34,7 @@ export function define(command: Command, ctx: Context): void {
 async function diff(ctx: Context, stack: string | undefined, options: Options): Promise<void> {
   const { format } = options;
   if (format !== undefined && format !== 'json') throw new CliError(`Error: unknown format "${format}": use json`);
-  const { entries, notices } = await prepareDeploy(ctx, stack, options);
+  const { entries, notices } = await prepareDeploy(ctx, stack, { ...options, isDiff: true });
   ctx.stdout.write(format === undefined ? summaryText(entries, getWidth(ctx.stdout)) : `${JSON.stringify(entries)}\n`);
   printNotices(ctx, notices);
   if (entries.some(({ Action }) => Action !== 'unchanged')) ctx.fail(1);

@@ -43,7 +43,6 @@ export function readRequest(ctx: Context, { composeFile, envFile, profile }: Fil
     cwd: ctx.cwd,
     environment: ctx.env,
     readStdin: (kind) => ctx.readStdin(kind),
-    texts: new Map(),
   };
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { warnOfMixedReleases } from './mixed-releases.ts';
 
-/** 0.5.0 has recorded only the time of each revision. */
+/** A revision that no deploy of ours has made has only its time. */
 function makeService(name, times, runs) {
   const history = times.map((ms, at) => ({
     Revision: at + 1,

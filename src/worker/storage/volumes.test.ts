@@ -37,3 +37,12 @@ test("a task takes its anonymous volumes along, but no named one that begins wit
   await volumes.removeOf('task');
   expect(files.map((file) => existsSync(file))).toEqual([false, true]);
 });
+
+test('the answer about one volume says that it is empty, but not if it has an empty file', async () => {
+  const { volumes, write } = node();
+  const file = await write('data', 'task');
+  writeFileSync(file, '');
+  expect((await volumes.list(false, 'data'))[0]).not.toHaveProperty('isEmpty');
+  rmSync(file);
+  expect(await volumes.list(false, 'data')).toMatchObject([{ isEmpty: true }]);
+});

@@ -20,7 +20,6 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy, adopt
   const existing = written.flatMap((one) => one.existing ?? []);
   return {
     services: new Set(services.filter(({ spec }) => names.has(spec.Name)).map(({ key }) => key)),
-    isUpdate: existing.length > 0,
     isTakeover: existing.some(({ TsCluster }) => TsCluster?.Deployed === undefined),
     adoptsVolume,
   };
