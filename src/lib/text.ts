@@ -61,10 +61,11 @@ export function humanSize(bytes: number, base: 1000 | 1024 = 1000): string {
 }
 
 /**
- * Formats one word of a command that a user is to copy. The word gets quotes only if it needs them.
+ * Formats one word of a shell command. The word gets quotes only if it needs them, or with
+ * `alwaysQuote`.
  */
-export function shellArgument(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+export function shellArgument(text: string, { alwaysQuote = false } = {}): string {
+  return !alwaysQuote && /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /** `2027-03-28 01:30 UTC`. */

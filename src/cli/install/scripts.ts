@@ -1,5 +1,6 @@
 /** The shell scripts that `install` runs on a host, and the reader of what they print. Pure. */
-import { readyLine, shellWord } from '../../client/ssh/login.ts';
+import { readyLine } from '../../client/ssh/login.ts';
+import { shellArgument } from '../../lib/text.ts';
 import { defaultDataDir } from '../../model/api-socket.ts';
 import { parseForeignPorts, vxlanScript } from '../../model/networks/foreign-vxlan.ts';
 
@@ -39,7 +40,7 @@ const lockLimitS = 600;
 
 export function asRoot(script: string): string {
   const whole = `echo ${readyLine}; export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"\n${script}`;
-  return `set -- sh -c ${shellWord(whole)}
+  return `set -- sh -c ${shellArgument(whole)}
 [ "$(id -u)" != 0 ] || exec "$@"
 sudo -n true </dev/null 2>/dev/null && exec sudo -n "$@"
 echo "$(id -un) may not use sudo without a password: allow that, or log in as another user"
@@ -62,7 +63,7 @@ echo "package $(dpkg-query -W -f '\${db:Status-Status}' tscluster)"
 echo "version $(tscluster --version | cut -d ' ' -f 3)"
 [ -e ${haproxyNote} ] && echo unfinished
 [ -e /usr/local/lib/tscluster/manifest ] && echo archive
-[ -S ${shellWord(socket)} ] && echo socket
+[ -S ${shellArgument(socket)} ] && echo socket
 data=$(setting DATA_DIR) prefix=$(setting CONTAINERD_NAMESPACE)
 : "\${data:=${defaultDataDir}}" "\${prefix:=tscluster}"
 if [ -e "$data/identity.json" ]; then echo identity; else ${vxlanScript}; fi
@@ -173,7 +174,7 @@ fail() { rm -rf "$folder"; echo "$1" >&2; exit 1; }
 file=$folder/tscluster.deb
 cat >"$file" && echo "${sha256}  $file" | sha256sum --check --status || fail 'the package did not arrive whole'
 chmod -R a+rX "$folder"
-flock -o -w ${lockLimitS} ${lock} sh -c ${shellWord(logged)} sh "$file" ||
+flock -o -w ${lockLimitS} ${lock} sh -c ${shellArgument(logged)} sh "$file" ||
   fail "$(echo 'apt-get failed. The end of ${aptLog}:'; tail -n 15 ${aptLog} | tail -c 1500)"`;
 }
 

@@ -58,10 +58,6 @@ export interface LoginOptions {
   readonly env?: NodeJS.ProcessEnv | undefined;
 }
 
-export function shellWord(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
-}
-
 export function logIn(address: SshAddress, script: string, { folder = '', forward, env }: LoginOptions = {}): Login {
   const child = spawn('/bin/sh', ['-c', wrapper, 'sh', folder, ...sshArgs(address, forward)], { env });
   const [output, ended] = [deferred<Readable | undefined>(), deferred<Ending>()];

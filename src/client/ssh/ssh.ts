@@ -5,10 +5,11 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { shellArgument } from '../../lib/text.ts';
 import { socketGroup } from '../../model/api-socket.ts';
 import { formatAddress, type SshAddress } from '../address.ts';
 import { ConnectionError } from '../errors.ts';
-import { type Login, logIn, readyLine, shellWord } from './login.ts';
+import { type Login, logIn, readyLine } from './login.ts';
 import { allowQuestions, holdOutput, holdQuestions } from './prompts.ts';
 import { relayProgram, serveRelay } from './relay.ts';
 
@@ -91,7 +92,7 @@ function open(address: SshAddress): Tunnel {
  * if that is needed.
  */
 function relayScript({ path }: SshAddress): string {
-  return `socket=${shellWord(path)} sudo=
+  return `socket=${shellArgument(path)} sudo=
 fail() { echo "$1"; exit 1; }
 missing="$socket is missing there. Start the daemon, or set the host up with: tscluster install"
 if [ ! -w "$socket" ]; then
@@ -103,7 +104,7 @@ if [ ! -w "$socket" ]; then
 fi
 for node in /usr/local/lib/tscluster/node /usr/lib/tscluster/node "$(command -v node)"; do
   case $("$node" --version 2>/dev/null) in
-    v[2-9][0-9].*) exec $sudo "$node" -e ${shellWord(relayProgram)} "$socket" ;;
+    v[2-9][0-9].*) exec $sudo "$node" -e ${shellArgument(relayProgram)} "$socket" ;;
   esac
 done
 [ -z "$sudo" ] || fail "Access by sudo needs the package there, or Node.js 20 or newer on the PATH."

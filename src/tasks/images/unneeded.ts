@@ -27,6 +27,7 @@ export function offerImageRemoval(view: ClusterView, now: number): Way | undefin
     .flatMap(({ id, names }) => (names.length > 0 ? names : id.slice(0, 'sha256:'.length + 12)));
   if (all.length === 0) return undefined;
   const more = all.length > namesMax ? ` (and ${all.length - namesMax} newer ones)` : '';
-  const command = `tscluster image rm ${all.slice(0, namesMax).map(shellArgument).join(' ')}`;
+  const words = all.slice(0, namesMax).map((name) => shellArgument(name));
+  const command = `tscluster image rm ${words.join(' ')}`;
   return makeLossyWay(`No service needs these pushed images${more}, but the cluster may have their only copy`, command);
 }

@@ -6,9 +6,8 @@
 import { withDefaultTag } from '../../../client/images/image.ts';
 import type { Lookup } from '../../../client/images/lookup.ts';
 import type { ApiService } from '../../../client/index.ts';
-import { shellWord } from '../../../client/ssh/login.ts';
 import { isKind } from '../../../lib/errors.ts';
-import { printable } from '../../../lib/text.ts';
+import { printable, shellArgument } from '../../../lib/text.ts';
 import { isDigest } from '../../../model/images/blob-store.ts';
 import type { RegistryTag } from '../../../model/images/image.ts';
 import type { ClusterImageRow } from '../../../model/messages/cluster-images.ts';
@@ -61,7 +60,7 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
     }
     if (now === undefined || now.digest === '' || now.digest === build.digest) return { ...service, spec: kept };
     if (now.digest === recorded.digest) {
-      const advice = `To take the registry's, run: tscluster service update --image ${shellWord(`${name}@${now.digest}`)} ${kept.Name}`;
+      const advice = `To take the registry's, run: tscluster service update --image ${shellArgument(`${name}@${now.digest}`, { alwaysQuote: true })} ${kept.Name}`;
       return choose(kept, 'kept-build', `keeps ${what}, because the registry has no newer image. ${advice}`);
     }
   }
