@@ -1,4 +1,4 @@
-/** Reads a stream of chunks whole, or line by line. Both have a limit, since the sender may never stop. */
+/** Reads a stream whole, or line by line. Both have a limit, since the sender may never stop. */
 
 /** Joins the chunks. Stops reading and returns undefined as soon as they exceed `bytesMax`. */
 export async function readUpTo(chunks: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer | undefined> {
