@@ -2,9 +2,11 @@
  * Readers for flag values. They throw commander's InvalidArgumentError, which names the flag and
  * ends with exit code 125.
  */
+
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Filters } from '../client/index.ts';
 import { messageOf } from '../lib/errors.ts';
+import { getOwn, setOwn } from '../lib/record.ts';
 import { convertDays, parseDuration } from '../model/values/duration.ts';
 import { parseBytes, parseCpus, parseUint } from '../stack/file/values.ts';
 
@@ -67,7 +69,7 @@ export function collectFilter(text: string, previous: Filters | undefined): Filt
   const at = text.indexOf('=');
   if (at < 0) throw new InvalidArgumentError('invalid filter (expected name=value)');
   const key = text.slice(0, at).trim().toLowerCase();
-  return { ...previous, [key]: [...(previous?.[key] ?? []), text.slice(at + 1).trim()] };
+  return { ...previous, [key]: [...(getOwn(previous, key) ?? []), text.slice(at + 1).trim()] };
 }
 
 /** Converts `k=v` pairs to labels. A bare `k` has the empty value. */
@@ -75,7 +77,7 @@ export function labelMap(pairs: readonly string[] | undefined): Record<string, s
   const result: Record<string, string> = {};
   for (const pair of pairs ?? []) {
     const at = pair.indexOf('=');
-    result[at < 0 ? pair : pair.slice(0, at)] = at < 0 ? '' : pair.slice(at + 1);
+    setOwn(result, at < 0 ? pair : pair.slice(0, at), at < 0 ? '' : pair.slice(at + 1));
   }
   return result;
 }

@@ -7,3 +7,16 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
 export function asList(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
+
+/**
+ * Looks up a key that a user has chosen. `record[key]` would also find what every object inherits,
+ * such as `constructor`.
+ */
+export function getOwn<T>(record: Readonly<Record<string, T>> | null | undefined, key: string): T | undefined {
+  return record && Object.hasOwn(record, key) ? record[key] : undefined;
+}
+
+/** Sets a key that a user has chosen. An assignment would lose the key `__proto__`. */
+export function setOwn<T>(record: Record<string, T>, key: string, value: T): void {
+  Object.defineProperty(record, key, { value, enumerable: true, writable: true, configurable: true });
+}

@@ -6,6 +6,7 @@
 
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
+import { setOwn } from '../lib/record.ts';
 import { defaultDataDir, defaultSocket } from '../model/api-socket.ts';
 import { allowPattern } from '../model/rules/host.ts';
 import { runtimePattern } from '../model/rules/host-values.ts';
@@ -299,7 +300,7 @@ function labels(pairs: readonly string[]): Record<string, string> {
   for (const pair of pairs) {
     const at = pair.indexOf('=');
     if (at < 1) throw refuse('labels', pair, 'must be key=value');
-    result[pair.slice(0, at)] = pair.slice(at + 1);
+    setOwn(result, pair.slice(0, at), pair.slice(at + 1));
   }
   return result;
 }

@@ -1,7 +1,7 @@
 /** The `build` key. Only `--build` checks it, so that a file may have keys for other tools. */
 
 import { invalid } from '../lib/errors.ts';
-import { asList, isRecord } from '../lib/record.ts';
+import { asList, getOwn, isRecord } from '../lib/record.ts';
 import { sameSpec } from '../model/equal.ts';
 import { parseImageReference } from '../model/values/image-reference.ts';
 import { checkValue } from './file/check.ts';
@@ -143,7 +143,7 @@ function settings(given: unknown, project: Project): Omit<Build, 'image' | 'serv
   const args = Object.entries(entry.args ?? {}).map(([name, value]) => [name, value ?? variables(name)]);
   const secrets = (entry.secrets ?? []).map((use) => {
     const { source, target: id = source } = typeof use === 'string' ? { source: use } : use;
-    const { file: path, environment: name, content } = file.secrets[source] ?? {};
+    const { file: path, environment: name, content } = getOwn(file.secrets, source) ?? {};
     if (path !== undefined) return { id, file: path };
     const value = name === undefined ? content : variables(name);
     if (value !== undefined) return { id, value };

@@ -5,6 +5,7 @@
 
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
+import { getOwn } from '../lib/record.ts';
 import type { NetworkSpec, ServiceSpec } from '../model/spec.ts';
 import { networkUses } from './attachments.ts';
 import { convertService } from './convert-service.ts';
@@ -106,7 +107,7 @@ function usedNetworks(file: StackFile, refuse: Refuse): string[] {
   const used = new Set<string>();
   for (const [name, service] of Object.entries(file.services)) {
     for (const key of Object.keys(networkUses(service, file))) {
-      if (file.networks[key] === undefined && key !== 'default') {
+      if (getOwn(file.networks, key) === undefined && key !== 'default') {
         refuse(
           new PathError(['services', name, 'networks'], `: undefined network "${key}": declare it under networks`),
         );

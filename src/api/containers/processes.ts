@@ -1,5 +1,7 @@
 /** The processes of a container as `ps` shows them: `docker top`. Pure. */
+
 import { unsupported } from '../../lib/errors.ts';
+import { getOwn } from '../../lib/record.ts';
 import type { ProcessInfo } from '../../model/messages/node-stream.ts';
 
 type Column = (process: ProcessInfo, now: number) => string;
@@ -51,7 +53,7 @@ const formats: Readonly<Record<string, Readonly<Record<string, Column>>>> = {
  * others than `-ef` and `aux`.
  */
 export function processTable(processes: readonly ProcessInfo[], format: string, now: number) {
-  const columns = formats[format.replace(/^-aux$/, 'aux') || '-ef'];
+  const columns = getOwn(formats, format.replace(/^-aux$/, 'aux') || '-ef');
   if (columns === undefined) throw unsupported(`arguments of ps other than -ef and aux are`);
   const rows = processes.map((process) => Object.values(columns).map((column) => column(process, now)));
   return { Titles: Object.keys(columns), Processes: rows };

@@ -41,6 +41,7 @@ describe('top', () => {
     });
     expect((await api.get('/containers/web/top?ps_args=aux')).body['Titles']).toContain('%CPU');
     expect((await api.get('/containers/web/top?ps_args=-o+pid')).status).toBe(501);
+    expect((await api.get('/containers/web/top?ps_args=constructor')).status).toBe(501);
     await endTask(0);
     expect((await api.get('/containers/web/top')).status).toBe(409);
   });

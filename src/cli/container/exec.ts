@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { defaultDetachKeys, parseDetachKeys } from '../../lib/detach-keys.ts';
+import { getOwn } from '../../lib/record.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, reader } from '../options.ts';
@@ -81,7 +82,7 @@ export async function readVariables(
 ): Promise<readonly string[]> {
   const given = env.flatMap((entry) => {
     if (entry.includes('=')) return [entry];
-    const value = ctx.env[entry];
+    const value = getOwn(ctx.env, entry);
     return value === undefined ? [] : [`${entry}=${value}`];
   });
   return [...(await readEnvFiles(ctx, envFile)), ...given];

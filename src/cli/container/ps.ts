@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiContainer, ApiContainerPort, Filters } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
+import { getOwn } from '../../lib/record.ts';
 import { ellipsis } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp, integer } from '../options.ts';
@@ -84,7 +85,7 @@ function columns(
       'LABEL',
       ({ Labels }) =>
         (key: unknown) =>
-          Labels[String(key)] ?? '',
+          getOwn(Labels, String(key)) ?? '',
       false,
     ),
     column('Networks', 'NETWORKS', ({ NetworkSettings }) => Object.keys(NetworkSettings.Networks).join(','), false),

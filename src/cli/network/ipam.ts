@@ -1,8 +1,10 @@
 /**
  * `network create` flags about addresses → one entry per subnet, matched as Docker's client does.
  */
+
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
+import { setOwn } from '../../lib/record.ts';
 import type { IpamConfig } from '../../model/spec.ts';
 import { type Block, contains, overlaps, parseBlock } from '../../model/values/ip.ts';
 
@@ -81,5 +83,5 @@ function reserve(entries: readonly Entry[], pair: string): void {
   const address = pair.slice(at + 1);
   const entry = entries.find((candidate) => contains(candidate.block, address));
   if (entry === undefined) throw invalid(`no matching subnet for aux-address ${address}`);
-  entry.reserved[pair.slice(0, at)] = address;
+  setOwn(entry.reserved, pair.slice(0, at), address);
 }

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiNetwork, Filters } from '../../client/index.ts';
+import { getOwn } from '../../lib/record.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
@@ -48,7 +49,7 @@ function columns(idOf: (network: ApiNetwork) => string): Column<ApiNetwork>[] {
     column('IPv6', 'IPV6', (network) => String(network.EnableIPv6 ?? false)),
     column('Internal', 'INTERNAL', (network) => String(network.Internal ?? false)),
     column('Labels', 'LABELS', (network) => labelsText(network.Labels)),
-    column('Label', 'LABEL', (network) => (key: unknown) => network.Labels?.[String(key)] ?? ''),
+    column('Label', 'LABEL', (network) => (key: unknown) => getOwn(network.Labels, String(key)) ?? ''),
     column('CreatedAt', 'CREATED AT', (network) => network.Created ?? ''),
   ];
 }

@@ -1,5 +1,7 @@
 /** The tables of `secret ls` and `config ls`. */
+
 import type { ApiConfig, ApiSecret } from '../../client/index.ts';
+import { getOwn } from '../../lib/record.ts';
 import type { Context } from '../context.ts';
 import { type Column, type ListOptions, printList } from './table.ts';
 import { naturally } from './text.ts';
@@ -38,7 +40,7 @@ function columns(ctx: Context, driver: boolean): Column<Item>[] {
     column('CreatedAt', 'CREATED', (item) => ago(item.CreatedAt, now)),
     column('UpdatedAt', 'UPDATED', (item) => ago(item.UpdatedAt, now)),
     column('Labels', 'LABELS', (item) => labelsText(item.Spec.Labels), false),
-    column('Label', 'LABEL', (item) => (key: unknown) => item.Spec.Labels?.[String(key)] ?? '', false),
+    column('Label', 'LABEL', (item) => (key: unknown) => getOwn(item.Spec.Labels, String(key)) ?? '', false),
   ];
 }
 

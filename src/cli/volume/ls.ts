@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiVolume, ApiVolumeOnNode, Filters } from '../../client/index.ts';
+import { getOwn } from '../../lib/record.ts';
 import { claimText, formatConsumers, formatSize } from '../../presentation/volumes.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
@@ -92,7 +93,7 @@ function columns(now: number, hasBackups: boolean, namesOwners: boolean): Column
       'LABEL',
       ({ volume }) =>
         (key: unknown) =>
-          volume.Labels?.[String(key)] ?? '',
+          getOwn(volume.Labels, String(key)) ?? '',
     ),
   ];
 }

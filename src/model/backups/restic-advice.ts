@@ -1,6 +1,7 @@
 /** What the owner of an accepted `restic.env` has to know before an emergency. Pure. */
 
 import { listed } from '../../lib/listed.ts';
+import { getOwn } from '../../lib/record.ts';
 import { findLinesThatShellsMisread, getStorageKind, type ResticEnv } from './restic-env.ts';
 
 const always = /^RESTIC_(REPOSITORY|PASSWORD|COMPRESSION|PACK_SIZE)$/;
@@ -52,7 +53,7 @@ function isRead(env: ResticEnv, name: string): boolean {
   if (always.test(name) || (forHttp.test(name) && !['local', 'sftp', 'rclone'].includes(kind))) return true;
   // A login in the address takes precedence over the variables.
   if (kind === 'rest' && /^rest:\w+:\/\/[^/]*@/.test(env.RESTIC_REPOSITORY)) return false;
-  return readFor[kind]?.test(name) === true;
+  return getOwn(readFor, kind)?.test(name) === true;
 }
 
 function warnOfUnused(env: ResticEnv): readonly string[] {

@@ -1,6 +1,6 @@
 /** Manifests and image configs: Docker's and OCI's media types, read into one shape. */
 import { ClusterError } from '../../lib/errors.ts';
-import { isRecord } from '../../lib/record.ts';
+import { getOwn, isRecord } from '../../lib/record.ts';
 import type { Healthcheck } from '../spec.ts';
 import { canonicalArchitecture } from '../values/platform.ts';
 
@@ -207,7 +207,7 @@ function rank(candidate: ImagePlatform | undefined, host: ImagePlatform): number
 function normalized(platform: ImagePlatform): { architecture: string; level: number; name: string } {
   const given = canonicalArchitecture(platform.architecture);
   const architecture = given === 'i386' ? '386' : given;
-  const baseline = { amd64: 1, arm64: 8, arm: 7 }[architecture] ?? 0;
+  const baseline = getOwn({ amd64: 1, arm64: 8, arm: 7 }, architecture) ?? 0;
   const level = platform.variant === '' ? baseline : Number(platform.variant.replace(/^v/i, ''));
   return { architecture, level, name: `${architecture}/${level}` };
 }

@@ -1,3 +1,4 @@
+import { getOwn } from '../../lib/record.ts';
 import type { Platform } from '../spec.ts';
 
 const aliases: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' };
@@ -5,7 +6,7 @@ const aliases: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'a
 /** Maps uname's and Go's names for an architecture to one name. */
 export function canonicalArchitecture(name: string): string {
   const lower = name.toLowerCase();
-  return aliases[lower] ?? lower;
+  return getOwn(aliases, lower) ?? lower;
 }
 
 /** Whether a platform is the desired one. An absent part of `desired` matches anything. */

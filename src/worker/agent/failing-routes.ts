@@ -5,6 +5,7 @@
 
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { Listeners } from '../../lib/listeners.ts';
+import { getOwn } from '../../lib/record.ts';
 import type { NetworkProblem } from '../../model/node.ts';
 import type { AnswerCounts, RouteAnswers, SiteRecord } from '../../model/routes/proxy.ts';
 import { answerCounts, statusClasses } from '../../model/routes/proxy.ts';
@@ -88,7 +89,7 @@ export class FailingRoutes implements ProblemSource {
     const problems: NetworkProblem[] = [];
     for (const route of routes) {
       const address = routeAddress(route);
-      const [before, after] = [this.#counted[address], counted[address]];
+      const [before, after] = [getOwn(this.#counted, address), getOwn(counted, address)];
       // The first sample only sets the base, because the proxy may be older than this daemon. A
       // count can also fall, because a new proxy counts from 0.
       const sample = answerCounts((name) => (before && after ? Math.max(0, after[name] - before[name]) : 0));

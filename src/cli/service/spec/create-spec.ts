@@ -3,6 +3,7 @@
 import { withDefaultTag } from '../../../client/images/image.ts';
 import { defined, nonEmpty } from '../../../lib/defined.ts';
 import { invalid } from '../../../lib/errors.ts';
+import { getOwn } from '../../../lib/record.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
 import type {
   ContainerSpec,
@@ -187,6 +188,6 @@ export function environmentOf(input: Pick<CreateInput, 'flags' | 'envFileLines' 
 export function resolveEnv(entry: string, environment: Readonly<Record<string, string | undefined>>): string {
   if (entry === '' || entry.startsWith('=')) throw invalid(`invalid environment variable: ${entry}`);
   if (entry.includes('=')) return entry;
-  const own = environment[entry];
+  const own = getOwn(environment, entry);
   return own === undefined ? entry : `${entry}=${own}`;
 }

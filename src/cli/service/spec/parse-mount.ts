@@ -1,5 +1,6 @@
 import { nonEmpty } from '../../../lib/defined.ts';
 import { invalid } from '../../../lib/errors.ts';
+import { setOwn } from '../../../lib/record.ts';
 import type { Mount } from '../../../model/spec.ts';
 import { parseBool, parseBytes, splitCsv } from '../../../stack/file/values.ts';
 import { splitOnce } from '../../../stack/ports.ts';
@@ -147,7 +148,7 @@ function switchValue(key: string, value: string): boolean {
 
 function addPair(map: Record<string, string>, text: string): void {
   const [key, value = ''] = splitOnce(text, '=');
-  map[key] = value;
+  setOwn(map, key, value);
 }
 
 function finish(draft: Draft): Mount {

@@ -1,6 +1,8 @@
 /** Flag values with inner structure, besides mounts and ports. */
+
 import { isIP } from 'node:net';
 import { invalid } from '../../../lib/errors.ts';
+import { setOwn } from '../../../lib/record.ts';
 import type { FileTarget, GenericResource, NetworkAttachmentConfig, Ulimit } from '../../../model/spec.ts';
 import { hostGateway } from '../../../model/values/parse.ts';
 import { splitCsv } from '../../../stack/file/values.ts';
@@ -58,7 +60,7 @@ export function parseNetwork(text: string): NetworkAttachmentConfig {
     else if (key.toLowerCase() === 'driver-opt') {
       const [option, optionValue] = splitOnce(value, '=');
       if (optionValue === undefined) throw invalid('invalid key value pair format in driver options');
-      driverOpts[option] = optionValue;
+      setOwn(driverOpts, option, optionValue);
     } else throw invalid(`invalid field key ${key}`);
   }
   if (target === '') throw invalid('network name/id is not specified');
