@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
-import { projectDir } from './hosts.ts';
+import { execute, type Host, projectDir } from './hosts.ts';
 
 /** The commit of every release by its name, oldest first. The first three share the version 0.1.0. */
 export const commitOf = {
@@ -31,9 +31,10 @@ export const commitOf = {
   '0.7.0': 'd6652cbe84152c5c056832ad1b379296a855d432',
   '0.8.0': 'a67ed85a420dfc406f899c0f528db6f0dac6481a',
 } as const;
-/** Every released commit, oldest first. Each has a fixture, and the upgrade test starts from it. */
+export type Commit = (typeof commitOf)[keyof typeof commitOf];
+/** Every released commit, oldest first. Each has a fixture, and an upgrade test starts from it. */
 export const releases: readonly string[] = Object.values(commitOf);
-export const lastRelease = releases[releases.length - 1] ?? '';
+export const lastRelease = releases[releases.length - 1] as Commit;
 
 /** Whether a released commit is older than the named release. */
 export function isBefore(commit: string, name: keyof typeof commitOf): boolean {
@@ -42,10 +43,10 @@ export function isBefore(commit: string, name: keyof typeof commitOf): boolean {
 
 /** The version that a released commit reports. Its number decides whether today's leader accepts it. */
 export function getVersion(commit: string): string {
-  const name = Object.keys(commitOf)[releases.indexOf(commit)] ?? '';
+  const name = Object.keys(commitOf)[releases.indexOf(commit)];
+  if (name === undefined) throw new Error(`${commit} is not the whole commit of a release in commitOf`);
   return `${name.includes('.') ? name : '0.1.0'}+${commit.slice(0, 8)}`;
 }
-export const previousVersion = getVersion(lastRelease);
 
 /** Outside the clone, so that a fresh one finds them. */
 const cache = '/var/cache/tscluster-test-releases';
@@ -76,6 +77,20 @@ export async function previousProgram(commit: string): Promise<string> {
     rmSync(draft, { recursive: true, force: true });
   }
   return program;
+}
+
+/** Runs a release's own command line against the host, since today's need not understand its daemon. */
+export function connectPrevious(program: string, host: Host): Pick<Host, 'cli' | 'ok'> {
+  const env = { TSCLUSTER_HOST: `unix://${host.socket}`, HOME: host.dir };
+  const cli = (args: readonly string[], input = '') => execute(process.execPath, [program, ...args], { input, env });
+  return {
+    cli,
+    async ok(args, input) {
+      const { code, stdout, stderr } = await cli(args, input);
+      if (code !== 0) throw new Error(`${program} ${args.join(' ')} on ${host.name}: ${stderr || stdout}`);
+      return stdout;
+    },
+  };
 }
 
 /** Replaces the link to this clone's npm packages with a copy of those that the release imports. */

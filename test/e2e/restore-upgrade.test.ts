@@ -6,10 +6,11 @@ import { BackupSite } from './backup-site.ts';
 import { beCalm, formCluster, postponeBackups, running } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
+import { commitOf, connectPrevious, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 let site: BackupSite;
 let asked: Host;
+let old: Pick<Host, 'cli' | 'ok'>;
 let savedFiles: string;
 
 const host = (index: number) => site.hosts.host(index);
@@ -32,25 +33,27 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.2.0']))('a cluster of 0.2.0', () 
       await site.start(one, () => one.startEngine(process.execPath, [previous, 'daemon', ...one.daemonFlags]));
     await formCluster(hosts, 3, 3);
     asked = host(1);
-    await ok(`secret create offsite ${site.envFile()}`);
-    await asked.ok(postponeBackups);
+    old = connectPrevious(previous, asked);
+    const runOld = (line: string) => old.ok(line.split(' '));
+    await runOld(`secret create offsite ${site.envFile()}`);
+    await old.ok(postponeBackups);
     // A restored cluster waits this long for the old nodes.
-    await ok('update --backup-to offsite --node-grace 30s');
-    for (const name of ['n2', 'n3']) await ok(`node update --availability pause ${name}`);
+    await runOld('update --backup-to offsite --node-grace 30s');
+    for (const name of ['n2', 'n3']) await runOld(`node update --availability pause ${name}`);
     const mount = '--mount source=data,target=/d,volume-label=team=shop';
-    await ok(`service create --name db --stop-grace-period 0s --update-monitor 1s ${mount} busybox sleep 1d`);
+    await runOld(`service create --name db --stop-grace-period 0s --update-monitor 1s ${mount} busybox sleep 1d`);
     await write('saved');
     await asked.ok(['exec', 'db.1', 'sh', '-ec', variedFiles]);
     savedFiles = await describeFiles();
-    await ok('backups run');
-    await asked.ok(beCalm);
+    await runOld('backups run');
+    await old.ok(beCalm);
     await write('later');
   });
   afterAll(() => site?.down());
 
   test('that is upgraded in the middle of a restore starts its services again', async () => {
     site.hook('restic', 'case "$*" in *dump*) hold; esac');
-    const restore = asked.cli(['volume', 'restore', '--force', 'data']);
+    const restore = old.cli(['volume', 'restore', '--force', 'data']);
     await site.untilHeld();
     expect(await running(asked, 'db')).toEqual([]);
     await Promise.all([host(1).stop(), host(2).stop(), host(3).powerOff()]);

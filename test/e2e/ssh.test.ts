@@ -4,21 +4,23 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { sealRelease } from '../../scripts/package/release.ts';
 import { writeFiles } from '../../scripts/package/tree.ts';
-import { version, versionNumber } from '../../src/lib/installation.ts';
+import { version } from '../../src/lib/installation.ts';
 import { beCalm, containerMap, nodeTable } from './cluster.ts';
 import { type Host, Hosts, type Result } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { commitOf, hasPreviousCommit, previousProgram, previousVersion } from './previous-version.ts';
+import { commitOf, getVersion, hasPreviousCommit, lastRelease, previousProgram } from './previous-version.ts';
 import { groupId, lacksSshd, SshHosts } from './ssh-hosts.ts';
 
-const isSkipped = lacksSshd || !hasPreviousCommit(commitOf.d540bd71);
+const isSkipped = lacksSshd || ![commitOf['0.7.0'], lastRelease].every(hasPreviousCommit);
+const [previousVersion, tooOldVersion] = [lastRelease, commitOf['0.7.0']].map(getVersion);
 let hosts: Hosts;
 let ssh: SshHosts;
-let n1: Host, n2: Host, n3: Host, n4: Host, n5: Host;
+let n1: Host, n2: Host, n3: Host, n4: Host, n5: Host, n6: Host;
 let oldProgram: string;
 let restarted: string[] = [];
 
-const startOld = (host: Host) => host.startEngine(process.execPath, [oldProgram, 'daemon', ...host.daemonFlags]);
+const startOld = (host: Host, program = oldProgram) =>
+  host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
 const roles = async (host: Host) => (await nodeTable(host)).map(({ manager }) => (manager ? 'manager' : 'worker'));
 const install = (folder: string, ...named: Host[]) =>
   `tscluster install --package ${folder} ${named.map((host) => ssh.url(host)).join(' ')}`;
@@ -45,16 +47,16 @@ async function expectFailure(line: string, text: string | RegExp, input?: string
 
 beforeAll(async () => {
   if (isSkipped) return;
-  hosts = await Hosts.up({ prefix: 'tssh', network: '10.205.51', count: 5 });
-  [n1, n2, n3, n4, n5] = hosts.hosts;
+  hosts = await Hosts.up({ prefix: 'tssh', network: '10.205.51', count: 6 });
+  [n1, n2, n3, n4, n5, n6] = hosts.hosts;
   await serveLocalImages(hosts);
-  oldProgram = await previousProgram(commitOf.d540bd71);
-  writeFiles(hosts.dir, {
-    [`new/tscluster_${versionNumber}_amd64.deb`]: version,
-    [`old/tscluster_${previousVersion}_amd64.deb`]: previousVersion,
-  });
-  for (const name of ['new', 'old']) sealRelease(join(hosts.dir, name));
-  writeFiles(hosts.dir, { 'old/VERSION': previousVersion });
+  oldProgram = await previousProgram(lastRelease);
+  for (const [name, packaged] of Object.entries({ new: version, old: previousVersion })) {
+    const folder = join(hosts.dir, name);
+    writeFiles(folder, { [`tscluster_${packaged.replace(/\+.*/, '')}_amd64.deb`]: packaged });
+    sealRelease(folder);
+    writeFiles(folder, { VERSION: packaged });
+  }
   ssh = new SshHosts(hosts);
   await ssh.start();
 });
@@ -112,7 +114,7 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
   });
 
   test('prints the commands for a firewall in the way, and then makes three managers', async () => {
-    const line = `${install('old', n1, n2, n3)} --advertise-addr 10.205.51.0/24`;
+    const line = `${install('old', n1, n2, n3)} --advertise-addr 10.205.51.0/24 --data-path plain`;
     const wall = 'table ip wall { chain in { type filter hook input priority 0; iif eth0 tcp dport 2377 reject; }; }';
     ssh.restart = startOld;
     await n1.run('nft', [wall]);
@@ -147,7 +149,9 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
 
   test('refuses a member of another cluster, and an older version', async () => {
     await expectFailure(install('new', n1, n5), 'n5: it is in another cluster');
-    await expectFailure(install('old', n4), `n4: it has ${version}, which is newer`);
+    writeFiles(n4.dir, { installed: '99.0.0' });
+    await expectFailure(install('new', n4), 'n4: it has 99.0.0, which is newer');
+    writeFiles(n4.dir, { installed: version });
     await n5.ok(['leave']);
     await n4.stop();
     await expectFailure(install('new', n4), 'n4: it has the data of a cluster');
@@ -162,7 +166,7 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
   });
 });
 
-describe.skipIf(isSkipped)('ssh:// to a daemon of d540bd71', () => {
+describe.skipIf(isSkipped)('ssh:// to a daemon of the last release', () => {
   const ask = (user: string) => `tscluster -H ${ssh.url(n1, user)} info --format {{.ServerVersion}}`;
   const answered = { code: 0, stdout: `${previousVersion}\n` };
   /** On a busy machine, a login takes long enough to be announced. */
@@ -234,7 +238,24 @@ describe.skipIf(isSkipped)('ssh:// to a daemon of d540bd71', () => {
   });
 });
 
-describe.skipIf(isSkipped)('install on a cluster of d540bd71 with autolock', () => {
+describe.skipIf(isSkipped)('install on a cluster of 0.7.0', () => {
+  test('refuses before it writes a backup or changes a host, and names the way', async () => {
+    await startOld(n6, await previousProgram(commitOf['0.7.0']));
+    writeFiles(n6.dir, { installed: tooOldVersion });
+    await n6.ok(['init', '--data-path', 'plain']);
+    await expect.poll(() => nodeTable(n6)).toMatchObject([{ status: 'Ready' }]);
+    await expectFailure(
+      install('new', n6, n5),
+      /nothing was installed:\n +n6: it has 0\.7\.0.*managers first: systemctl stop tscluster.*workers first/s,
+    );
+    expect(restarted).toEqual([]);
+    expect(readdirSync(hosts.dir).filter((name) => name.endsWith('.backup'))).toEqual([]);
+    expect(await n6.ok(['node', 'ls', '--format', '{{.Hostname}} {{.EngineVersion}}'])).toBe(`n6 ${tooOldVersion}\n`);
+    await n6.stop();
+  });
+});
+
+describe.skipIf(isSkipped)('install on a cluster of the last release with autolock', () => {
   let key: string;
   const upgrade = () => install('new', n1, n2, n3);
 

@@ -1,9 +1,9 @@
 /** 0.6.0 keeps the hold of a stopped service until its start, even after a good deploy. Its successor must end it. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { beCalm, formCluster } from './cluster.ts';
-import { execute, type Host, Hosts, until } from './hosts.ts';
+import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { commitOf, hasPreviousCommit, previousProgram } from './previous-version.ts';
+import { commitOf, connectPrevious, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 type Run = (line: string, input?: string) => Promise<unknown>;
 
@@ -16,8 +16,7 @@ const readRelease = (service: string) => host.ok(['exec', service, 'sh', '-c', '
 
 /** Runs the command line of 0.6.0, which plans its own deploys. */
 async function runPrevious(line: string, input = '', exitCode = 0): Promise<void> {
-  const env = { TSCLUSTER_HOST: `unix://${host.socket}`, HOME: hosts.dir };
-  const { code, stderr } = await execute(process.execPath, [previous, ...line.split(' ')], { input, env });
+  const { code, stderr } = await connectPrevious(previous, host).cli(line.split(' '), input);
   expect(code, `${line}: ${stderr}`).toBe(exitCode);
 }
 

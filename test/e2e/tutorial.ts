@@ -14,11 +14,11 @@ import { blocksIn, Guide } from './guide.ts';
 import { type Host, type Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { Laptop } from './laptop.ts';
-import { previousVersion } from './previous-version.ts';
+import { getVersion, lastRelease } from './previous-version.ts';
 
 export const lacksPrograms = ['restic', 'rclone', 'pg_ctlcluster'].some((name) => findProgram(name) === undefined);
 
-/** Both versions are today's program: no release can live this week. upgrade.test.ts starts from those. */
+/** Both versions are today's program: the week uses today's features. upgrade.test.ts starts from a release. */
 function install(host: Host, files: Files, installed: string): void {
   writeFiles(join(host.dir, 'package'), {
     ...files,
@@ -60,7 +60,7 @@ export async function setUpTutorial(hosts: Hosts): Promise<{ guide: Guide; lapto
     `NODE_COMPILE_CACHE=${join(hosts.dir, 'cache')}`,
   ];
   for (const host of hosts.hosts) {
-    install(host, files, previousVersion);
+    install(host, files, getVersion(lastRelease));
     writeFiles(host.dir, { 'daemon.env': `${settings.join('\n')}\n` });
   }
   await Promise.all(hosts.hosts.map((host) => guide.start(host)));

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { versionNumber } from '../../src/lib/installation.ts';
 import { projectDir } from '../e2e/hosts.ts';
+import { commitOf, getVersion, lastRelease } from '../e2e/previous-version.ts';
 
 const cache = join(projectDir, '.cache/hosts');
 
@@ -16,19 +17,13 @@ export const rootDirOf = (suite: string) => join(cache, suite);
 export const arm64Dir = join(cache, 'arm64');
 /** The packages, and for each guest its console, its journal and the commands that it ran. */
 export const runDir = join(cache, 'last-run');
-/** The packages of the releases that have some, by commit. */
-export const oldDebs = {
-  '3f7fa91': join(cache, '3f7fa91/tscluster.deb'),
-  d540bd71: join(cache, 'd540bd71/tscluster.deb'),
-  '10407aa5': join(cache, '10407aa5/tscluster.deb'),
-  '25b9f8c8': join(cache, '25b9f8c8/tscluster.deb'),
-  '09dd4e66': join(cache, '09dd4e66/tscluster.deb'),
-  aaf33e88: join(cache, 'aaf33e88/tscluster.deb'),
-  '64d2bf37': join(cache, '64d2bf37/tscluster.deb'),
-  d6652cbe: join(cache, 'd6652cbe/tscluster.deb'),
-  a67ed85a: join(cache, 'a67ed85a/tscluster.deb'),
-};
-export type Release = keyof typeof oldDebs;
+/** The packages of the releases that guests begin with, by commit. */
+export const oldDebs: Readonly<Record<string, string>> = Object.fromEntries(
+  [commitOf['3f7fa91'], commitOf.d540bd71, commitOf['0.7.0'], lastRelease].map((commit) => [
+    commit,
+    join(cache, getVersion(commit), 'tscluster.deb'),
+  ]),
+);
 export const debName = (arch: string) => `tscluster_${versionNumber}_${arch}.deb`;
 
 export function empty(folder: string): void {

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { appearance, execute, type Host, must, type Result } from '../e2e/hosts.ts';
-import { cached, type Debian, debName, type Release, rootDirOf, runDir, suites } from './files.ts';
+import type { Commit } from '../e2e/previous-version.ts';
+import { cached, type Debian, debName, rootDirOf, runDir, suites } from './files.ts';
 import { lab, macOf, outside, registry } from './lab.ts';
 
 /** Only ends what hangs. An emulated CPU is at least ten times slower than a real one. */
@@ -44,7 +45,7 @@ const drives = ['disk', 'swap'];
 const firewalls = { ufw: 'ufw allow 22/tcp; ufw --force enable', firewalld: 'systemctl enable --now firewalld' };
 export type Firewall = keyof typeof firewalls;
 /** What a new guest has: nothing, the packages that tscluster needs, or also a release of it. */
-export type Content = 'bare' | 'dependencies' | Release;
+export type Content = 'bare' | 'dependencies' | Commit;
 /** The one setting that the guide does not have: Docker Hub is out of reach. */
 const useMirror = `printf '[Service]\\nEnvironment=TSCLUSTER_REGISTRY_MIRRORS=${registry}\\n' |
   install -D -m 644 /dev/stdin /etc/systemd/system/tscluster.service.d/mirror.conf`;
@@ -130,7 +131,12 @@ export class Guest {
 
   /** Installs the package in root's home over the installed one. */
   async reinstall(): Promise<void> {
-    await this.sh(`apt-get install --yes --reinstall ${debFile}`);
+    this.#stdout('apt-get install', await this.tryToReinstall());
+  }
+
+  /** Like {@link reinstall}, but a failure is a result. */
+  tryToReinstall(): Promise<Result> {
+    return this.run(`apt-get install --yes --reinstall ${debFile}`);
   }
 
   async powerOn(qemuArgs: readonly string[] = []): Promise<void> {

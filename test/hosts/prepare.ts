@@ -17,7 +17,8 @@ const epochS = Math.floor(Date.now() / 1000);
 
 function run(program: string, args: readonly string[], cwd = projectDir): void {
   const output = openSync(log, 'a');
-  const env = { ...process.env, SOURCE_DATE_EPOCH: String(epochS) };
+  // Builds of one version sort by this time, and apt must take the checkout's package for the newer.
+  const env = { ...process.env, SOURCE_DATE_EPOCH: String(epochS - 1) };
   if (spawnSync(program, args, { cwd, env, stdio: ['ignore', output, output] }).status !== 0)
     throw new Error(`${program} ${args.join(' ')} failed: see ${log}`);
 }

@@ -1,6 +1,7 @@
 /**
  * Two managers with the kernel's WireGuard, one under ufw and one under firewalld. `install` upgrades
- * them from 0.2.0 under load. Then they show what the tunnel carries, and what it outlasts.
+ * them from the last release, one after the other and under load. Then they show what the tunnel
+ * carries, and what it outlasts.
  */
 import { existsSync } from 'node:fs';
 import { Agent } from 'node:https';
@@ -8,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
 import { capture, type Seen } from '../e2e/capture.ts';
 import { nodeTable, running } from '../e2e/cluster.ts';
+import { lastRelease } from '../e2e/previous-version.ts';
 import { askRoute, underLoad } from '../e2e/route-load.ts';
 import { bePatient, create, expectNoWarning, inside, install, pids } from './checks.ts';
 import { oldDebs } from './files.ts';
@@ -15,7 +17,7 @@ import { eventually, Guest } from './guest.ts';
 import { setUp } from './guide.ts';
 import { wire } from './lab.ts';
 
-describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encrypted cluster', () => {
+describe.skipIf(!existsSync(oldDebs[lastRelease]))('after an upgrade of an encrypted cluster', () => {
   const guests = [new Guest(5), new Guest(6)];
   const [near, far] = guests;
   const addresses = guests.map(({ address }) => address);
@@ -27,7 +29,7 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
   let seen: Seen;
 
   beforeAll(async () => {
-    await Promise.all([setUp(near, 'ufw', '10407aa5'), setUp(far, 'firewalld', '10407aa5')]);
+    await Promise.all([setUp(near, 'ufw', lastRelease), setUp(far, 'firewalld', lastRelease)]);
     await near.ok(['init', '--advertise-addr', near.address, '--data-path', 'encrypted']);
     await near.ok(bePatient);
     await far.ok(['join', '--token', (await near.ok(['join-token', '-q', 'manager'])).trim(), near.address]);
@@ -37,7 +39,6 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
     await create(near, 'idle', [...on(near), 'busybox', 'sleep', '86400']);
     for (const address of addresses)
       await eventually(async () => expect(await askRoute(address, 'site.test')).toMatch(`200 ${marker}`));
-    expect(await preferences()).toEqual(Array(2).fill('0 5447 5448 5450 5451 5452 5453 32766 32767\n'));
     before = await Promise.all(guests.map(pids));
     seen = await capture(wire, [marker], async () => {
       load = await underLoad(addresses, 'site.test', () => install(guests), 20);
@@ -52,7 +53,7 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
     expect(seen).toEqual({ kinds: ['tcp/2377', 'udp/2377'], markers: [] });
   });
 
-  test('the same processes run, and no old rule or warning is left', async () => {
+  test('the same processes run, with the same routing rules and no warning', async () => {
     expect(await near.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(2));
     expect(await Promise.all(guests.map(pids))).toEqual(before);
     expect(await preferences()).toEqual(Array(2).fill('0 83 84 86 87 88 89 32766 32767\n'));
@@ -60,11 +61,6 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
   });
 
   test('POSTs do not fill the smallest conntrack table, so no packet is dropped for it', async ({ annotate }) => {
-    const expectUntracked = async () => {
-      for (const entries of await onAll('conntrack -L -p udp')) expect(entries).not.toContain('dport=4789');
-    };
-    // 0.2.0 has tracked VXLAN, and its entries last for half a minute.
-    await eventually(expectUntracked);
     // Guests are slow. With these timeouts every entry stays, unless our rules shorten its life.
     const settings = ['max=8192', 'udp_timeout=3600', 'tcp_timeout_close=3600'];
     await onAll(`sysctl ${settings.map((setting) => `net.netfilter.nf_conntrack_${setting}`).join(' ')}`);
@@ -79,7 +75,7 @@ describe.skipIf(!existsSync(oldDebs['10407aa5']))('after an upgrade of an encryp
     // Two first packets of one connection may clash, which also counts as a drop.
     for (const counters of await onAll('conntrack -S'))
       expect(counters).toMatch(/ insert_failed=(\d+) drop=\1 early_drop=0 /);
-    await expectUntracked();
+    for (const entries of await onAll('conntrack -L -p udp')) expect(entries).not.toContain('dport=4789');
     expect((await nodeTable(near)).map(({ status }) => status)).toEqual(['Ready', 'Ready']);
   });
 

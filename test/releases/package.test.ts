@@ -13,6 +13,7 @@ import { writeArchive, writeDeb } from '../../scripts/package/formats.ts';
 import { billOfMaterials } from '../../scripts/package/release.ts';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { installedPath, version, versionNumber } from '../../src/lib/installation.ts';
+import { oldestPeer } from '../../src/model/oldest-peer.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { execute, until } from '../e2e/hosts.ts';
 import { findDeadLinksBelow } from '../support/links.ts';
@@ -136,6 +137,23 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(await preinst()).toMatchObject({ code: 0 });
     writeFiles(dir, { 'usr/local/lib/tscluster/manifest': '' });
     expect(await preinst()).toMatchObject({ code: 1, stderr: expect.stringContaining('--uninstall') });
+  });
+
+  test.each([
+    ['0.7.0+1700000000.d6652cbe', 'active', 1],
+    ['0.1.0', 'active', 1],
+    ['0.7.0+1700000000.d6652cbe', 'stopped', 0],
+    [`${oldestPeer}+1700000000.a67ed85a`, 'active', 0],
+    [`${oldestPeer}~rc1`, 'active', 0],
+    ['0.100.0', 'active', 0],
+  ])('begin an upgrade from %s, whose daemon is %s, with exit code %i', async (installed, state, code) => {
+    await ok('dpkg-deb', '--control', packages[0], `${dir}/control`);
+    const systemctl = `#!/bin/sh\n[ "$*" = '-q is-active tscluster.service' ] && [ ${state} = active ]`;
+    writeFiles(dir, { 'systemd/systemctl': systemctl });
+    const PATH = `${dir}/systemd:${env['PATH']}`;
+    const stderr = code === 0 ? '' : expect.stringMatching(/managers first: systemctl stop tscluster.*workers first/s);
+    const result = await execute(`${dir}/control/preinst`, ['upgrade', installed, version], { env: { PATH } });
+    expect(result).toEqual({ code, stdout: '', stderr });
   });
 
   test('run from the unpacked archive, which knows of the unit only once it is installed', async () => {

@@ -8,7 +8,7 @@ const long = [
   'test/sim/shapes.',
   'test/integration/dashboard.',
   'test/contract/containerd.',
-  ...['backups', 'cluster', 'data-path', 'doctor', 'networks', 'ssh', 'upgrade', 'week'].map(
+  ...['backups', 'cluster', 'data-path', 'doctor', 'networks', 'ssh', 'upgrade', 'upgrade-at-once', 'week'].map(
     (name) => `test/e2e/${name}.`,
   ),
 ];
