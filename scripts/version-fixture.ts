@@ -1,7 +1,8 @@
 /**
- * `version-fixture.ts COMMIT` runs that release on three test hosts. It keeps the files of one host,
- * a sample of each message and the API's answers, for `test/releases/versions.test.ts`. Needs root.
- * A fourth host is a cluster of its own, which leaves a held release in a second file.
+ * `version-fixture.ts COMMIT` runs that release on three test hosts. It keeps the files of one host
+ * and the API's answers, for `test/releases/versions.test.ts`. Needs root. A fourth host is a cluster
+ * of its own, which leaves a held release in a second file. The last release also replaces
+ * `messages.json`, a sample of each message, since no other release shares a cluster with the next.
  */
 import { isUtf8 } from 'node:buffer';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,11 +10,12 @@ import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { execute, type Host, Hosts, projectDir, until } from '../test/e2e/hosts.ts';
 import { serveLocalImages } from '../test/e2e/images.ts';
-import { buildPrevious, commitOf, isBefore, releases } from '../test/e2e/previous-version.ts';
+import { buildPrevious, commitOf, isBefore, lastRelease, releases } from '../test/e2e/previous-version.ts';
 import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
 
 const commit = releases.find((one) => one.startsWith(process.argv[2] ?? '?'));
 if (commit === undefined) throw new Error(`name one of the releases in test/e2e/previous-version.ts`);
+const shortCommit = commit.slice(0, 7);
 const hosts = await Hosts.up({ prefix: 'tsfix', network: '10.187.0', count: 4 });
 const [n1, n2, n3] = [hosts.host(1), hosts.host(2), hosts.host(3)];
 const program = await buildPrevious(hosts.dir, commit);
@@ -113,7 +115,7 @@ async function holdRelease(host: Host): Promise<void> {
   await cli(host, 'stack deploy --detach -c - held', describeStack(2, 'false'));
   await until('its failure', async () => (await cli(host, 'service ps held_migrate')).includes('Failed') || undefined);
   await host.stop();
-  writeFixture('-held', { commit, files: pickManagerFiles(host) });
+  writeFixture(`${shortCommit}-held`, { commit, files: pickManagerFiles(host) });
 }
 
 /** Sends the messages that `fill` has not. Most of the later ones fail in the first release. */
@@ -193,8 +195,8 @@ function pickManagerFiles(host: Host): ReturnType<typeof filesOf> {
   return Object.fromEntries(Object.entries(filesOf(host)).filter(([path]) => /^(raft|identity)/.test(path)));
 }
 
-function writeFixture(suffix: string, fixture: object): void {
-  const path = join(projectDir, `test/fixtures/versions/${commit?.slice(0, 7)}${suffix}.json`);
+function writeFixture(fileName: string, fixture: object): void {
+  const path = join(projectDir, `test/fixtures/versions/${fileName}.json`);
   writeFileSync(path, `${JSON.stringify(fixture, undefined, 1)}\n`);
 }
 
@@ -217,7 +219,8 @@ try {
   const files = filesOf(n1);
   const later = isLater && { backup: readFileSync(backupFile, 'base64'), locked: await lockedManager() };
   await cli(n2, 'leave --force').catch(() => {});
-  writeFixture('', { commit, files, answers, messages: messages(), ...later });
+  writeFixture(shortCommit, { commit, files, answers, ...later });
+  if (commit === lastRelease) writeFixture('messages', { commit, messages: messages() });
 } finally {
   await hosts.down();
 }
