@@ -9,7 +9,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
 import { Progress } from '../../src/manager/backups/context.ts';
 import { refuseUnfitTarget } from '../../src/manager/backups/target-check.ts';
-import { decodeAgentMessage } from '../../src/rpc/codec.ts';
+import { decodeNodeFrame } from '../../src/rpc/codec.ts';
 import { replyTo } from '../../src/worker/agent/node-requests.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
 
@@ -178,8 +178,10 @@ test("the node tells the room on the volume's disk beforehand, also while a task
 });
 
 test('the leader refuses a backup by the size of its files, not by its headers or holes', async () => {
-  const ask = async (_id, request) =>
-    decodeAgentMessage({ kind: 'reply', id: 'id', reply: await replyTo(request, { volumes }) }).reply;
+  const ask = async (_id, request) => {
+    const message = { kind: 'reply', reply: await replyTo(request, { volumes }) };
+    return decodeNodeFrame({ kind: 'message', message }).message.reply;
+  };
   const check = (archive: Buffer) => {
     const work = { ask, repository: { read: () => [archive] }, progress: new Progress('id') };
     return refuseUnfitTarget(work, { volume: 'log', bytes: archive.length }, { id: 'n1' });
