@@ -84,11 +84,9 @@ test('an end that floods the stream with empty chunks is cut off', async () => {
 });
 
 /** Sends 32 MB over a link with 20 ms of delay. Gives the most KiB under way, early and late. */
-async function widestWindows({ pauseMs = 0, isOldWriter = false }) {
+async function widestWindows({ pauseMs = 0 }) {
   const clock = new VirtualClock();
   const { left, right } = memoryDuplex<Frame<Message>, Frame<Message>>(clock, { delayMs: () => 10 });
-  const send = right.send.bind(right);
-  if (isOldWriter) right.send = (frame) => send({ ...frame, window: undefined });
   const [near, far] = [new ByteStream(left), new ByteStream(right)];
   far.widen(clock);
   const widest = [0, 0];
@@ -111,8 +109,7 @@ async function widestWindows({ pauseMs = 0, isOldWriter = false }) {
   return widest.map((chunks) => chunks * 64);
 }
 
-test('a widened window follows the rate of its reader, and works with an older writer', async () => {
+test('a widened window follows the rate of its reader', async () => {
   expect(await widestWindows({})).toEqual([2048, 2048]);
   expect(await widestWindows({ pauseMs: 100 })).toEqual([2048, 256]);
-  expect(await widestWindows({ isOldWriter: true })).toEqual([256, 256]);
 });

@@ -36,9 +36,9 @@ test("a port that a host's firewall closes is the cause only once handshakes fai
   expect(dead?.problem.remedy).toEqual([{ on: 'a', run: 'admit' }]);
 });
 
-test('for a node of 0.2.0, the word of its peer and its obstacle count', () => {
-  const dead = found([at('new', { stale: ['old'] }), at('old', { obstacle: 'wg is not installed' })]);
-  expect(dead?.problem.text).toMatch(/On old: wg is not installed$/);
+test('for a node that has measured nothing, the word of its peer and its obstacle count', () => {
+  const dead = found([at('a', { stale: ['b'] }), at('b', { obstacle: 'wg is not installed' })]);
+  expect(dead?.problem.text).toMatch(/On b: wg is not installed$/);
 });
 
 test.each([

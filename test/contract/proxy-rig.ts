@@ -59,7 +59,7 @@ export class Rig {
   /** `METHOD URL` of what has reached a task. */
   readonly seen: string[] = [];
   readonly #queue = new SerialQueue();
-  /** By the number of a task. An older leader names none. */
+  /** By the number of a task. */
   releases: Record<number, string> = {};
   part!: ProxyPart;
   state: NetworkState = emptyNetworkState;

@@ -55,8 +55,6 @@ export class AgentHost {
   removed = false;
   /** Absent: this host stores no images. */
   blobs: HostBlobs | undefined;
-  /** False: like an earlier release, from its next start on. */
-  checksPorts = true;
   readonly programs: Programs;
   /** The release that the daemon reports from its next start on. */
   version = memoryDescription.engine.version;
@@ -145,10 +143,8 @@ export class AgentHost {
       },
       network: networks && {
         ...guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
-        ...(this.checksPorts && {
-          checkPort: (address, port) => clock.outside(async () => this.programs.check(address, port)),
-          readListeners: (pid) => this.programs.listListeners(pid),
-        }),
+        checkPort: (address, port) => clock.outside(async () => this.programs.check(address, port)),
+        readListeners: (pid) => this.programs.listListeners(pid),
       },
       db: this.#disk.open(clock),
       clock,

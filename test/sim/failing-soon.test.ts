@@ -89,7 +89,7 @@ test.each([
 });
 
 test.each([
-  ['an older node or leader records no reason', undefined],
+  ['the node records no reason', undefined],
   ['a newer node records an unknown reason', 'licence'],
 ])('the wait goes on if %s', async (_, lack) => {
   const rig = await open();

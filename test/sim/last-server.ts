@@ -22,7 +22,7 @@ export function checkLastServer(world: World, events: readonly ChangeEvent[], vi
   const mayServe = (task: Task) => {
     const host = hostOf(task);
     if (!isLive(task) || task.status.state !== TaskState.running) return false;
-    return host === undefined || host.programs.answered.has(task.id) || !host.checksPorts || host.programs.isFiltered;
+    return host === undefined || host.programs.answered.has(task.id) || host.programs.isFiltered;
   };
   for (const { table, before, after: task } of events) {
     if (table !== 'task' || before === undefined || task === undefined || !isWanted(before) || isWanted(task)) continue;

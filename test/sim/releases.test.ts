@@ -110,11 +110,10 @@ describe('a routed port', () => {
     expect(shown(run, 'web')).toEqual(['completed', 'deaf']);
   });
 
-  test.each(['an earlier release', 'a firewall'])('on a node with %s holds up nothing', async (why) => {
+  test('on a node with a firewall holds up nothing', async () => {
     const run = await withWeb();
     for (const host of run.world.agents) {
-      if (why === 'a firewall') host.programs.isFiltered = true;
-      else host.checksPorts = false;
+      host.programs.isFiltered = true;
       host.crash();
       host.start();
     }

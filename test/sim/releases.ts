@@ -107,9 +107,7 @@ export class Releases {
     if (starts.length === 0) return 'run';
     if (!this.#owing.has(`${keyOf(task)} ${task.specVersion}`) || !listRoutedPorts(service.spec).includes(listenPort))
       return undefined;
-    const passes = starts.some(
-      ({ host, id }) => host.programs.answered.has(id) || !host.checksPorts || host.programs.isFiltered,
-    );
+    const passes = starts.some(({ host, id }) => host.programs.answered.has(id) || host.programs.isFiltered);
     return passes ? undefined : 'accepted a connection';
   }
 

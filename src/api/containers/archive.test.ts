@@ -1,4 +1,4 @@
-/** `cp` and `inspect` with nodes that are older, silent or broken. */
+/** `cp` and `inspect` with nodes that cannot copy, or are silent or broken. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ByteStream, channels, type Frame } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
@@ -41,10 +41,11 @@ const folder = (name: string) =>
   });
 const stat = { mode: 0o41777, size: 0, changedAt: 0, linkTarget: '' };
 
-test("an older node copies with the container's programs, and a slash means the folder there, too", async () => {
+test("a node that cannot copy by itself uses the container's programs, and a slash means the folder there, too", async () => {
   const commands: string[] = [];
   node(async (request, stream) => {
-    if (request.kind !== 'exec') return stream.close(new ClusterError('unimplemented', 'this node cannot do copy'));
+    if (request.kind !== 'exec')
+      return stream.close(new ClusterError('unimplemented', 'the runtime of this node copies no files'));
     commands.push(request.args.join(' '));
     await stream.write(channels.output, request.args[0] === 'tar' ? folder('link/./') : Buffer.from('41ed 0 0 link\n'));
     stream.send({ kind: 'exit', exitCode: 0 });

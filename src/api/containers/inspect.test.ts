@@ -42,7 +42,7 @@ test.each([
 });
 
 test.each([
-  ['is of an older release', undefined],
+  ['has a runtime without images', undefined],
   ['cannot read the image', () => Promise.reject(new Error('containerd is down'))],
   ['has too large a config', async () => ({ ...image, env: ['A'.repeat(imageDetailsCharsMax)] })],
 ])('a node that %s still tells the results of health checks', async (_what, readImage) => {

@@ -33,7 +33,7 @@ function check(reply: NodeReply | undefined, archive: Buffer, failure?: Error) {
 
 test.each([
   ['does not answer', undefined],
-  ['is older', { error: 'this node is older than the managers, and does not know how' }],
+  ['answers with an error', { error: 'its disk cannot be read' }],
   ['cannot tell its room', { target: {} }],
   ['has room', withRoom(100_000)],
   ['may compress the files', withRoom(0, { compresses: true })],

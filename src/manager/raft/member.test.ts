@@ -24,7 +24,6 @@ interface Host {
 interface Tuning {
   readonly snapshotEveryEntries?: number;
   readonly keepEntries?: number;
-  readonly tickMs?: number;
 }
 
 /** Managers in one process under virtual time; links can be cut. */
@@ -398,16 +397,6 @@ describe('timing', () => {
       world.heal(lost);
       await world.runtime.advance(1_000);
     }
-  });
-
-  test('a leader of an earlier version, with a heartbeat every 600 ms, is not challenged', async () => {
-    const world = new World(42);
-    await world.three({ tickMs: 200 });
-    const types = new Set();
-    world.loses = ({ type }) => (types.add(type), false);
-    await world.runtime.advance(60_000);
-    expect(types).toContain('heartbeat');
-    expect(types).not.toContain('vote');
   });
 });
 

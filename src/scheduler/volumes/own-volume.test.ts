@@ -46,7 +46,7 @@ async function reports(world: World, id: string, volumes: readonly ReportedVolum
 const keeps = (world: World, id: string, usedBy = 'db.1', usedAt = 1) =>
   reports(world, id, usedBy === '' ? [] : [{ name: 'data', usedBy, usedAt }]);
 
-/** `db` runs on n1. Like a node of the first release, n1 reports no volumes. */
+/** `db` runs on n1, which has reported no volumes yet. */
 async function running(change: Partial<ServiceSpec> = {}, others = ['n2']) {
   const world = await worldOf(1);
   await world.spec('db', specOf(change));
@@ -709,7 +709,7 @@ describe('the preview of a node', () => {
         'The node accepts no tasks until you activate it.',
       ],
       Warnings: [
-        'db.1 will stop and wait for this node, which has its volume "data"; the volume cannot move: node n1 needs rsync and a current tscluster',
+        'db.1 will stop and wait for this node, which has its volume "data"; the volume cannot move: node n1 needs rsync',
         'cache will start elsewhere without the files that it has here in cache.',
         expect.stringMatching(/^big.\d will stay pending: no suitable node/),
         'once will lose 1 task, because its restart condition is "none".',

@@ -645,7 +645,6 @@ describe('routes', () => {
     const hosts = Array.from({ length: count }, (_, at) => `h${at}.test`);
     await setRole(cluster, 'n3', 'manager');
     await cluster.change((tx) => {
-      tx.update('node', { ...tx.get('node', 'n3'), description: { reads: ['certificate', 'routes'] } });
       const Labels = { 'tscluster.routes': hosts.map((host) => `${host}:80,tls=internal,auth=staff`).join(' ') };
       const spec = { Name: 'web', Labels, TaskTemplate: { ContainerSpec: { Image: 'a' } }, Mode: { Global: {} } };
       tx.create('service', { id: 'web', spec, specVersion: 1 });

@@ -26,7 +26,7 @@ test('other nodes send to the data path address of a node, else to its advertise
 });
 
 test.each(['', 'eth1', '10.1.0.1 dev eth1', 7, null])(
-  'the data path address %j is refused, and ignored where an older leader has stored it',
+  'the data path address %j is refused, and ignored where it is stored',
   (dataPathAddr) => {
     expect(describing(dataPathAddr)).toThrow('malformed');
     expect(underlayOf(dataPathAddr)).toBe('192.0.2.1');
