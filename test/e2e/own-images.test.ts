@@ -84,6 +84,31 @@ for (const [at, builder] of ['buildah', 'docker', ...(isAll ? ['podman'] : [])].
   });
 }
 
+for (const builder of ['buildah', 'docker']) {
+  test.skipIf(lacks(builder))(
+    `an image of ${builder} with an env file is not pushed, unless only its build reads it`,
+    async () => {
+      const name = `env-${builder}`;
+      const from = 'FROM docker.io/library/busybox';
+      const deploy = `cd ${name} && ${remote} stack deploy -d --build --builder ${builder} ${name}`;
+      laptop.write({
+        [`${name}/compose.yaml`]: 'services: { web: { build: ., scale: 0 } }',
+        [`${name}/.env`]: 'PW=plum\n',
+        [`${name}/Dockerfile`]: `${from}\nCOPY . /www`,
+      });
+      expect(await laptop.run(deploy)).toMatchObject({ code: 1, stderr: expect.stringContaining('as /www/.env: add') });
+      expect(await digestOf(`${name}/web`)).toBe('');
+      laptop.write({
+        [`${name}/Dockerfile`]: `${from} AS first\nCOPY . /www\n${from}\nCOPY --from=first /www/compose.yaml /`,
+      });
+      await laptop.ok(deploy);
+      laptop.write({ [`${name}/Dockerfile`]: `${from}\nCOPY . /www`, [`${name}/.dockerignore`]: '.env' });
+      await laptop.ok(deploy);
+      expect(await digestOf(`${name}/web`)).not.toBe('');
+    },
+  );
+}
+
 test('an index of two platforms runs, and a secret reaches only the build', async () => {
   laptop.write({
     'two/Dockerfile': 'FROM scratch\nCOPY busybox /\nCMD ["/busybox", "sleep", "1000"]',

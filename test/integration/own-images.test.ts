@@ -1,9 +1,11 @@
 /** Own images on `tscluster dev`. A script stands in for the builder. */
+
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { contextArchive } from '../../src/cli/endpoint/docker-context.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
@@ -91,6 +93,103 @@ beforeEach(() => {
   write('calls', '');
   compose({ web });
   prepare(['base', dir]);
+});
+
+describe('a private file in an image', () => {
+  const secret = { services: { web: { ...web, secrets: ['key'] } }, secrets: { key: { file: 'key.txt' } } };
+  const env = 'PW=plum\n';
+
+  /** Writes the project's files, and has the builder make an image with these layers. */
+  function arrange(files: Record<string, string | Buffer>, ...layers: Record<string, string | Buffer>[]): void {
+    for (const [name, content] of Object.entries(files)) {
+      mkdirSync(dirname(join(dir, name)), { recursive: true });
+      write(name, content);
+    }
+    prepare(layers.map(tarOf));
+  }
+
+  const dryRun = (flags = '') => cli(`stack deploy -q --build --dry-run ${flags}private`);
+  const refusal = (what: string) => ({
+    code: 1,
+    stderr: expect.stringContaining(`\n  ${what} is in the image private/`),
+  });
+
+  test('stops the deploy before any write, and either of the printed lines lets it pass', async () => {
+    const before = await state();
+    const copies = { 'www/.env': env, 'www/key.txt': 'x' };
+    arrange({ 'compose.yaml': JSON.stringify(secret), '.env': env, 'key.txt': 'x' }, copies);
+    const { code, stderr } = await cli('stack deploy -d --build private');
+    expect(code).toBe(1);
+    expect(stderr).toContain('the file of the secret "key" is in the image private/web:latest, as /www/key.txt: ');
+    expect(stderr).toContain(`as /www/.env: add the line ".env" to ${dir}/.dockerignore, or add "!.env" there`);
+    expect(stderr).not.toContain('plum');
+    expect(await state()).toEqual(before);
+    arrange({ '.dockerignore': '.env\nkey.txt' }, { 'www/index.html': 'hi' });
+    expect(await ok('stack deploy -q --build --dry-run private')).not.toContain('WARNING');
+    arrange({ '.dockerignore': stderr.match(/(?<=or add ")[^"]+/g).join('\n') }, copies);
+    expect(await ok('stack deploy -d --build private')).not.toContain('WARNING');
+    await ok('stack rm private');
+  });
+
+  test.each(['.env.local', '.env.production', 'api/.env', 'ü/.env.ü'])('%s is found', async (name) => {
+    arrange({ [name]: env }, { [Buffer.from(`app/${name}`).toString('latin1')]: env });
+    expect(await dryRun()).toMatchObject(refusal(`the env file ${name}`));
+  });
+
+  test("so is a service's own context, an env_file, an --env-file and an access file", async () => {
+    const access = contextArchive('ci', `unix://${dev.hosts[0].socket}`, { ca: 'CA', cert: 'CERT', key: 'KEY' });
+    const files = { '.env': 'A=1', 'db.conf': 'B=1', settings: 'C=1', 'ci.tar': access };
+    arrange(Object.fromEntries(Object.entries(files).map(([name, text]) => [`api/${name}`, text])), files);
+    write(`api/${own}.tar`, readFileSync(join(dir, `${own}.tar`)));
+    compose({ web: { ...web, build: 'api', env_file: 'api/db.conf' } });
+    const { stderr } = await dryRun('--env-file api/settings ');
+    expect(stderr.match(/(?<=is in the image .* add the line )".*" to [^,]*/g)).toEqual(
+      Object.keys(files).map((name) => `"${name}" to ${dir}/api/.dockerignore`),
+    );
+  });
+
+  test('is found in a compressed layer, below a layer that deletes it, through a link, and in an allowed folder', async () => {
+    arrange({ 'config/real': env, '.dockerignore': '*\n!config' });
+    symlinkSync('config/real', join(dir, '.env'));
+    prepare([gzipSync(tarOf({ '.env': env })), tarOf({ '.wh..env': '' })]);
+    expect(await dryRun()).toMatchObject(refusal('the env file .env'));
+  });
+
+  test.each([
+    ['that was not copied', { '.env': env }, { 'app/main.js': 'PW=pear\n' }],
+    ['whose name has other content', { '.env': env }, { 'app/.env': 'PW=pear\n' }],
+    ['that equals its copied template', { '.env': env, '.env.example': env }, { '.env.example': env }],
+    ['that is empty', { '.env': '' }, { '.env': '' }],
+    ['with only a newline', { '.env': '\n' }, { '.env': '\n' }],
+    ['with only a comment', { '.env': ' # PW=plum\n' }, { '.env': ' # PW=plum\n' }],
+    ['of a library', { 'node_modules/a/.env': env }, { 'node_modules/a/.env': env }],
+    ['that is a folder', { '.env/pyvenv.cfg': env }, { '.env/pyvenv.cfg': env }],
+    ...['!/.env', '!.env*', '!**/.env'].map((rule) => [
+      `after ${rule}`,
+      { '.env': env, '.dockerignore': rule },
+      { '.env': env },
+    ]),
+  ])('an env file %s passes in silence', async (_, files, layer) => {
+    arrange(files, layer);
+    expect(await ok('stack deploy -q --build --dry-run private')).not.toContain('WARNING');
+  });
+
+  test('an env file passes once git tracks it', async () => {
+    arrange({ '.env': env }, { '.env': env });
+    initGit();
+    expect(await dryRun()).toMatchObject(refusal('the env file .env'));
+    commit();
+    expect(await dryRun()).toMatchObject({ code: 0 });
+  });
+
+  test("a copy under another name only gets a warning, since a base image's file may be equal", async () => {
+    const files = { 'compose.yaml': JSON.stringify(secret), 'key.txt': 'localhost\n', '.env.production': env };
+    arrange(files, { 'etc/hostname': 'localhost\n' }, { 'app/.env': env });
+    expect((await ok('stack deploy -q --build --dry-run private')).match(/^WARNING.*/gm)).toEqual([
+      expect.stringContaining('the file of the secret "key" is in a build\'s context'),
+      expect.stringContaining('the env file .env.production is in the image private/web:latest, as /app/.env'),
+    ]);
+  });
 });
 
 describe('stack deploy', () => {

@@ -17,12 +17,14 @@ export function tarOf(files: Files): Buffer {
   return Buffer.concat([...parts, Buffer.alloc(1024)]);
 }
 
-export function configOf(layers: readonly string[], architecture = 'amd64', os = 'linux'): string {
+type Layers = readonly (string | Buffer)[];
+
+export function configOf(layers: Layers, architecture = 'amd64', os = 'linux'): string {
   return JSON.stringify({ architecture, os, rootfs: { diff_ids: layers.map((one) => `sha256:${hexOf(one)}`) } });
 }
 
 /** Builds the files of an image as Docker 20.10 saves it. */
-export function savedFiles(names: readonly string[] | null, layers: readonly string[], architecture?: string): Files {
+export function savedFiles(names: readonly string[] | null, layers: Layers, architecture?: string): Files {
   const config = configOf(layers, architecture);
   const files = Object.fromEntries(layers.map((layer, at) => [`id${at}/layer.tar`, layer]));
   const listed = { Config: `${hexOf(config)}.json`, RepoTags: names, Layers: Object.keys(files) };
