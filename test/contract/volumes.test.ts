@@ -2,6 +2,7 @@
  * Volumes on the real kernel: binds, memory, ext4 on a loop device, and a file system that never
  * answers. Needs root.
  */
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -22,6 +23,7 @@ import type { Clock } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { type VolumeRequest, Volumes } from '../../src/worker/storage/volumes.ts';
+import { embed } from '../../src/worker/system/embedded.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tsc-volumes-'));
@@ -202,6 +204,17 @@ describe('copy-up', () => {
     });
     await Promise.allSettled([attempt]); // versions of cp differ in whether this is an error
     expect(readFileSync(victim, 'utf8')).toBe('of the host');
+  });
+
+  test('works on a mount that follows no link, also with a `mount` that ignores that option', () => {
+    const [programs, volume] = [mkdtempSync(join(directory, 'bin-')), mkdtempSync(join(directory, 'volume-'))];
+    const mount = 'PATH=${PATH#*:}; exec mount $(echo "$@" | sed s/nosymfollow,//)';
+    for (const [name, text] of Object.entries({ mount, cp: `grep ' ${volume} ' /proc/self/mountinfo` }))
+      writeFileSync(join(programs, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    const { text } = embed('src/worker/storage/embedded/copy-up.sh');
+    const env = { PATH: `${programs}:${process.env['PATH']}` };
+    const seen = execFileSync('unshare', ['--mount', 'sh', '-c', text, 'sh', programs, volume, '0:0', '755'], { env });
+    expect(String(seen)).toMatch(/nodev.*nosymfollow/);
   });
 
   test('does not write to a read-only file system', async () => {
