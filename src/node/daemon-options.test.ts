@@ -5,6 +5,7 @@ describe('daemon options', () => {
   test('defaults, but for the name of the machine', () => {
     expect(parseDaemonOptions({ hostname: 'h' }, {})).toEqual({
       dataDir: '/var/lib/tscluster',
+      forwarding: 'containers',
       socket: '/run/tscluster/tscluster.sock',
       listenAddr: '0.0.0.0:2377',
       advertiseAddr: '',

@@ -45,6 +45,8 @@ export interface DaemonOptions {
   readonly genericResources: readonly GenericResource[];
   /** The extra host access that tasks may request. */
   readonly allows: readonly string[];
+  /** `all`: the host may route between its own networks. */
+  readonly forwarding: string;
   /** Overrides the kernel's boot id, for hosts that share a kernel, as in tests. */
   readonly bootId: string | undefined;
   /** Parts whose debug lines are logged. */
@@ -152,6 +154,12 @@ export const daemonFlags = {
     'Host access that services may request: device (or device=/dev/dri), gpu, privileged, pid, ipc',
     true,
   ),
+  forwarding: flag(
+    '--forwarding <what>',
+    'TSCLUSTER_FORWARDING',
+    'containers',
+    'What a host that was no router forwards: the packets of containers, or all',
+  ),
   bootId: flag(
     '--boot-id <id>',
     'TSCLUSTER_BOOT_ID',
@@ -215,6 +223,7 @@ export function parseDaemonOptions(flags: DaemonFlagValues, env: Environment): D
       .map((word) =>
         matching('allows', word.trim(), allowPattern, 'device, device=/dev/NAME, gpu, privileged, pid or ipc'),
       ),
+    forwarding: matching('forwarding', one('forwarding'), /^(containers|all)$/, 'containers or all'),
     bootId: matching('bootId', one('bootId'), /^[A-Za-z0-9-]*$/) || undefined,
     trace: many('trace')
       .flatMap((entry) => entry.split(','))

@@ -3,6 +3,7 @@
  * standard input: `{"id":1,"call":"attach","argument":…}` → `{"id":1,"value":…}` or
  * `{"id":1,"error":…}`. Used by overlay.test.ts.
  */
+
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
@@ -12,6 +13,7 @@ import type { NetworkProblem } from '../../src/model/objects.ts';
 import { createNamesPart } from '../../src/worker/network/dns/index.ts';
 import { composeDriver } from '../../src/worker/network/driver.ts';
 import { createHostPart } from '../../src/worker/network/host/index.ts';
+import { countUnrouted } from '../../src/worker/network/host/unrouted.ts';
 import { createKernel, type Kernel } from '../../src/worker/network/kernel/kernel.ts';
 import type { SandboxRequest } from '../../src/worker/network/network-driver.ts';
 import { createOverlayPart } from '../../src/worker/network/overlay/index.ts';
@@ -56,7 +58,13 @@ let again = () => {};
 const driver = composeDriver({ stateDir, prefix, clock: realClock, random: realRandom, log }, (fullSync) => {
   again = fullSync;
   return {
-    host: createHostPart({ clock: hostClock, log, kernel: kernels.host, ...(isWhole ? { again } : {}) }),
+    host: createHostPart({
+      clock: hostClock,
+      log,
+      kernel: kernels.host,
+      isRouter: process.env['ROUTER'] === '1',
+      ...(isWhole ? { again } : {}),
+    }),
     overlay: createOverlayPart({ prefix, clock: realClock, log, kernel: moody }),
     names: isWhole
       ? createNamesPart({ stateDir: `${stateDir}/names`, clock: realClock, random: realRandom, log, again })
@@ -97,6 +105,7 @@ const calls: Record<string, (argument: unknown) => Promise<unknown>> = {
   },
   /** The applied version. */
   inPlace: async () => driver.inPlace()?.version ?? -1,
+  unrouted: () => countUnrouted(kernels.host),
   destroy: () => driver.destroy(),
   close: () => driver.close(),
 };

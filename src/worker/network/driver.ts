@@ -61,6 +61,8 @@ export interface NetworkDriverOptions {
   /** Finds the main process of the task's container, once the container's creation has ended. */
   readonly findMainProcess?: (taskId: string) => Promise<number | undefined>;
   readonly pastFolder?: ProxyOptions['pastFolder'];
+  /** The host may route between its own networks. */
+  readonly isRouter?: boolean;
   /** The command that starts the DNS process. Default: `tscluster names` of this installation. */
   readonly namesCommand?: readonly string[];
 }
@@ -78,7 +80,7 @@ export function createNetworkDriver(options: NetworkDriverOptions): NetworkDrive
   const { stateDir, prefix, clock, random, log, namesCommand } = options;
   const names = { stateDir: join(stateDir, 'names'), clock, random, log: log.part('names') };
   return composeDriver(options, (again) => ({
-    host: createHostPart({ clock, log: log.part('host'), again }),
+    host: createHostPart({ clock, log: log.part('host'), again, isRouter: options.isRouter }),
     overlay: createOverlayPart({ prefix, clock, log: log.part('overlay') }),
     names: createNamesPart({ ...names, again, ...defined({ command: namesCommand }) }),
     tunnel: new Tunnel({ stateDir, clock, random, again }),

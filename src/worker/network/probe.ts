@@ -3,6 +3,7 @@
  * container's. The namespace has no name: it ends with its process, and the process ends with the
  * daemon.
  */
+
 import { createSocket } from 'node:dgram';
 import { encode } from 'dns-packet';
 import { assert } from '../../lib/assert.ts';
@@ -20,6 +21,7 @@ import { type Running, start } from '../system/run.ts';
 import { rcode } from './dns/message.ts';
 import { needsOf } from './host/firewalls/needs.ts';
 import { dnsPort, gatewayAddress, probeLink } from './host/names.ts';
+import { countUnrouted } from './host/unrouted.ts';
 import { createKernel } from './kernel/kernel.ts';
 import { netnsPath } from './kernel/netns.ts';
 import { readUnderlay } from './kernel/read.ts';
@@ -76,6 +78,7 @@ export class Probe {
       deleteLinks(this.#kernel, undefined, [probeLink]), // the kernel may not have got to it yet
     ]);
     const admit = await admitCommands(this.#kernel, needsOf(self, state, underlay));
+    const unroutedPackets = await countUnrouted(this.#kernel);
     const used = (await this.#ownTasks()).flatMap(({ attachments }) => attachments);
     const hasTunnel = usesTunnel(self.tunnel);
     const hasKeys = !hasTunnel && used.some(({ networkId }) => isEncrypted(state.networks.get(networkId)?.options));
@@ -92,6 +95,7 @@ export class Probe {
       isEncrypted: hasKeys,
       peerIds: peers.map(({ nodeId }) => nodeId),
       admit,
+      ...(unroutedPackets > 0 && { unroutedPackets }),
     };
   }
 

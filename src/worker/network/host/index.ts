@@ -15,6 +15,8 @@ export interface HostPartOptions {
   readonly log: Log;
   /** Requests another sync, by default a full one. Never called after `close`. */
   readonly again?: (full?: boolean) => void;
+  /** The host may route between its own networks, even if it was found with forwarding off. */
+  readonly isRouter?: boolean | undefined;
   /** For tests. Default: the real kernel, in this process's namespace. */
   readonly kernel?: Kernel;
 }
