@@ -112,10 +112,7 @@ export const topVerbs: readonly TopVerb[] = [
     name: 'init',
     group: 'Cluster',
     summary: 'Make this node the first manager of a new cluster',
-    examples: [
-      'tscluster init --data-path encrypted',
-      'tscluster init --advertise-addr 10.0.0.1 --default-addr-pool 10.20.0.0/16',
-    ],
+    examples: ['tscluster init', 'tscluster init --advertise-addr 10.0.0.1 --default-addr-pool 10.20.0.0/16'],
     load: () => import('./cluster/init.ts'),
   },
   {

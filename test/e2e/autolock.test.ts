@@ -33,7 +33,7 @@ function readable(texts: readonly string[]): readonly string[] {
 }
 
 test('a manager that starts again is locked until it gets the right key, and its containers go on', async () => {
-  const output = await host.ok(['init', '--autolock']);
+  const output = await host.ok(['init', '--data-path', 'plain', '--autolock']);
   const key = /SWMKEY-1-\S{43}/.exec(output)?.[0] ?? expect.fail(output);
   await host.ok(['secret', 'create', 'words', '-'], 'words that nobody finds');
   await host.ok(['service', 'create', '-q', '--name', 'web', 'nginx']);

@@ -261,7 +261,7 @@ describe('the daemon', () => {
   });
 
   test('the data directory of another cluster does not join this one', async () => {
-    await stranger.ok(['init']);
+    await stranger.ok(['init', '--data-path', 'plain']);
     await stranger.stop();
     await stranger.start();
     const token = (await first.ok(['join-token', 'worker', '-q'])).trim();

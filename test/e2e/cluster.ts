@@ -31,13 +31,14 @@ export interface TaskRow {
 
 /**
  * Makes host 1 a cluster and joins `nodes` hosts in all: `managers` become managers, the rest
- * workers. Waits until all are ready.
+ * workers. Waits until all are ready. By default the data path is plain, since a kernel without
+ * WireGuard makes the tunnel slow.
  */
 export async function formCluster(
   hosts: Hosts,
   managers: number,
   nodes = hosts.hosts.length,
-  initFlags: readonly string[] = [],
+  initFlags: readonly string[] = ['--data-path', 'plain'],
 ): Promise<void> {
   const first = hosts.host(1);
   const members = hosts.hosts.slice(0, nodes);

@@ -43,18 +43,18 @@ test('a cluster on another port leaves that traffic alone', async () => {
 test("the leftovers of a node's networks and of its ingress link stop nothing", async () => {
   const leftover = `${n1.containerdNamespace}-net-left`;
   await addVxlan(n1, leftover, n3);
-  await n1.ok(['init']);
+  await n1.ok(['init', '--data-path', 'plain']);
   await expect.poll(() => hasIngress(n1)).toBe(true);
   await n1.stop();
   await execute('ip', ['netns', 'delete', leftover]);
   rmSync(join(n1.dir, 'data'), { recursive: true });
   await n1.start();
   expect(await hasIngress(n1)).toBe(true);
-  await n1.ok(['init']);
+  await n1.ok(['init', '--data-path', 'plain']);
 });
 
 test('a first init and a first join on that port stop, and change nothing', async () => {
-  expect(await n2.cli(['init'])).toMatchObject(refusal);
+  expect(await n2.cli(['init', '--data-path', 'plain'])).toMatchObject(refusal);
   expect(await n2.cli(await joinLine())).toMatchObject(refusal);
   expect(await ping()).toBe(0);
   expect((await n2.run('nft', ['list', 'tables'])).stdout).toBe('');
@@ -76,10 +76,10 @@ test('the flag goes on, and no later join or start needs it', async () => {
   expect(await n2.ok(line)).toContain('back in its cluster');
   await expect.poll(() => hasIngress(n2)).toBe(true);
   await n2.ok(['leave']);
-  await n2.ok(['init']);
+  await n2.ok(['init', '--data-path', 'plain']);
   await n2.ok(['leave', '--force']);
   rmSync(join(n2.dir, 'data/data-path-port'));
-  await n2.ok(['init', '--take-data-path-port']);
+  await n2.ok(['init', '--data-path', 'plain', '--take-data-path-port']);
 });
 
 test('a restore and a recovery do not stop', async () => {
@@ -88,7 +88,7 @@ test('a restore and a recovery do not stop', async () => {
   await n1.ok(['backup', file]);
   await n1.stop();
   await n3.start();
-  expect(await n3.cli(['init'])).toMatchObject(refusal);
+  expect(await n3.cli(['init', '--data-path', 'plain'])).toMatchObject(refusal);
   await n3.ok(['restore', file], token);
   await n3.ok(['init', '--force-new-cluster']);
 });

@@ -76,7 +76,7 @@ beforeAll(async () => {
   await serveLocalImages(hosts);
   flags = ['--containerd', await hosts.startContainerd(host.dir)];
   await host.start(flags);
-  await cli('init');
+  await cli('init --data-path plain');
   await host.ok(beCalm);
   await create('site', '--publish 8080:80 busybox', 'echo hello >/index.html; exec httpd -f -h /');
   await runs('site');

@@ -148,6 +148,6 @@ test('copies outlast the last `leave` for its undo, and go in the next cluster',
   await manager.ok(['leave', '--force']);
   await collectGarbage(manager);
   expect(isOnDisk(manager, last)).toBe(true);
-  await manager.ok(['init']);
+  await manager.ok(['init', '--data-path', 'plain']);
   await expect.poll(() => isOnDisk(manager, last)).toBe(false);
 });

@@ -21,7 +21,7 @@ async function readState(): Promise<readonly string[]> {
 /** Brings on full syncs of the network while containers are being created. Gives the tasks' errors. */
 async function provoke(host: Host, program: string): Promise<readonly string[]> {
   await host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
-  await host.ok(['init']);
+  await host.ok(['init', '--data-path', 'plain']);
   await host.ok(beCalm);
   await host.ok('service create -d --name brief --replicas 8 --restart-delay 0s busybox true'.split(' '));
   const ended = new Map<string, string>();

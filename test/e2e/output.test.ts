@@ -185,7 +185,7 @@ if (isAll)
         'daemon',
         ...host.daemonFlags,
       ]);
-      await host.ok(['init']);
+      await host.ok(['init', '--data-path', 'plain']);
       const script = `echo before; trap 'yes ${line} | head -n 400000; echo after' USR1; while :; do sleep 0.1; done`;
       const task = await started('old', limited, script);
       await until('its first line', async () => (await logs('old', '--raw')) || undefined);

@@ -50,7 +50,7 @@ export class ShopSite {
 
   /** Creates a cluster on the running host, and returns the warnings about the repository. */
   async found(host: Host): Promise<string> {
-    for (const args of [['init'], beCalm, postponeBackups]) await host.ok(args);
+    for (const args of [['init', '--data-path', 'plain'], beCalm, postponeBackups]) await host.ok(args);
     await host.ok(['secret', 'create', 'offsite', join(this.laptop.dir, 'restic.env')]);
     const { code, stderr } = await host.cli(['update', '--backup-to', 'offsite']);
     expect(code, stderr).toBe(0);

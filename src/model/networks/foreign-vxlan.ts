@@ -44,5 +44,5 @@ export interface VxlanUse {
 export function findVxlanObstacle(foreign: readonly number[], use: VxlanUse): string | undefined {
   const port = foreign.find((one) => one === use.dataPathPort || (use.isEncrypted && one === encryptedPort(use)));
   if (port === undefined) return undefined;
-  return `another program on this host uses udp/${port}, as Docker Swarm does for VXLAN, and a node would cut that traffic: stop that program ("docker swarm leave"), or create the cluster with another --data-path-port. To cut it and go on, add --take-data-path-port`;
+  return `another program on this host uses udp/${port}, as Docker Swarm does for VXLAN, and a node would cut that traffic: stop that program ("docker swarm leave"), or create the cluster with another --data-path-port${use.isEncrypted ? ' and --data-path encrypted' : ''}. To cut it and go on, add --take-data-path-port`;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { addressDoubts, localAddress, nodeAddresses } from './addresses.ts';
+import { addressDoubts, checkTunnelAddress, localAddress, nodeAddresses } from './addresses.ts';
 
 const host = [
   ['lo', '127.0.0.1/8'],
@@ -109,6 +109,25 @@ describe('the addresses of a node', () => {
     for (const port of [0, 65_536]) expect(() => chosen({ advertiseAddr: `eth0:${port}` })).toThrow('between 1 and');
     expect(() => chosen({ dataPathAddr: '10.1.0.5:4789' })).toThrow('--data-path-port');
   });
+});
+
+test.each([
+  [{ advertiseAddr: 'tailscale0' }, '100.64.0.1 belongs to Tailscale'],
+  [{ advertiseAddr: '100.64.0.2' }, 'add "--data-path plain"'],
+  [{ advertiseAddr: 'eth0', dataPathAddr: 'tailscale0' }, '100.64.0.1 belongs to Tailscale'],
+  [{ advertiseAddr: 'tailscale0', dataPathAddr: 'eth0' }, undefined],
+  [{ advertiseAddr: 'eth0' }, undefined],
+])('a tunnel with %j is refused because %s', (request, reason) => {
+  const links = [
+    ['tailscale0', '100.64.0.1'],
+    ['vpn', '100.64.0.2'],
+    ['vpn', 'fd7a:115c:a1e0::2'],
+    ['eth0', '100.64.0.3'],
+  ].map(([name, address]) => ({ name, address, cidr: `${address}/32` }));
+  const addresses = nodeAddresses({ listenAddr: '', ...request }, { listenAddr: '0.0.0.0:2377' }, links);
+  const check = expect(() => checkTunnelAddress(addresses, links));
+  if (reason === undefined) check.not.toThrow();
+  else check.toThrow(reason);
 });
 
 describe('doubts about addresses', () => {

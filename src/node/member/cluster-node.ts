@@ -35,7 +35,7 @@ import type { AgentActivity } from '../../worker/agent/agent.ts';
 import { fetchState } from '../recovery/offsite.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from '../recovery/recovery.ts';
 import { buildRehearsalBackup } from '../recovery/rehearsal.ts';
-import { dataPathOf, nodeAddresses } from './addresses.ts';
+import { checkTunnelAddress, dataPathOf, nodeAddresses } from './addresses.ts';
 import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
 import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
@@ -137,6 +137,7 @@ export class ClusterNode implements NodeBackend {
       const network = planAddresses(request.network ?? {}, hostAddresses(), await knownRoutes(this.#options));
       const { nodeId, identity, bootstrap } = newCluster(request, { clock, random, addresses, network });
       const isEncrypted = request.dataPath === 'encrypted';
+      if (isEncrypted) checkTunnelAddress(addresses, interfaceAddresses());
       if (request.takesPort !== true) await vxlanPorts?.refuseForeign({ ...network, isEncrypted });
       await this.#forget();
       await this.#begin(identity, { isAlone: true, bootstrap, isEncrypted });

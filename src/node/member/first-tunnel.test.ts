@@ -5,7 +5,10 @@ import { proveTunnel } from './first-tunnel.ts';
 const self = { underlay: '10.0.0.1', dataPathPort: 4789, tunnel: { wanted: 'encrypted' } };
 const peers = new Map([['n2', { underlay: '10.0.0.2', tunnelKey: 'key' }]]);
 
-function prove(afterMs: number, { report = {}, reached = 'traffic', problems = [] } = {}): Promise<void> {
+function prove(
+  afterMs: number,
+  { report = {}, reached = 'traffic', problems = [], isFounder = false } = {},
+): Promise<void> {
   const clock = new VirtualClock();
   const began = clock.monotonic();
   const tunnel = {
@@ -15,6 +18,7 @@ function prove(afterMs: number, { report = {}, reached = 'traffic', problems = [
   return clock.settle(
     proveTunnel(tunnel, {
       clock,
+      isFounder,
       ended: new AbortController().signal,
       networks: () => ({ state: { self, peers }, problems }),
     }),
@@ -36,5 +40,9 @@ test('a handshake alone is refused, with the cause that the node sees', async ()
 });
 
 test('an obstacle of the host is a refusal', async () => {
-  await expect(prove(0, { report: { obstacle: 'no WireGuard' } })).rejects.toThrow('no WireGuard');
+  await expect(prove(0, { report: { obstacle: 'no WireGuard' } })).rejects.toThrow(/no WireGuard$/);
+});
+
+test('a founder without WireGuard is told of the plain data path', async () => {
+  await expect(prove(0, { report: { obstacle: 'no wg' }, isFounder: true })).rejects.toThrow('"--data-path plain"');
 });

@@ -12,6 +12,12 @@ const setUpLimitMs = 120_000;
 const handshakeLimitMs = 20_000;
 const lookMs = 100;
 
+interface Proof extends Waiting {
+  readonly networks: () => AppliedNetworks | undefined;
+  /** The node creates the cluster, so its user can still choose a plain data path. */
+  readonly isFounder?: boolean;
+}
+
 /**
  * Waits until traffic passes through the tunnel. Traffic with one peer is enough, because a node
  * that has died unnoticed must not keep new nodes out. Errors: `failed_precondition`; `deadline` if
@@ -19,7 +25,7 @@ const lookMs = 100;
  */
 export async function proveTunnel(
   tunnel: NodeTunnel,
-  { networks, ...waiting }: Waiting & { readonly networks: () => AppliedNetworks | undefined },
+  { networks, isFounder = false, ...waiting }: Proof,
 ): Promise<void> {
   const { clock, ended } = waiting;
   if (!(await waitUntil(waiting, setUpLimitMs, () => networks()?.state.self !== undefined)))
@@ -27,17 +33,20 @@ export async function proveTunnel(
   let failure: string | undefined;
   await pollUntil(clock, { limitMs: handshakeLimitMs, everyMs: lookMs }, async () => {
     failure = await checkTraffic(tunnel, networks());
-    return failure === undefined || ended.aborted;
+    // Waiting does not end an obstacle.
+    return failure === undefined || tunnel.report()?.obstacle !== undefined || ended.aborted;
   });
-  if (failure !== undefined) throw refusal(failure);
+  if (failure === undefined) return;
+  const way = isFounder ? '. To send the traffic between containers in clear, add "--data-path plain"' : '';
+  throw new ClusterError('failed_precondition', `this node cannot be part of an encrypted data path: ${failure}${way}`);
 }
 
-/** Says why the tunnel is not proven yet. Errors: `failed_precondition` if waiting cannot help. */
+/** Says why the tunnel is not proven yet. */
 async function checkTraffic(tunnel: NodeTunnel, networks: AppliedNetworks | undefined): Promise<string | undefined> {
   const { self, peers = [] } = networks?.state ?? {};
   if (self?.tunnel?.wanted !== 'encrypted') return undefined; // the cluster no longer wants encryption
   const obstacle = tunnel.report()?.obstacle;
-  if (obstacle !== undefined) throw refusal(obstacle);
+  if (obstacle !== undefined) return obstacle;
   const others = [...peers.values()].filter(
     ({ down, tunnelKey, underlay }) => down !== true && tunnelKey !== undefined && underlay !== self.underlay,
   );
@@ -49,8 +58,4 @@ async function checkTraffic(tunnel: NodeTunnel, networks: AppliedNetworks | unde
       `other nodes answer its handshake, but no packet passes the tunnel: run "tscluster doctor" on a manager, and let the firewall of this host pass udp/${self.dataPathPort} on the links tscw*`
     );
   return `no other node answers through the tunnel: open udp/${tunnelPort} between ${self.underlay} and the nodes, such as ${others[0]?.underlay}, also in your provider's firewall`;
-}
-
-function refusal(reason: string): ClusterError {
-  return new ClusterError('failed_precondition', `this node cannot be part of an encrypted data path: ${reason}`);
 }
