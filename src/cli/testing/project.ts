@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
 import { createClient } from '../../client/index.ts';
-import { ClusterError } from '../../lib/errors.ts';
 import type { ApiVolume } from '../../model/messages/api-types.ts';
 import type { NodePaths } from '../../model/messages/paths.ts';
 import { runCommand } from './fake-daemon.ts';
@@ -32,7 +31,7 @@ export async function project(files: Files) {
     env,
     cwd: join(top, 'app'),
     /** Undefined: the daemon is a release. */
-    nodes: [node('n1')] as NodePaths[] | undefined,
+    nodes: [node('n1')] as NodePaths[],
     /** Undefined: the API lists them. */
     volumes: undefined as ApiVolume[] | undefined,
     view: () => api.node.store.view,
@@ -60,7 +59,7 @@ export async function project(files: Files) {
           const client = createClient(endpoint);
           if (self.volumes !== undefined) client.volumes.list = async () => ({ Volumes: self.volumes ?? [] });
           return Object.assign(client, {
-            findPaths: async () => self.nodes ?? Promise.reject(new ClusterError('not_found', 'page not found')),
+            findPaths: async () => self.nodes,
           });
         },
       }),

@@ -1,6 +1,7 @@
 /** What each kind of command does to code that a failed deploy has left held. */
 import { describe, expect, test } from 'vitest';
 import type { Transaction } from '../../../src/manager/store/port.ts';
+import { forgetMigrations } from '../earlier-release.ts';
 import { completed, describeServer, describeShop, healthy, type Result, Rig } from './rig.ts';
 
 const firstRelease = ['api:1', 'pg:1', 'web:1'];
@@ -321,8 +322,13 @@ describe('a broken dependency', () => {
 });
 
 describe('after a leader of an earlier release', () => {
-  async function takeOver(rig: Rig, edit: (tx: Transaction) => void): Promise<void> {
-    rig.world.run(rig.store.transact(edit));
+  async function takeOver(rig: Rig, edit?: (tx: Transaction) => void): Promise<void> {
+    rig.world.run(
+      rig.store.transact((tx) => {
+        edit?.(tx);
+        forgetMigrations(tx);
+      }),
+    );
     await rig.world.pass(200);
     await rig.changeLeader();
   }
@@ -332,7 +338,7 @@ describe('after a leader of an earlier release', () => {
     services.migrate.secrets = ['pw'];
     const rig = await Rig.open(services);
     await rig.run('secret update shop_pw -', 'second');
-    await rig.changeLeader();
+    await takeOver(rig);
     await rig.update('db', '--limit-memory 1G');
     await rig.run('service rollback shop_db');
     expect((await rig.run('service ls')).text).not.toContain('comes first');
