@@ -9,16 +9,12 @@ import type { Amount } from './state.ts';
 /** Usage that is older than this is not shown as the present usage. */
 export const presentUsageMs = 60_000;
 
-/**
- * Returns the last sample, unless it is old. `now` is used if the manager is too old to send its
- * own time.
- */
+/** Returns the last sample, unless it is old. */
 export function findPresentSample(
   usage: Pick<ClusterUsage, 'history' | 'at'>,
-  now: number,
 ): ClusterUsage['history'][number] | undefined {
   const last = usage.history.at(-1);
-  return last !== undefined && (usage.at ?? now) - last.at <= presentUsageMs ? last : undefined;
+  return last !== undefined && usage.at - last.at <= presentUsageMs ? last : undefined;
 }
 
 /** Formats a share as a percentage. Two busy processors are a share of 2. */

@@ -24,7 +24,7 @@ beforeAll(async () => {
   await serveLocalImages(hosts);
   manager = hosts.host(1);
   await manager.start(['--api-addr', '0.0.0.0:2376']);
-  await manager.ok(['init']);
+  await manager.ok(['init', '--data-path', 'plain']);
   await manager.ok(beCalm);
   laptop = await Laptop.up(hosts);
   if (!lacks('docker')) await laptop.startDocker();

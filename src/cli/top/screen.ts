@@ -107,7 +107,7 @@ function pathOf({ list, subject, parent }: View, state: ClusterState): string {
  */
 function graphs(usage: ClusterUsage | undefined, now: number, width: number): Line[] {
   if (usage === undefined || usage.history.length === 0) return [];
-  const present = findPresentSample(usage, now);
+  const present = findPresentSample(usage);
   const end = present?.at ?? usage.at ?? now;
   const stepsPerColumn = Math.ceil(usageStepsMax / Math.max(1, width - 35));
   const graph = (label: string, key: 'cpus' | 'memoryBytes', format: (value: number) => string): Line => {

@@ -56,7 +56,7 @@ export function Usage({ usage: { data, error } }: { usage: Answer<ClusterUsage> 
 
 function Chart({ measure, usage }: { measure: Measure; usage: ClusterUsage | undefined }) {
   const history = usage?.history;
-  const present = usage && findPresentSample(usage, clock.now());
+  const present = usage && findPresentSample(usage);
   const box = useRef<HTMLDivElement>(null);
   const [pointed, setPointed] = useState<number>();
   const points = history?.map((sample) => ({ at: sample.at, value: measure.read(sample) })) ?? [];
