@@ -56,7 +56,15 @@ export async function largeDashboard() {
   /** Empty until `sicken`. */
   const images: object[] = [];
   const [usage, findings] = [{ nodes: {}, services: {}, tasks: {}, unreported: {}, history: [] }, [] as object[]];
-  const route = { Service: 'app1', ServiceID: 'app1', Port: 80, TLS: 'auto', RunningTasks: 50, DesiredTasks: 50 };
+  const route = {
+    Service: 'app1',
+    ServiceID: 'app1',
+    Port: 80,
+    TLS: 'auto',
+    Protections: [],
+    RunningTasks: 50,
+    DesiredTasks: 50,
+  };
   const Certificate = { Issuer: "Let's Encrypt", ExpiresAt: '2099-03-01T00:00:00Z' };
   const routes = [
     { ...route, URL: 'https://shop.example.com', Certificate, Answers: { '2xx': 310, '5xx': 2 } },
