@@ -9,12 +9,16 @@ import { ownLabels } from './labels.ts';
 import type { FieldChange } from './spec-diff.ts';
 
 export interface ValueOptions {
-  /** Show the values of variables, commands, labels, health checks, options of drivers and headers. */
+  /**
+   * Show the values of variables, commands, labels, health checks, options of drivers and headers.
+   */
   readonly showValues?: boolean | undefined;
 }
 
 export interface ShownChange extends FieldChange {
-  /** The change as one line. Digests are shortened, and the unchanged parts of routes are left out. */
+  /**
+   * The change as one line. Digests are shortened, and the unchanged parts of routes are left out.
+   */
   readonly Text: string;
 }
 

@@ -15,8 +15,8 @@ export function isIgnored(rules: string, path: string): boolean {
 }
 
 /**
- * Whether a rule with `!` asks for this file. A rule for one of its parent folders does not: it says
- * nothing of a key that lies there.
+ * Whether a rule with `!` asks for this file. A rule for one of its parent folders does not: it
+ * says nothing of a key that lies there.
  */
 export function isAskedFor(rules: string, path: string): boolean {
   return listRules(rules).some((line) => exception.test(line) && fits(line.replace(exception, ''), path, '$'));

@@ -31,8 +31,8 @@ export async function findEnvFiles(context: string): Promise<readonly string[]> 
 }
 
 /**
- * Whether an env file sets a variable, and git does not track it. A tracked file is as public as the
- * code. A build needs no git, so a file counts as untracked if git cannot tell.
+ * Whether an env file sets a variable, and git does not track it. A tracked file is as public as
+ * the code. A build needs no git, so a file counts as untracked if git cannot tell.
  */
 export async function isPrivateEnvFile(path: string, env: World['env']): Promise<boolean> {
   const text = await readFile(path, 'utf8').catch(() => '');

@@ -71,8 +71,9 @@ async function findCopies(image: LocalImage, exposed: readonly ExposedFile[]): P
 }
 
 /**
- * Hashes those files of a layer that have one of these sizes. Builders write their layers as ordinary
- * tar archives, plain or with gzip. A layer of another form is the base image's, and is skipped.
+ * Hashes those files of a layer that have one of these sizes. Builders write their layers as
+ * ordinary tar archives, plain or with gzip. A layer of another form is the base image's, and is
+ * skipped.
  */
 async function hashFiles(layer: ArchiveFile, sizes: ReadonlySet<number | undefined>) {
   const files: { readonly path: string; readonly size: number; readonly digest: string }[] = [];
