@@ -40,9 +40,19 @@ export function mayBeStarting({ status: { listeners = [] } }: Task, closed: read
  * and one listens elsewhere.
  */
 export function findClosedCause(port: number, running: readonly Task[]): string | undefined {
-  if (!running.every(({ status }) => status.routed?.closed.includes(port))) return undefined;
-  const telling = running.find(({ status }) => status.listeners !== undefined);
+  const telling = findListeningElsewhere(port, running);
   return telling && describeClosedPort(port, telling);
+}
+
+/** Says where the program listens, if all these running tasks refuse the port and one shows that. */
+export function locateListener(port: number, running: readonly Task[]): 'other-address' | 'other-port' | undefined {
+  const telling = findListeningElsewhere(port, running);
+  return telling && (mayBeStarting(telling, [port]) ? 'other-port' : 'other-address');
+}
+
+function findListeningElsewhere(port: number, running: readonly Task[]): Task | undefined {
+  if (!running.every(({ status }) => status.routed?.closed.includes(port))) return undefined;
+  return running.find(({ status }) => status.listeners !== undefined);
 }
 
 function formatListener({ address, port }: Listener): string {

@@ -7,7 +7,7 @@ import { revisionsMax, revisionsOf } from '../../model/releases/revisions.ts';
 import { isUpdating } from '../../model/releases/update.ts';
 import { getHold } from '../../tasks/releases/hold.ts';
 import { findReleaseWait } from '../../tasks/releases/order.ts';
-import { getTrial, judgeCurrentRevision, judgeTrial } from '../../tasks/releases/trial.ts';
+import { getTrial, hasAnyServed, hasWorked, judgeCurrentRevision, judgeTrial } from '../../tasks/releases/trial.ts';
 import type { Transaction } from '../store/port.ts';
 
 /** Saves the current spec as a revision and prunes the oldest. Call before replacing the spec. */
@@ -26,11 +26,17 @@ export function keepRevision(tx: Transaction, service: Service, isRolledBack = f
   for (const { id } of spare.slice(0, Math.max(0, kept.length - revisionsMax))) tx.remove('revision', id);
 }
 
-/** Keeps what a task shows about the trial of its spec. Call before deleting the task. */
+/** Keeps what a task shows about whether its spec works. Call when the task has been deleted. */
 export function keepEvidence(tx: Transaction, service: Service, task: Task): void {
   const { trial: _, ...rest } = service;
   const trial = judgeTrial(getTrial(service), service.spec, [task], tx.now);
-  if (trial !== getTrial(service)) tx.update('service', { ...rest, ...defined({ trial }) });
+  const isLastProof = hasAnyServed([task], service.spec, tx.now) && !hasWorked(tx, service, tx.now);
+  if (trial !== getTrial(service) || isLastProof)
+    tx.update('service', {
+      ...rest,
+      ...defined({ trial }),
+      ...(isLastProof && { workedVersion: service.specVersion }),
+    });
   for (const { trial: before, ...revision } of revisionsOf(tx, service.id)) {
     const after = judgeTrial(before, revision.spec, [task], tx.now);
     if (after !== before) tx.update('revision', { ...revision, ...defined({ trial: after }) });
