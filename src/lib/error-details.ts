@@ -8,6 +8,7 @@ const errorCodes = [
   'in_use_by_task', // ends when the task has stopped
   'unknown_endpoint', // the daemon is older than its client
   'manager_disk', // a manager's disk or log has held up the change
+  'pull_limit', // a registry limits the requests of this login or address
   'partial_backup', // nothing has begun; the request works without `whole`
 ] as const;
 

@@ -40,6 +40,11 @@ export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string)
   return kept ?? spec;
 }
 
+/** Whether the lookup has failed, so that `pinImage` leaves the service on the digest that it has. */
+export function keepsOldDigest(spec: ServiceSpec, { answer, service }: Lookup): boolean {
+  return answer === undefined && keepingPin(spec, service?.Spec) !== undefined;
+}
+
 /**
  * Says what follows from an image that is not pinned. That is no error: other nodes may have the
  * image already, or reach its registry.

@@ -71,7 +71,7 @@ export function pullError(reference: ImageReference, refusal: Refusal): ClusterE
     return new PullLimitError(
       'unavailable',
       `the registry's pull limit is reached (${advice}): ${answerText(refusal, ` for ${name}`)}`,
-      { cause: new PassingRefusal(refusal) },
+      { cause: new PassingRefusal(refusal), details: { code: 'pull_limit' } },
     );
   }
   if (isDenial(refusal)) {

@@ -1,11 +1,11 @@
 /** The lookup of `service create` and `service update`. */
-import { pinImage } from '../../../client/images/image.ts';
+import { keepsOldDigest, pinImage } from '../../../client/images/image.ts';
 import { type Login, lookUpImage } from '../../../client/images/lookup.ts';
 import type { ApiService } from '../../../client/index.ts';
 import { digestIn, imageIn } from '../../../model/releases/image-pin.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { Context } from '../../context.ts';
-import { chooseLogin, nameToCheck, needsLoginCheck, refuseIfLockedOut } from './login-verdict.ts';
+import { checkLogin, chooseLogin, nameToCheck, needsLoginCheck, refuseIfLockedOut } from './login-verdict.ts';
 
 interface Request {
   /** Absent: the command creates the service. */
@@ -21,6 +21,8 @@ export interface Resolved {
   readonly spec: ServiceSpec;
   /** The login to store with the spec. */
   readonly auth: string | undefined;
+  /** The lookup has failed, so the service keeps a digest that its tag may have left. */
+  readonly mayBeOutdated?: boolean;
 }
 
 /** Pins the tag that the command names, and checks the given login. */
@@ -29,9 +31,13 @@ export async function resolveImage(ctx: Context, spec: ServiceSpec, request: Req
   const asked = { image: nameToCheck(imageIn(spec)), service, login };
   const pins = hasImage && mayAsk && digestIn(imageIn(spec)) === undefined;
   if (!pins && !needsLoginCheck(asked, mayAsk)) return { spec, auth: login?.header };
-  const lookup = await lookUpImage(await ctx.client(), asked);
+  const lookup = await (pins ? lookUpImage(await ctx.client(), asked) : checkLogin(ctx, asked));
   const flags = hasImage ? '--image and --with-registry-auth' : '--with-registry-auth';
-  if (mayAsk) refuseIfLockedOut(lookup, () => `leave out ${flags}.`);
+  if (mayAsk) refuseIfLockedOut(lookup, '--no-resolve-image', () => `leave out ${flags}.`);
   const warn = (text: string) => ctx.stderr.write(text);
-  return { spec: pins ? pinImage(spec, lookup, warn) : spec, auth: chooseLogin(lookup, warn) };
+  return {
+    spec: pins ? pinImage(spec, lookup, warn) : spec,
+    auth: chooseLogin(lookup, '--no-resolve-image', warn),
+    mayBeOutdated: pins && keepsOldDigest(spec, lookup),
+  };
 }
