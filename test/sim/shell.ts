@@ -7,6 +7,7 @@ import { expect, onTestFinished } from 'vitest';
 import { createApi, createLimitedApi } from '../../src/api/index.ts';
 import { FakeNode } from '../../src/api/testing/fake-node.ts';
 import { type CommandResult, runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { createClient } from '../../src/client/index.ts';
 import type { Clock } from '../../src/lib/clock.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import type { ManagerHost } from './manager-host.ts';
@@ -59,7 +60,13 @@ export class Shell {
     await app.listen({ path });
     let result: CommandResult | undefined;
     const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock: this.#clock(waits), stdin };
-    void runCommand(words, { ...options, ...more }).then((ended) => (result = ended));
+    const connect = async (endpoint) => {
+      const client = createClient(endpoint);
+      // Nobody has pushed an image to a manager that has no disk for images.
+      if (this.host.blobs === undefined) client.images.listKept = async () => [];
+      return client;
+    };
+    void runCommand(words, { ...options, createClient: connect, ...more }).then((ended) => (result = ended));
     try {
       // The cluster's time passes only while the command waits for it, so a slow machine adds none.
       while (result === undefined) await (waits.size > 0 ? this.#world.pass(20) : setImmediate());

@@ -47,8 +47,13 @@ export class PatientShell {
       cwd: this.dir,
       clock: this.#createClock(),
       stdin,
-      // Events only bring a look forward, at a moment that would depend on this machine.
-      createClient: async (endpoint) => Object.assign(createClient(endpoint), { events: () => [] }),
+      createClient: async (endpoint) => {
+        const client = createClient(endpoint);
+        // These managers have no disk for images, so nobody has pushed one.
+        client.images.listKept = async () => [];
+        // Events only bring a look forward, at a moment that would depend on this machine.
+        return Object.assign(client, { events: () => [] });
+      },
     }).then((ended) => (result = ended));
     const cancel = this.#world.clock.timer(commandMaxMs, () => this.#world.fail(`the command hangs: ${line}`));
     while (result === undefined) await this.#step();
