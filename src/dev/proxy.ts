@@ -24,6 +24,18 @@ export interface Exchange {
   readonly pagesOf: (taskIds: readonly string[]) => readonly PageOwner[];
 }
 
+/**
+ * Chooses among the routes of one host: the longest that matches, unless a longer one with `auth`
+ * or `allow` matches in another case.
+ */
+function chooseRoute(routes: readonly SiteRoute[], asked: string): SiteRoute | undefined {
+  const matching = routes.filter(({ path, credentials }) =>
+    credentials === undefined ? asked.startsWith(`${path}/`) : asked.toLowerCase().startsWith(`${path.toLowerCase()}/`),
+  );
+  const isExact = ({ path }: SiteRoute): number => Number(asked.startsWith(path));
+  return matching.toSorted((a, b) => b.path.length - a.path.length || isExact(b) - isExact(a))[0];
+}
+
 export class DevProxy {
   readonly #state: () => NetworkState;
   /**
@@ -40,10 +52,9 @@ export class DevProxy {
   answer(exchange: Exchange): boolean {
     const { headers, url = '/' } = exchange.request;
     const host = (headers.host ?? '').toLowerCase().replace(/\.?(:\d+)?$/, '');
-    const longestFirst = (name: string) =>
-      (this.#state().sites?.get(name)?.routes ?? []).toSorted((a, b) => b.path.length - a.path.length);
-    const routes = [host, host.replace(/^[^.]+/, '*')].flatMap(longestFirst);
-    const route = routes.find(({ path }) => `${url.split('?')[0]}/`.startsWith(`${path}/`));
+    const chooseOn = (name: string) =>
+      chooseRoute(this.#state().sites?.get(name)?.routes ?? [], `${url.split('?')[0]}/`);
+    const route = chooseOn(host) ?? chooseOn(host.replace(/^[^.]+/, '*'));
     if (route === undefined) return false;
     const before = this.#countsOf(route);
     this.#serve(route, before['2xx'], exchange);

@@ -11,6 +11,7 @@ import { listRoutedPorts } from '../model/routes/routing.ts';
 import type { PortConfig } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
+import { findOwnTarget } from '../tasks/releases/own-ports.ts';
 import { isHealthyOn } from '../tasks/serving.ts';
 import type { ProblemCode } from './codes.ts';
 import { serviceCommands } from './facts.ts';
@@ -32,6 +33,9 @@ export function listPortQuestions(
   if (!isSite(service) || ports.every((port) => routed.includes(port))) return [];
   const running = [...view.tasksOfService(service.id)]
     .filter((task) => isHealthyOn(task, view.get('node', task.nodeId)))
+    .filter((task) =>
+      listTcpPorts(service).every((port) => findOwnTarget(task, port, service, view) === port.TargetPort),
+    )
     .sort((one, other) => one.meta.createdAt - other.meta.createdAt);
   const asked = running.filter((_, at) => at === 0 || at === running.length - 1);
   return asked.map(({ id, nodeId }) => ({ taskId: id, nodeId, ports }));

@@ -3,9 +3,9 @@
  * All code that chooses between tasks uses this file. Pure.
  */
 import type { Node, Service, Task } from '../model/objects.ts';
-import { listRoutedPorts } from '../model/routes/routing.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
+import { listOwnRoutes, type TaskOrigin, translatePorts } from './releases/own-ports.ts';
 import { isLiveOn } from './task.ts';
 
 /**
@@ -63,10 +63,16 @@ function listSlotPorts({ expectedPorts = [], awaitedPorts = [], acceptedPorts = 
  * new slot goes by the service's other slots, or a bad release that also scales up would seem to
  * serve in the new slot.
  */
-export function listPortsToExpect(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
-  return listRoutedPorts(service.spec).filter((port) => {
+export function listPortsToExpect(
+  successor: TaskOrigin,
+  kept: readonly Task[],
+  service: Service,
+  view: ClusterView,
+): readonly number[] {
+  const routed = new Set(listOwnRoutes(successor, service, view).flatMap(({ port }) => port ?? []));
+  return [...routed].filter((port) => {
     for (const task of kept.length > 0 ? kept : view.tasksOfService(service.id))
-      if (listSlotPorts(task).includes(port)) return true;
+      if (translatePorts(task, listSlotPorts(task), { service, view, successor }).includes(port)) return true;
     return false;
   });
 }

@@ -99,12 +99,58 @@ test('allow holds for each spelling of its path, beside a password, and lets cha
     rig.site('a.test', {}, { path: '/admin', credentials: '', guard }),
     { ...rig.site('b.test', only('192.0.2.0/24')), thumbprint: 'p'.repeat(43) },
   ]);
-  for (const path of ['/admin', '//admin', '/%61dmin/x', '/admin%2Fx', '/admin;x', '/\\admin'])
+  for (const path of ['/admin', '//admin', '/%61dmin/x', '/admin%2Fx', '/admin;x', '/\\admin', '/Admin', '/%41DMIN/x'])
     expect(await rig.status(`https://a.test${path}`, { auth: 'me:pw' }), path).toBe(403);
   expect(await rig.status(`http://b.test/.well-known/acme-challenge/${'t'.repeat(43)}`)).toBe(200);
   expect(await rig.status('https://a.test/admin', { localAddress: '127.0.0.7' })).toBe(401);
   expect(rig.seen).toEqual([]);
   expect(await rig.status('https://a.test/admin', { localAddress: '127.0.0.7', auth: 'me:pw' })).toBe(200);
+});
+
+test('a protected path matches in any case, and an open one only as it is written', async () => {
+  const rig = await Rig.up();
+  const locked = (path: string) => ({ path, credentials: btoa('me:pw'), serviceId: 'staff' });
+  const sites = [
+    rig.site('a.test', {}, locked('/admin'), { path: '/admin/public' }, { path: '/ADMIN/help' }, locked('/Files')),
+    rig.site('b.test', locked(''), { path: '/public' }),
+    rig.site('c.test', locked('/admin'), { path: '/Admin' }),
+    rig.site('*.x.test', {}, locked('/private')),
+    rig.site('partial.x.test', locked('/admin')),
+    rig.site('whole.x.test', {}),
+  ];
+  await rig.apply([rig.site('other.test')]);
+  expect(await rig.apply(sites, { web: [1], staff: [2] })).toEqual([]);
+  const expected = {
+    'a.test/Admin': 401,
+    'a.test/aDMIN/x': 401,
+    'a.test/Administration': 200,
+    'a.test/admin/public': 200,
+    'a.test/admin/Public': 401,
+    'a.test/Admin/public': 401,
+    'a.test/ADMIN/help': 200,
+    'a.test/files': 401,
+    'b.test/public/': 200,
+    'b.test/PUBLIC/': 401,
+    'c.test/Admin': 200,
+    'c.test/ADMIN': 401,
+    'any.x.test/Private': 401,
+    'partial.x.test/Admin': 401,
+    'partial.x.test/Private': 401,
+    'whole.x.test/Private': 200,
+  };
+  const statuses = Object.keys(expected).map(async (address) => [address, await rig.status(`https://${address}`)]);
+  expect(Object.fromEntries(await Promise.all(statuses))).toEqual(expected);
+  expect(await rig.echo('https://a.test/Admin/X', { auth: 'me:pw' })).toMatchObject({ task: 2, url: '/Admin/X' });
+  await rig.apply([rig.site('a.test', {}, { path: '/admin', serviceId: 'staff' })], { web: [1], staff: [2] });
+  expect(await rig.echo('https://a.test/Admin')).toMatchObject({ task: 1 });
+});
+
+test('a process of 0.8.0, which has no map of protected paths, serves on', async () => {
+  const rig = await Rig.up();
+  rig.install('[ "$1" = -v ] || sed -i /txn.guarded/d "$3"; exec haproxy "$@"');
+  await rig.apply([rig.site('other.test')]);
+  expect(await rig.apply([rig.site('a.test', {}, { path: '/admin', credentials: '' })])).toEqual([]);
+  expect([await rig.status('https://a.test/'), await rig.status('https://a.test/admin')]).toEqual([200, 401]);
 });
 
 test('nested blocks of two routes both hold, and only a trusted proxy names the client', async () => {

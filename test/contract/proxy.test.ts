@@ -264,7 +264,7 @@ describe('changes', () => {
   test('a bad certificate affects no other site, and its own keeps the earlier one', async () => {
     const rig = await Rig.up();
     const good = rig.site('a.test');
-    const refused = [expect.stringMatching(/^routes: HAProxy refuses the certificate of a.test: .*key/)];
+    const refused = [expect.stringMatching(/^HAProxy refuses the certificate of a.test: .*key/)];
     expect(await rig.apply([{ ...good, pem: wrongKey('a.test') }, rig.site('b.test')])).toEqual(refused);
     expect(await rig.status('https://b.test')).toBe(200);
     // As a daemon leaves it that is killed between two commands.
@@ -410,7 +410,7 @@ describe('the process', () => {
     const change = isChanging && rig.sync().then((problems) => [problems, rig.part.isBehind]);
     for (let second = 0; second < 28 && (await rig.pids()).includes(pid); second++) await rig.clock.advance(1_000);
     await expect.poll(() => rig.pids()).not.toContain(pid);
-    expect(await change).toEqual(isChanging && [['routes: HAProxy does not answer within 10 s'], true]);
+    expect(await change).toEqual(isChanging && [['HAProxy does not answer within 10 s'], true]);
     await expect.poll(() => rig.tick().then(() => rig.status('https://a.test'))).toBe(200);
   });
 
@@ -455,11 +455,11 @@ describe('the process', () => {
     rmSync(rig.program);
     await says('haproxy is not installed');
     rig.install('echo "HAProxy version 2.4.24-0ubuntu0.22.04.1 2023/10/31"');
-    await says('routes: HAProxy 2.4 is too old: install 2.6 or newer');
+    await says('HAProxy 2.4 is too old: install 2.6 or newer');
     const other = createServer();
     await listen(other, rig.ports.https);
     rig.install();
-    await says(`routes: another program has tcp/${rig.ports.https}: stop it`);
+    await says(`another program has tcp/${rig.ports.https}: stop it`);
     other.close();
     await expect.poll(() => rig.tick().then(() => rig.problems)).toEqual([]);
     expect(await rig.status('https://a.test')).toBe(200);

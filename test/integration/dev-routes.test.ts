@@ -20,7 +20,7 @@ test('tscluster dev serves routes as plain HTTP', async () => {
   await create('--name web --replicas 2 --route web.localhost:80 --route host=www.localhost,redirect=web.localhost');
   await create('--name none --replicas 0 --route *.none.localhost:80');
   await create(
-    '--name office --replicas 0 --route in.localhost:80,allow=127.0.0.1 --route out.localhost:80,allow=192.0.2.1',
+    '--name office --replicas 0 --route in.localhost:80,allow=127.0.0.1 --route out.localhost:80,allow=192.0.2.1 --route out.localhost/public:80 --route in.localhost/admin:80,allow=192.0.2.1',
   );
   await create('--name api --route web.localhost/api:80,strip=true,auth=staff');
 
@@ -30,6 +30,10 @@ test('tscluster dev serves routes as plain HTTP', async () => {
   expect(await ask('www', '/a?b')).toBe(`http://web.localhost:${port}/a?b`);
   expect([await ask('web', '/api'), await ask('other'), await ask('a.none')]).toEqual([401, 404, 503]);
   expect([await ask('in'), await ask('out')]).toEqual([503, 403]);
+  expect([await ask('web', '/API/x'), await ask('web', '/API/x', 'me:pw')]).toEqual([401, 'api.1']);
+  expect([await ask('in', '/Admin'), await ask('out', '/public'), await ask('out', '/PUBLIC/')]).toEqual([
+    403, 503, 403,
+  ]);
   expect(await node.ok(['route', 'ls'])).toMatch(
     new RegExp(`http://www.localhost:${port} +web +web.localhost +3xx=1\\b`),
   );

@@ -5,7 +5,7 @@ import type { Listener } from '../../src/model/task.ts';
 import type { MemoryExecutor } from '../../src/worker/executor/memory.ts';
 import type { PortState } from '../../src/worker/network/network-driver.ts';
 
-/** The only port on which any program listens. */
+/** The port on which a program listens, unless its image names another, as in `web:on-3000`. */
 export const listenPort = 80;
 const listensAfterMs = { deaf: Number.POSITIVE_INFINITY, slow: 20_000, late: 5_000 };
 /** A `crashing` program listens, and exits after this time. */
@@ -15,6 +15,7 @@ export const habitLabel = 'habit';
 /** A `slow-stop` takes this long, and the other habits end a program after this time. */
 const habitMs = 8_000;
 
+const portOf = ({ spec }: AssignedTask) => Number(/\bon-(\d+)/.exec(spec.ContainerSpec.Image)?.[1] ?? listenPort);
 const isOnLoopback = ({ spec }: AssignedTask) => spec.ContainerSpec.Image.startsWith('loopback');
 
 export class Programs {
@@ -71,7 +72,7 @@ export class Programs {
     for (const id of this.showsListeners ? this.#executor.running() : []) {
       const start = this.starts.get(id);
       if ((await this.#executor.processes(id))[0].pid === pid && start?.listensAt <= this.#clock.monotonic())
-        return [{ address: isOnLoopback(start.task) ? '127.0.0.1' : '0.0.0.0', port: listenPort }];
+        return [{ address: isOnLoopback(start.task) ? '127.0.0.1' : '0.0.0.0', port: portOf(start.task) }];
     }
     return [];
   }
@@ -80,7 +81,8 @@ export class Programs {
     if (this.isFiltered) return 'unknown';
     const id = this.#executor.running().find((one) => this.#executor.networks?.gatewayOf(one) === address);
     const start = this.starts.get(id ?? '');
-    if (start === undefined || port !== listenPort || start.listensAt > this.#clock.monotonic()) return 'closed';
+    if (start === undefined || port !== portOf(start.task) || start.listensAt > this.#clock.monotonic())
+      return 'closed';
     if (isOnLoopback(start.task)) return 'closed';
     this.answered.add(start.task.id);
     return 'open';

@@ -6,6 +6,7 @@
 
 import type { ClusterNetwork, NetworkAddresses, NetworkKey, NetworkSubnet, NodeNetwork, Task } from '../objects.ts';
 import type { SiteRecord, TrustRecord } from '../routes/proxy.ts';
+import type { Route } from '../routes/route.ts';
 import type { EndpointSpec, Labels, TaskSpec } from '../spec.ts';
 import { addressAt, parseBlock } from '../values/ip.ts';
 import { isEncrypted } from '../values/network-options.ts';
@@ -94,6 +95,25 @@ export interface TaskRecord {
    * other tasks.
    */
   readonly owedPorts?: readonly number[];
+  /** Absent: the task is reached on the ports of its service. */
+  readonly ownPorts?: OwnPorts;
+}
+
+/** Where a task of an earlier release is reached, if a later one has changed a port. */
+export interface OwnPorts {
+  /** The routes that differ, by `routeAddress`. */
+  readonly routes: Readonly<Record<string, Required<Pick<Route, 'port' | 'protocol'>>>>;
+  /** Replaces the service's `routedPorts`. */
+  readonly routedPorts: readonly number[];
+  /** The ingress ports whose target differs. */
+  readonly ports: readonly IngressPort[];
+}
+
+/** Returns the port of the task to which an ingress port of its service leads. */
+export function findTarget({ ownPorts }: Pick<TaskRecord, 'ownPorts'>, port: IngressPort): number {
+  const isSame = ({ protocol, published, hostIp }: IngressPort): boolean =>
+    protocol === port.protocol && published === port.published && hostIp === port.hostIp;
+  return (ownPorts?.ports.find(isSame) ?? port).target;
 }
 
 /**

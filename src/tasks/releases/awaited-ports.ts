@@ -11,6 +11,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { isServing, listOpenPorts, listRefusedPorts } from '../serving.ts';
 import { isLiveOn } from '../task.ts';
 import { isOutdated } from '../up-to-date.ts';
+import { translatePorts } from './own-ports.ts';
 
 /** Lists the ports that an update will wait for. `kept`: the slot's tasks, oldest first. */
 export function listPortsToAwait(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
@@ -19,7 +20,9 @@ export function listPortsToAwait(kept: readonly Task[], service: Service, view: 
   // release would count as working.
   const known = kept
     .filter(({ specVersion, status }) => specVersion === ran?.specVersion || status.state === TaskState.running)
-    .flatMap(({ acceptedPorts = [], awaitedPorts = [] }) => [...acceptedPorts, ...awaitedPorts]);
+    .flatMap((task) =>
+      translatePorts(task, [...(task.acceptedPorts ?? []), ...(task.awaitedPorts ?? [])], { service, view }),
+    );
   const ports = listRoutedPorts(service.spec).filter((port) => known.includes(port));
   // A rollback waits only for the ports on which a task that it replaces still serves, so that
   // the return from a release that serves nothing is never delayed.
@@ -29,7 +32,8 @@ export function listPortsToAwait(kept: readonly Task[], service: Service, view: 
 function isOpenOnOutdatedTask(port: number, service: Service, view: ClusterView): boolean {
   for (const task of view.tasksOfService(service.id)) {
     const node = view.get('node', task.nodeId);
-    if (isLiveOn(task, node) && listOpenPorts(task).includes(port) && isOutdated(task, service, node)) return true;
+    if (!isLiveOn(task, node) || !isOutdated(task, service, node)) continue;
+    if (translatePorts(task, listOpenPorts(task), { service, view }).includes(port)) return true;
   }
   return false;
 }

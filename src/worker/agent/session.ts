@@ -126,7 +126,13 @@ export class ManagerSession {
 
   #completed(host: NodeDescription): NodeDescription {
     const certificate = this.#options.certificate();
-    return { reads: readableKinds(), ...host, ...forLastRelease.description, ...defined({ certificate }) };
+    return {
+      reads: readableKinds(),
+      admitsOwnPorts: true,
+      ...host,
+      ...forLastRelease.description,
+      ...defined({ certificate }),
+    };
   }
 
   /** Replaces the session, e.g. after a gap or to present a new certificate. */

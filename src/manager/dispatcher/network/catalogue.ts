@@ -5,6 +5,7 @@
  */
 import { assert } from '../../../lib/assert.ts';
 import type { Pace } from '../../../lib/pace.ts';
+import { sameSpec } from '../../../model/equal.ts';
 import type {
   NetworkRecord,
   PeerRecord,
@@ -90,6 +91,12 @@ export class Catalogue {
       if (JSON.stringify(factsOf(event.before)) !== JSON.stringify(factsOf(event.after))) this.#nodes.add(id);
     } else if (event.table === 'service') {
       this.#services.add(id);
+      // A task's own ports depend on the revisions of its service, and on the allocated ports.
+      const { before, after } = event;
+      const isRevised =
+        before?.revision !== after?.revision || !sameSpec(before?.endpoint?.ports, after?.endpoint?.ports);
+      if (isRevised && this.servicesEverywhere.has(id))
+        for (const task of this.#view.tasksOfService(id)) if (this.tasks.get(task.id)) this.#tasks.add(task.id);
     } else if (event.table === 'network') {
       this.#networks.add(id);
     } else if (event.table === 'cluster' && event.before?.networkKeys !== event.after?.networkKeys) {
@@ -220,7 +227,9 @@ export class Catalogue {
     const node = this.#nodeOf(task);
     const active = isListed(task, node) || (this.#unserved.has(task.serviceId) && isLastResort(task, node));
     const everywhere = this.servicesEverywhere.has(task.serviceId) && active;
-    return everywhere || hasAttachments(task) ? { record: taskRecord(task, node, active), everywhere } : undefined;
+    return everywhere || hasAttachments(task)
+      ? { record: taskRecord(task, this.#view, active), everywhere }
+      : undefined;
   }
 
   #join({ taskId, nodeId, attachments }: TaskRecord): void {
@@ -256,10 +265,22 @@ function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
   const { network, status, description, manager, tunnel } = node;
   const alive = status.state === 'ready' || status.state === 'disconnected';
-  const { hostname, platform, dataPathAddr, halting } = description ?? {};
+  const { hostname, platform, dataPathAddr, halting, admitsOwnPorts } = description ?? {};
   const isDown = status.state === 'down';
   const inTunnel = [tunnel?.key, tunnel?.stale !== undefined];
-  return [network, status.addr, dataPathAddr, manager?.addr, alive, isDown, hostname, platform, halting, ...inTunnel];
+  return [
+    network,
+    status.addr,
+    dataPathAddr,
+    manager?.addr,
+    alive,
+    isDown,
+    hostname,
+    platform,
+    halting,
+    admitsOwnPorts,
+    ...inTunnel,
+  ];
 }
 
 function drain(ids: Set<string>): readonly string[] {

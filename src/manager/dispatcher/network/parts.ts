@@ -114,7 +114,10 @@ function bytesOfAll(lists: Omit<Contents, 'self'>): number {
 
 function bytesOf(item: Item): number {
   if (typeof item === 'string') return idBytes;
-  if ('taskId' in item) return recordBytes + addressBytes * item.attachments.length + charsOf(item.names);
+  if ('taskId' in item) {
+    const ownPortsBytes = item.ownPorts === undefined ? 0 : JSON.stringify(item.ownPorts).length;
+    return recordBytes + addressBytes * item.attachments.length + charsOf(item.names) + ownPortsBytes;
+  }
   if ('ports' in item) {
     const aliases = item.networks.reduce((sum, network) => sum + charsOf(network.aliases), 0);
     return recordBytes + addressBytes * (item.networks.length + item.ports.length) + aliases;

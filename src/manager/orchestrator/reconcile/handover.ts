@@ -14,6 +14,7 @@ import { ownLabels } from '../../../model/services/labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import { listOwedPorts, workedSince } from '../../../tasks/releases/awaited-ports.ts';
+import { translatePorts } from '../../../tasks/releases/own-ports.ts';
 import { findRenewal } from '../../../tasks/renewal.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isServing, listOpenPorts, listRefusedPorts } from '../../../tasks/serving.ts';
@@ -88,10 +89,11 @@ function wakeBy(decision: SlotDecision, at = Number.POSITIVE_INFINITY): SlotDeci
 /** Decides the next step of the handover itself. The first case that applies decides. */
 function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
-  const { now, service } = context;
+  const { now, service, view } = context;
   // Wait also for ports that are open on the old task and refused by the new one. The old task has
   // opened them since the handover began, or the new one has closed them again.
-  const ports = listRefusedPorts(fresh, listOpenPorts(old)).filter((port) => !listOwedPorts(fresh).includes(port));
+  const open = translatePorts(old, listOpenPorts(old), { service, view, successor: fresh });
+  const ports = listRefusedPorts(fresh, open).filter((port) => !listOwedPorts(fresh).includes(port));
   if (ports.length > 0) return { actions: [{ kind: 'await', taskId: fresh.id, ports }] };
 
   // In a rebalancing the old task need not go, so the new one has to prove itself.

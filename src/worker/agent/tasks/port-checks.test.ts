@@ -13,7 +13,7 @@ test('a task whose listeners keep changing is reported ten times, and without th
     clock,
     check: async () => state,
     readListeners: async () => [nextPort++, 21, 22, 23, 65_000, 80].map((port) => ({ address: '127.0.0.1', port })),
-    networks: () => ({ latest: { state: { services: new Map([['web', { routedPorts: [80] }]]) } } }),
+    networks: () => ({ latest: { state: { tasks: new Map(), services: new Map([['web', { routedPorts: [80] }]]) } } }),
   });
   void checks.watch({ serviceId: 'web' }, status, new AbortController().signal);
   await clock.advance(60_000);

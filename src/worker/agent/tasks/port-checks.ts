@@ -53,13 +53,14 @@ export class PortChecks {
   }
 
   /** Keeps the status up to date until `signal` aborts. Routes change while a task runs. */
-  async watch({ serviceId }: AssignedTask, status: ObservedStatus, signal: AbortSignal): Promise<void> {
+  async watch({ id, serviceId }: AssignedTask, status: ObservedStatus, signal: AbortSignal): Promise<void> {
     const { clock, networks } = this.#options;
     let findings = readFindings(status.current.routed);
     let listenerChanges = 0;
     for (let closedMs = pauseMs.first; !signal.aborted; closedMs = Math.min(2 * closedMs, pauseMs.closed)) {
       const { latest, changed } = networks();
-      const ports = latest?.state.services.get(serviceId)?.routedPorts;
+      const ofService = latest?.state.services.get(serviceId)?.routedPorts;
+      const ports = ofService && (latest?.state.tasks.get(id)?.ownPorts?.routedPorts ?? ofService);
       const address = status.current.container?.gateway;
       if (ports === undefined || address === undefined) {
         // Without records, what an earlier agent has found still holds.
