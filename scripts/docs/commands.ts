@@ -60,6 +60,7 @@ const specDefaults: Readonly<Record<string, Defaults>> = {
   'tscluster service create': {
     ...byFlag('update', defaultUpdateConfig),
     ...byFlag('rollback', defaultUpdateConfig),
+    '--update-order': `${defaultUpdateConfig.Order}, or [start-first for a site](tasks.md#the-order-of-an-update)`,
     '--rollback-order': `${defaultUpdateConfig.Order}, or [as in the updates](tasks.md#rollbacks)`,
     ...byFlag('restart', defaultRestartPolicy),
     ...byFlag('health', defaultHealthcheck),

@@ -3,15 +3,14 @@
 import { listed } from '../lib/listed.ts';
 import { plural } from '../lib/text.ts';
 import type { EffectiveUpdateConfig } from '../model/defaults.ts';
-import { defaultUpdateConfig, replicasOf } from '../model/defaults.ts';
+import { replicasOf } from '../model/defaults.ts';
 import type { Forecast } from '../model/messages/explain.ts';
 import { stopsAll } from '../model/releases/interruption.ts';
-import { inheritsStartFirst } from '../model/releases/rollback.ts';
+import { inheritsStartFirst, readRollbackConfig, readUpdateConfig } from '../model/releases/update-order.ts';
 import { showChange, type ValueOptions } from '../model/services/change-text.ts';
 import { diffSpecs } from '../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { formatDuration } from '../model/values/duration.ts';
-import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import type { Plan } from './protocol.ts';
 
 interface Change extends ValueOptions {
@@ -29,11 +28,8 @@ export function describeUpdate(forecast: Forecast, update: Update): Plan {
   const { from, to, rollback } = update;
   const { Created, More, Kept, Replaced, Removed } = forecast;
   const added = Created.length + More - Replaced;
-  const inherited =
-    inheritsStartFirst(from, to) && !unplaced(forecast)
-      ? ({ ...defaultUpdateConfig, Order: 'start-first' } as const)
-      : undefined;
-  const config = safeUpdateConfig(to.TaskTemplate, rollback ? (to.RollbackConfig ?? inherited) : to.UpdateConfig);
+  const inherited = inheritsStartFirst(from, to) && !unplaced(forecast) ? 'start-first' : undefined;
+  const config = rollback ? readRollbackConfig(to, inherited) : readUpdateConfig(to);
   const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
   const hosts = hostsOf(forecast);
   return {

@@ -4,11 +4,10 @@ import { defaultUpdateConfig } from '../model/defaults.ts';
 import type { Forecast } from '../model/messages/explain.ts';
 import type { Service, UpdateOrder } from '../model/objects.ts';
 import { mustRunAlone, stopsAll } from '../model/releases/interruption.ts';
-import { inheritsStartFirst } from '../model/releases/rollback.ts';
+import { inheritsStartFirst, readRollbackConfig } from '../model/releases/update-order.ts';
 import { listRoutedPorts } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import { isServingOn } from '../tasks/serving.ts';
 import { forecast } from './forecast.ts';
 
@@ -36,7 +35,7 @@ export function chooseRollbackOrder(
   const stopFirst = predict('stop-first');
   if (inherits && countUnplaced(predict('start-first')) <= countUnplaced(stopFirst)) return { order: 'start-first' };
   const serves = [...view.tasksOfService(service.id)].some((task) => isServingOn(task, view.get('node', task.nodeId)));
-  if (!isSite || !serves || !stopsAll(safeUpdateConfig(spec.TaskTemplate, spec.RollbackConfig), stopFirst)) return {};
+  if (!isSite || !serves || !stopsAll(readRollbackConfig(spec), stopFirst)) return {};
   const key = spec.RollbackConfig === undefined ? 'update_config' : 'rollback_config';
   const more = inherits
     ? ', because no node has room for both'

@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { execute, type Host, Hosts, tscluster } from './hosts.ts';
@@ -87,6 +88,47 @@ test('a deploy that swaps two addresses, and its rollback, cost no request', asy
   await ok('stack rm pair');
 });
 
+test('a release on another port, a failed one and a rollback cost no request, on a route or a published port', async () => {
+  const deploy = (port: number, start = 'sleep 3; exec /start') => {
+    const web = {
+      image: 'whoami',
+      command: ['sh', '-c', `sed -i 's/80\\b/${port}/' /etc/nginx/nginx.conf; ${start}`],
+      ports: [`8090:${port}`],
+      'x-routes': [`moved.test:${port},tls=internal`],
+      deploy: { placement: { constraints: [`node.hostname==${worker.name}`] } },
+    };
+    const line = 'stack deploy --detach=false -c - moved';
+    return manager.cli(line.split(' '), JSON.stringify({ services: { web } }));
+  };
+  const askPort = () =>
+    fetch(`http://${manager.address}:8090/`, { method: 'POST', headers: { connection: 'close' } }).then(
+      async (response) => `${response.status} ${await response.text()}`,
+      String,
+    );
+  expect(await deploy(8000, 'exec /start')).toMatchObject({ code: 0 });
+  await expect.poll(() => askRoute(manager.address, 'moved.test')).toMatch(/^200/);
+  const change = async () => {
+    expect(await deploy(3000)).toMatchObject({ code: 0 });
+    // Docker's client would add the order stop-first, if the service showed it no settings.
+    const docker = ['-H', `unix://${manager.socket}`, 'service', 'update', '-d', '--update-monitor', '4s', 'moved_web'];
+    expect(await execute('docker', docker, {})).toMatchObject({ code: 0 });
+    expect(await ok('service inspect --pretty moved_web')).not.toContain('stop-first');
+    expect(await deploy(4000, 'sleep 2; exit 3')).toMatchObject({ code: 1 });
+    await ok('stack rollback moved');
+    await ok('service rollback --to 1 moved_web');
+  };
+  const answers = new Set<string>();
+  const askPortDuring = async (work: Promise<void>) => {
+    const isOver = work.then(() => true);
+    do answers.add((await askPort()).slice(0, 16));
+    while (!(await Promise.race([isOver, pause(100, false)])));
+  };
+  const { lost } = await underLoad([manager.address], 'moved.test', () => askPortDuring(change()), 3);
+  expect(lost).toEqual([]);
+  expect([...answers].map((answer) => answer.slice(0, 3))).toEqual(['200', '200', '200']);
+  await ok('stack rm moved');
+});
+
 test('a route to a port on which no task listens is pointed out', async () => {
   await ok('service update -d --route-add wrong.test:81,tls=internal web');
   await expect.poll(() => askRoute(manager.address, 'wrong.test')).toMatch(/^503 No task/);
@@ -163,7 +205,7 @@ test('the proxy follows --route-nodes once its port is free, and keeps its keys 
   ]);
   await expect.poll(async () => (await worker.run('ss', ['-Hltn', 'sport = :80'])).stdout).not.toBe('');
   await ok('update --route-nodes node.role==worker');
-  await expect.poll(warnings).toContain(`node ${worker.name}: routes: another program has tcp/80`);
+  await expect.poll(warnings).toContain(`node ${worker.name}: another program has tcp/80`);
   expect((await manager.cli(['route', 'ls'])).stderr).toContain(
     `proxy node ${worker.name}: another program has tcp/80`,
   );

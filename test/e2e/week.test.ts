@@ -7,6 +7,7 @@ import { version } from '../../src/lib/installation.ts';
 import { beCalm, containers, running } from './cluster.ts';
 import { blocksIn } from './guide.ts';
 import { Hosts, hangMs } from './hosts.ts';
+import { underLoad } from './route-load.ts';
 import { lacksPrograms, setUpTutorial } from './tutorial.ts';
 
 const eventually = <T>(probe: () => Promise<T>) => expect.poll(probe, { timeout: hangMs, interval: 500 });
@@ -24,13 +25,18 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   const webTasks = async () => (await running(manager, 'shop_web')).map(({ id }) => id);
 
   await day('From a Dockerfile to HTTPS');
-  await day('Change a secret');
+  const lostOn = async (heading: string) => {
+    const { sent, lost } = await underLoad([manager.address], 'shop.example.com', () => day(heading), 5, 'GET');
+    expect(sent).toBeGreaterThan(0);
+    return lost;
+  };
+  expect(await lostOn('Change a secret')).toEqual([]);
   await eventually(webTasks).toHaveLength(4);
   const goodTasks = await webTasks();
   for (const id of goodTasks)
     expect(await manager.ok(['exec', id, 'cat', '/run/secrets/api_key'])).toBe('second-key\n');
 
-  await day('Deploy a bad release');
+  expect(await lostOn('Deploy a bad release')).toEqual([]);
   await eventually(webTasks).toEqual(goodTasks);
   expect(await page()).toBe('Open\n');
 

@@ -10,8 +10,8 @@ import * as fallback from '../../src/manager/orchestrator/reconcile/fallback.ts'
 import * as replacement from '../../src/manager/orchestrator/reconcile/replacement.ts';
 import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
 import * as dataPath from '../../src/model/networks/data-path-order.ts';
-import * as rollback from '../../src/model/releases/rollback.ts';
 import * as update from '../../src/model/releases/update.ts';
+import * as updateOrder from '../../src/model/releases/update-order.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import * as affinity from '../../src/scheduler/volumes/affinity.ts';
 import * as proof from '../../src/tasks/releases/awaited-ports.ts';
@@ -123,7 +123,7 @@ const mutants: readonly Mutant[] = [
   {
     name: 'a rollback that stops first unasked',
     prepare: (run) => run.put(single('web:2'), 10_000).then(() => run.put(single('web:3'), 10_000)),
-    mutate: () => vi.spyOn(rollback, 'inheritsStartFirst').mockReturnValue(false),
+    mutate: () => vi.spyOn(updateOrder, 'inheritsStartFirst').mockReturnValue(false),
     async scenario(run) {
       const { id, meta, spec } = run.view.serviceByName('web');
       await run.call('service.update', { id, version: meta.version, spec, rollback: true });

@@ -11,6 +11,7 @@ import { Shell } from './shell.ts';
 
 const root = createAuthority(new VirtualClock().now());
 const startFirst = { order: 'start-first', failure_action: 'rollback', monitor: '3s' };
+const stopFirst = { order: 'stop-first' };
 const pausing = { ...startFirst, failure_action: 'pause' };
 
 async function openSite(first: string, settings = {}, firstKeys = {}) {
@@ -76,6 +77,77 @@ async function openSite(first: string, settings = {}, firstKeys = {}) {
 const unharmed = { downMs: 0, patchyMs: 0 };
 const harm = ({ downMs, patchyMs }) => ({ downMs, patchyMs });
 
+describe('a site without update_config', () => {
+  const unnamed = { update_config: undefined };
+
+  test.each([
+    [{}, 1],
+    [{ replicas: 4, placement: { constraints: ['node.role==worker'], max_replicas_per_node: 1 } }, 4],
+    [{ mode: 'global' }, 4],
+    [{ rollback_config: { parallelism: 2 } }, 1],
+  ])('and with %j stays up in a good release, a bad one and a rollback', async (settings, count) => {
+    const site = await openSite('good', { ...unnamed, ...settings });
+    const good = await site.deploy('late', '--wait');
+    expect([good.code, good.stderr]).toEqual([0, expect.not.stringContaining('site is down')]);
+    expect(site.service.spec.UpdateConfig).toBeUndefined();
+    expect(await site.shell.ok('service inspect --pretty shop_web')).not.toContain('stop-first');
+    expect(await site.deploy('deaf', '--wait')).toMatchObject({ code: 1 });
+    await site.shell.ok('stack rollback shop');
+    await site.shell.ok('service update --update-delay 1s --image late:2 shop_web');
+    await site.reach('completed', ...Array(count).fill('late:2'));
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test('stops first, and says so, if it reserves more than half of its node', async () => {
+    const site = await openSite('good', { ...unnamed, resources: { reservations: { memory: '5G' } } });
+    for (const host of site.world.agents) if (host !== site.containers[0].host) await site.run.set(host.name, 'pause');
+    const { code, stderr } = await site.deploy('good:2', '--wait');
+    expect([code, stderr]).toEqual([0, expect.stringContaining('write deploy: { update_config: { order: start-first')]);
+    await site.reach('completed', 'good:2');
+  });
+
+  test('stops first, without a warning, once the file says so', async () => {
+    const site = await openSite('good', unnamed);
+    const deploy = { update_config: { order: 'stop-first' } };
+    await site.begin('good', 1_000, { deploy });
+    expect(site.service.spec.UpdateConfig.Order).toBe('stop-first');
+    expect((await site.deploy('late', '--wait', { deploy })).stderr).not.toContain('site is down');
+    expect(site.downMs).toBeGreaterThan(0);
+  });
+});
+
+describe("a release that changes its route's port", () => {
+  const moved = { 'x-routes': ['a.test:3000,tls=off'] };
+  const listPorts = ({ world, service }) =>
+    listBackends(world.agents.at(-1).executor.networks.state.tasks.values())
+      .filter(({ serviceId }) => serviceId === service.id)
+      .map(({ ownPorts }) => ownPorts?.routes['a.test'].port ?? 'present');
+
+  test('waits for the new port, while the old task is reached on its own, and so does the rollback', async () => {
+    const site = await openSite('slow');
+    await site.begin('slow:on-3000', 15_000, moved);
+    expect(listPorts(site)).toEqual([80]);
+    await site.reach('completed', 'slow:on-3000');
+    expect(listPorts(site)).toEqual(['present']);
+    await site.shell.ok('stack rollback -d shop');
+    await site.world.pass(15_000);
+    expect(listPorts(site)).toEqual([3000]);
+    await site.reach('rollback_completed', 'slow');
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test('fails if the new port stays closed, and the old task serves on, also after a crash', async () => {
+    const site = await openSite('good', { update_config: pausing });
+    expect(await site.deploy('deaf', '--wait', moved)).toMatchObject({ code: 1 });
+    await site.reach('paused', 'good');
+    expect(harm(site)).toEqual(unharmed);
+    const [old] = site.containers;
+    old.host.executor.exit(old.id, 1);
+    await site.world.pass(15_000);
+    expect(listPorts(site)).toEqual([80]);
+  });
+});
+
 describe('a rollback skips the releases that have never served', () => {
   test.each([
     [1, 'deaf:2'],
@@ -94,7 +166,7 @@ describe('a rollback skips the releases that have never served', () => {
   });
 
   test.each(['service rollback shop_web', 'stack rollback shop'])('in "%s", and keeps who may enter', async (line) => {
-    const site = await openSite('good', { update_config: { monitor: '3s' } });
+    const site = await openSite('good', { update_config: { order: 'stop-first', monitor: '3s' } });
     await site.shell.ok('update --task-history-limit 1');
     const keys = { 'x-routes': ['a.test:80,tls=off,allow=10.0.0.0/8'] };
     for (const image of ['crashing', 'deaf:1', 'deaf:2']) await site.begin(image, 9_000, keys);
@@ -119,7 +191,7 @@ describe('a rollback skips the releases that have never served', () => {
   });
 
   test('but not one that began to serve after it was overtaken', async () => {
-    const site = await openSite('good', { update_config: { monitor: '3s' } });
+    const site = await openSite('good', { update_config: { order: 'stop-first', monitor: '3s' } });
     await site.begin('slow', 8_000);
     await site.begin('slow', 25_000, { deploy: { labels: ['a=b'] } });
     await site.shell.ok('stack rollback shop');
@@ -193,7 +265,7 @@ describe('a task that serves stays until its successor listens', () => {
 
   test('also a new task in its monitor period, if the old one refuses', async () => {
     const site = await openSite('good', { update_config: { ...startFirst, monitor: '10s' } });
-    await site.begin('deaf', 9_000, { deploy: { update_config: {} } });
+    await site.begin('deaf', 9_000, { deploy: { update_config: stopFirst } });
     await site.run.set(site.containers[0].host.name, 'pause');
     await site.begin('late', 9_000);
     site.downMs = 0;
@@ -231,15 +303,15 @@ test('a rebalancing whose new task does not listen in time names the port, and k
 });
 
 test('a task that refuses holds up no drain', async () => {
-  const site = await openSite('good', { update_config: {} }, { 'x-progress-deadline': '1h' });
+  const site = await openSite('good', { update_config: stopFirst }, { 'x-progress-deadline': '1h' });
   await site.begin('deaf', 9_000);
   await site.shell.ok(`node update --availability drain --detach=false --timeout 1m ${site.containers[0].host.name}`);
   await site.reach('updating', 'deaf');
 });
 
 test.each([
-  [{ update_config: {} }, 'write deploy: { update_config: { order: start-first } }'],
-  [{ rollback_config: { parallelism: 1 } }, 'write deploy: { rollback_config: { order: start-first } }'],
+  [{ update_config: { order: 'stop-first' } }, 'write deploy: { update_config: { order: start-first } }'],
+  [{ rollback_config: { order: 'stop-first' } }, 'write deploy: { rollback_config: { order: start-first } }'],
   [{ resources: { reservations: { memory: '5G' } } }, 'no node has room for both'],
 ])('a rollback with %j stops first, and warns', async (settings, why) => {
   const site = await openSite('good:1', settings);
@@ -305,7 +377,7 @@ test('a crash during a pause does not bring back a release that was overtaken', 
 });
 
 test('scaling down keeps the replica that serves', async () => {
-  const site = await openSite('good', { replicas: 2, update_config: {} });
+  const site = await openSite('good', { replicas: 2, update_config: stopFirst });
   await site.begin('deaf', 9_000, { deploy: { replicas: 4 } });
   await site.reach('paused', 'deaf', 'deaf', 'deaf', 'good');
   await site.shell.ok('service scale -d shop_web=1');

@@ -437,6 +437,20 @@ describe('GET /services/{id}', () => {
       UpdateConfig: { Parallelism: 1, Monitor: 5_000_000_000, Order: 'stop-first', FailureAction: 'pause' },
     });
   });
+
+  test('the default order of a site is shown on request, and Docker’s client gets no gap to fill', async () => {
+    const api = await TestApi.make();
+    await api.service({ ...web(), Labels: { 'tscluster.routes': 'a.test:80,tls=off' } });
+    const read = async (query: string, agent: string) => {
+      const { body } = await api.send({ url: `/services/web?${query}`, headers: { 'user-agent': agent } });
+      return [body['Spec'].UpdateConfig, body['Spec'].RollbackConfig];
+    };
+    expect(await read('', 'tscluster')).toEqual([undefined, undefined]);
+    const [ofDocker, unnamed] = ['Docker-Client/28.2.2 (linux)', { Parallelism: 1, FailureAction: 'pause' }];
+    expect(await read('insertDefaults=true', ofDocker)).toMatchObject(Array(2).fill({ Order: 'start-first' }));
+    for (const config of await read('insertDefaults=false', ofDocker))
+      expect([config, config.Order]).toMatchObject([unnamed, undefined]);
+  });
 });
 
 describe('ServiceStatus and JobStatus by mode', () => {

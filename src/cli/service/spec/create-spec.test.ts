@@ -182,7 +182,6 @@ describe('service create', () => {
         Delay: 1_000_000_000,
         FailureAction: 'pause',
         Monitor: 5_000_000_000,
-        Order: 'stop-first',
       },
       RollbackConfig: { Order: 'start-first' },
     });

@@ -59,7 +59,8 @@ export function updateConfig(
         };
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   if (Object.keys(set).length === 0) return current;
-  const { Delay: _, ...defaults } = defaultUpdateConfig;
+  // An order that the user has not named stays out, because its default depends on the service.
+  const { Delay: _, Order: __, ...defaults } = defaultUpdateConfig;
   return { ...defaults, ...current, ...set };
 }
 

@@ -74,7 +74,7 @@ describe('service update', () => {
       { publishAdd: [[{ TargetPort: 90, PublishedPort: 9 }]] },
       { EndpointSpec: { Ports: [{ PublishedPort: 9 }, { PublishedPort: 8080 }] } },
     ],
-    [{ updateDelay: 1 }, { UpdateConfig: { Parallelism: 1, Delay: 1, Order: 'stop-first' } }],
+    [{ updateDelay: 1 }, { UpdateConfig: { Parallelism: 1, Delay: 1 } }],
     [
       { updateParallelism: 0, updateFailureAction: 'rollback', updateMonitor: 7, updateMaxFailureRatio: 0.2 },
       { UpdateConfig: { Parallelism: 0, FailureAction: 'rollback', Monitor: 7, MaxFailureRatio: 0.2 } },

@@ -3,9 +3,10 @@
 import { listed } from '../../../lib/listed.ts';
 import { printable } from '../../../lib/text.ts';
 import { socketWarnings } from '../../../model/api-socket.ts';
-import { effectiveUpdateConfig, replicasOf } from '../../../model/defaults.ts';
+import { replicasOf } from '../../../model/defaults.ts';
 import type { Forecast, NodeFit } from '../../../model/messages/explain.ts';
 import { mustRunAlone, stopsAll } from '../../../model/releases/interruption.ts';
+import { readUpdateConfig } from '../../../model/releases/update-order.ts';
 import { listRoutedPorts } from '../../../model/routes/routing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { Changes, Notice } from '../../../stack/deploy/notices.ts';
@@ -48,10 +49,13 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
   });
 }
 
-/** Warns if all tasks of a site stop at once, although old and new tasks could run side by side. */
+/**
+ * Warns if all tasks of a site stop at once only because it reserves resources or has devices. The
+ * user may know that two tasks fit.
+ */
 function warnOfInterruption(spec: ServiceSpec, forecast: Forecast): readonly Notice[] {
-  if (!stopsAll(effectiveUpdateConfig(spec.UpdateConfig), forecast) || mustRunAlone(spec)) return [];
-  const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. To keep it up, write deploy: { update_config: { order: start-first, failure_action: rollback } }`;
+  if (spec.UpdateConfig?.Order || mustRunAlone(spec) || !stopsAll(readUpdateConfig(spec), forecast)) return [];
+  const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. If a second task can have its reservations and devices, write deploy: { update_config: { order: start-first } }`;
   return [{ kind: 'interruption', text }];
 }
 

@@ -1,0 +1,66 @@
+/**
+ * Whether updates and rollbacks start the new task first. A site does so by default. That default
+ * is never stored, so it ends when the site gets a volume, for example. Pure.
+ */
+import { defaultUpdateConfig, type EffectiveUpdateConfig } from '../defaults.ts';
+import { listRoutedPorts } from '../routes/routing.ts';
+import { ownLabels } from '../services/labels.ts';
+import type { UpdateOrder } from '../services/service.ts';
+import type { ServiceSpec, UpdateConfig } from '../spec.ts';
+import { safeUpdateConfig } from '../volumes/data-folders.ts';
+import { mustRunAlone } from './interruption.ts';
+
+/**
+ * Whether the service has a route, and a second task is sure to do no harm and to fit. A node may
+ * lack room for a second reservation, and many devices open only once.
+ */
+export function startsFirstByDefault(spec: ServiceSpec): boolean {
+  return listRoutedPorts(spec).length > 0 && !mustRunAlone(spec) && !reservesResources(spec) && !hasDevices(spec);
+}
+
+function reservesResources({ TaskTemplate }: ServiceSpec): boolean {
+  const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = TaskTemplate.Resources?.Reservations ?? {};
+  return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0;
+}
+
+function hasDevices({ Labels }: ServiceSpec): boolean {
+  const { devices, deviceRules, privileged } = ownLabels;
+  return devices.read(Labels).length > 0 || deviceRules.read(Labels).length > 0 || privileged.read(Labels);
+}
+
+/** Returns the settings with `order`, unless they name one. Docker's clients send '' for none. */
+function withOrder(config: UpdateConfig | undefined, order: UpdateOrder): UpdateConfig {
+  return { Parallelism: defaultUpdateConfig.Parallelism, ...config, Order: config?.Order || order };
+}
+
+/** Returns the settings by which an update to this spec replaces tasks. */
+export function readUpdateConfig(spec: ServiceSpec): EffectiveUpdateConfig {
+  const order = startsFirstByDefault(spec) ? 'start-first' : 'stop-first';
+  return safeUpdateConfig(spec.TaskTemplate, withOrder(spec.UpdateConfig, order));
+}
+
+/**
+ * Returns the settings by which a rollback to this spec replaces tasks. `inherited`: the order that
+ * it takes from the updates.
+ */
+export function readRollbackConfig(spec: ServiceSpec, inherited: UpdateOrder = 'stop-first'): EffectiveUpdateConfig {
+  return safeUpdateConfig(spec.TaskTemplate, withOrder(spec.RollbackConfig, inherited));
+}
+
+/** Whether a rollback takes the order start-first from the updates, provided that there is room. */
+export function inheritsStartFirst(from: ServiceSpec, to: ServiceSpec): boolean {
+  const hasOwnOrder = startsFirstByDefault(to) ? Boolean(to.RollbackConfig?.Order) : to.RollbackConfig !== undefined;
+  if (hasOwnOrder || from.RollbackConfig?.Order === 'stop-first') return false;
+  return [from, to].every((spec) => readUpdateConfig(spec).order === 'start-first');
+}
+
+/** Returns the spec with both default orders written out, in order to show or compare it. */
+export function withDefaultOrders(spec: ServiceSpec): ServiceSpec {
+  const isSite = startsFirstByDefault(spec);
+  const inherits = isSite && inheritsStartFirst(spec, spec);
+  return {
+    ...spec,
+    UpdateConfig: withOrder(spec.UpdateConfig, isSite ? 'start-first' : 'stop-first'),
+    RollbackConfig: withOrder(spec.RollbackConfig, inherits ? 'start-first' : 'stop-first'),
+  };
+}
