@@ -145,10 +145,10 @@ function stackFiles(): readonly string[] {
   const isIgnored = ([, , support]: Row): boolean => support === 'ignored';
   const special = rows.filter((row) => !isPlain(row) && !isIgnored(row));
   return [
-    "Keys [work as in Compose or Swarm](#other-supported-keys), unless they are in this table or [ignored](#ignored-keys). The `x-` keys are tscluster's own, and most set a [label](#service-labels).\n`*` stands for a name that you choose, and `[]` for an item of a list. [Routes](routes.md) explains `x-routes`. Other keys that begin with `x-` are free to use.",
+    "Keys [work as in Compose or Swarm](#other-supported-keys), unless they are in this table or [ignored](#ignored-keys). The `x-` keys are tscluster's own, and most set a [label](#service-labels).\n`*` stands for a name that you choose, and `[]` for an item of a list. [Routes](routes.md) explains `x-routes`. Other keys that begin with `x-` are free to use, but a deploy refuses one of these keys that is misplaced or one letter off.",
     table(['Key', 'Value', 'Support'], special),
     '## Ignored keys',
-    'These cause a warning, unless they are as harmless as `expose`.',
+    'These cause a warning, unless they are as harmless as `expose`. A new service with `post_start` is refused.',
     listKeysByParent(rows.filter(isIgnored)),
     '## Other supported keys',
     listKeysByParent(rows.filter(isPlain)),

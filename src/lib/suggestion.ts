@@ -1,10 +1,10 @@
-/** The known word that is at most two letters away, if any. */
-export function suggestion(word: string, known: readonly string[]): string | undefined {
+/** The known word that is at most `lettersMax` letters away, if any. */
+export function suggestion(word: string, known: readonly string[], lettersMax: 1 | 2 = 2): string | undefined {
   const ranked = known
     .map((name) => ({ name, distance: editDistance(word, name) }))
     .sort((a, b) => a.distance - b.distance);
   const best = ranked[0];
-  return best !== undefined && best.distance <= 2 && best.distance < word.length ? best.name : undefined;
+  return best !== undefined && best.distance <= lettersMax && best.distance < word.length ? best.name : undefined;
 }
 
 function editDistance(a: string, b: string): number {

@@ -7,10 +7,7 @@ async function plan(volume: string, environment = {}) {
   const loaded = await loadStack({ files: ['-'], cwd: import.meta.dirname, environment, readStdin });
   const [{ spec }] = (await planStack('st', loaded)).services;
   const [{ VolumeOptions }] = spec.TaskTemplate.ContainerSpec.Mounts;
-  return [
-    VolumeOptions?.Labels?.['tscluster.backup'],
-    loaded.notices.map(({ text }) => text).filter((text) => text.includes('x-backup has')),
-  ];
+  return VolumeOptions?.Labels?.['tscluster.backup'];
 }
 
 test.each([
@@ -22,14 +19,12 @@ test.each([
   ['x-backup: $MODE', 'live'],
   ['x-backup: false, external: true', 'false'],
 ])('a volume with %j gets the label %s', async (volume, label) => {
-  expect(await plan(volume, { MODE: 'live' })).toEqual([label, []]);
+  expect(await plan(volume, { MODE: 'live' })).toBe(label);
 });
 
-// Other tools use this key too.
 test.each(['daily', 'no', '0', '{ keep: 7 }', '[false]', '[live]', '$MODE'])(
-  'x-backup: %s only warns, and the volume is saved',
+  'x-backup: %s is refused',
   async (value) => {
-    const warning = expect.stringContaining('false or live');
-    expect(await plan(`x-backup: ${value}`, { MODE: 'daily' })).toEqual([undefined, [warning]]);
+    await expect(plan(`x-backup: ${value}`, { MODE: 'daily' })).rejects.toThrow('must be one of true, false, live');
   },
 );

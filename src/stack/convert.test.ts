@@ -224,7 +224,7 @@ describe('a service', () => {
     ['restart: always', { Condition: 'any' }],
     ['restart: on-failure:4', { Condition: 'on-failure', MaxAttempts: 4 }],
     ['restart: always\ndeploy: {restart_policy: {condition: none}}', { Condition: 'none' }],
-    ['restart: "no"', undefined],
+    ['restart: "no"', { Condition: 'none' }],
   ])('%s', (body, policy) => expect(web(body)?.TaskTemplate.RestartPolicy).toEqual(policy));
 
   test('the restart condition "constructor" is refused like any unknown one', () => {

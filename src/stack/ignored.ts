@@ -56,12 +56,11 @@ export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] 
     return [consequences.get(name) ?? []]
       .flat()
       .map((text) => ({ kind: name, path, text: `${name} has no effect, and ${text}` }));
+  return [{ kind: `misplaced ${meant}`, path, text: `${key} ${describeMisplaced(meant)}` }];
+}
+
+/** Describes a key that stands for our key `meant`, but is misspelt or in the wrong place. */
+export function describeMisplaced(meant: string): string {
   const result = meant === 'x-schedule' ? ', so the job runs all the time' : '';
-  return [
-    {
-      kind: `misplaced ${meant}`,
-      path,
-      text: `${key} has no effect here${result}: write "${meant}:" ${ownKeys[meant]}`,
-    },
-  ];
+  return `has no effect here${result}: write "${meant}:" ${ownKeys[meant]}`;
 }

@@ -18,28 +18,6 @@ function deploy(scene: Scene, files: Record<string, string | object>) {
   return scene.shell.run('stack deploy --resolve-image never --detach=false -q shop');
 }
 
-test('a deploy warns before it writes that a secret goes back, and when that version was replaced', async () => {
-  const scene = await Scene.make();
-  const services = { web: { image: 'v1', secrets: ['pw'], configs: ['site'], deploy: quick } };
-  const file = { services, secrets: { pw: { file: 'pw' } }, configs: { site: { file: 'site' } } };
-  const secret = () => scene.view.secretByName('shop_pw');
-  await deploy(scene, { 'compose.yaml': file, pw: 'old', site: 'old' });
-  const first = secret().id;
-  expect(await deploy(scene, { pw: 'new', site: 'new' })).toMatchObject({ code: 0, stderr: '' });
-  const time = new Date(scene.view.get('secret', first).replacedAt).toISOString().replace(/\.\d+/, '');
-  const warning = `WARNING: secret shop_pw goes back to an earlier version, which was replaced at ${time}.`;
-
-  write(scene, { pw: 'old', site: 'old' });
-  expect((await scene.shell.run('stack diff --resolve-image never shop')).stderr).toContain(warning);
-  const said = [];
-  const stderr = { write: (text) => said.push([text, atob(secret().spec.Data)]) };
-  const { code } = await scene.shell.run('stack deploy --resolve-image never --detach=false -q shop', '', { stderr });
-  expect(code).toBe(0);
-  expect(said).toEqual([[expect.stringContaining(warning), 'new']]);
-  expect(atob(secret().spec.Data)).toBe('old');
-  expect(await deploy(scene, {})).toMatchObject({ code: 0, stderr: '' });
-});
-
 test('stack rm --volumes names each volume that it keeps, with a command that removes it', async () => {
   const scene = await Scene.make();
   await scene.sh('volume create shop_uploads', 'volume create shop_slot-2', 'volume create idle');

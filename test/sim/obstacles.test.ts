@@ -222,6 +222,45 @@ const rows: Readonly<Record<string, Row>> = {
     says: /would start beside/,
     remedy: runCommand,
   },
+  staleSecret: {
+    async provoke(p) {
+      p.file.secrets = { pw: { file: 'pw' } };
+      p.set('a', { secrets: ['pw'] });
+      for (const password of ['old', 'new']) {
+        p.write('pw', password);
+        await p.deployed();
+      }
+      p.write('pw', 'old');
+    },
+    says: /would go back/,
+    remedy: (p, text) => p.attempt(/--revert-secret \S+/.exec(text)[0]),
+  },
+  lostVariable: {
+    provoke: async (p) => (
+      p.set('a', { user: '$WHO' }), p.write('.env', 'WHO=1'), await p.deployed(), p.write('.env', '')
+    ),
+    says: /was set at the last deploy/,
+    remedy: (p, text) => p.write('.env', /with (\S+) there/.exec(text)[1]),
+  },
+  emptiedValue: {
+    async provoke(p) {
+      p.set('a', { environment: { TSCLUSTER_HOST: 'value' } });
+      await p.deployed();
+      p.set('a', { environment: { TSCLUSTER_HOST: '' } });
+    },
+    says: /although the shell sets it/,
+    remedy: (p, text) => p.set('a', { environment: parse(/write "(.*?)"/.exec(text)[1]) }),
+  },
+  postStart: {
+    provoke: (p) => p.set('b', { post_start: [{ command: 'seed' }] }),
+    says: /post_start is not supported.*Remove this key/,
+    remedy: (p) => p.set('b', { post_start: undefined }),
+  },
+  seccompFile: {
+    provoke: (p) => p.set('b', { security_opt: ['seccomp=profile.json'] }),
+    says: /without that profile/,
+    remedy: (p, text) => p.set('b', { security_opt: [/or write (\S+)/.exec(text)[1]] }),
+  },
   noImage: {
     provoke: (p) => p.set('b', { image: undefined, build: '.' }),
     says: /has no image yet/,

@@ -1,7 +1,9 @@
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
+import type { DeployRecords } from '../../model/messages/control.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';
 import { type DeployStep, removedNamesMax, type SecretChange, secretChangesMax } from '../../model/services/service.ts';
+import { fitVariables } from '../../model/services/variable-record.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
 import { param } from '../query.ts';
@@ -23,7 +25,19 @@ const stepRules = object<DeployStep>(
 );
 
 /** Reads our own parameters, with which `stack deploy` creates and updates services. */
-export function deployStep(request: FastifyRequest): { readonly step?: DeployStep; readonly commit?: string } {
+export function deployStep(request: FastifyRequest): DeployRecords {
+  return { ...readStep(request), ...readVariables(request) };
+}
+
+function readVariables(request: FastifyRequest): DeployRecords {
+  const text = param(request, 'variables');
+  if (text === '') return {};
+  const variables = decodeBody(Buffer.from(text), list(string)) ?? [];
+  if (fitVariables(variables).length < variables.length) throw invalid('variables: too many, or one is no name');
+  return { variables };
+}
+
+function readStep(request: FastifyRequest): DeployRecords {
   const text = param(request, 'step');
   if (text === '') return {};
   const step = decodeBody(Buffer.from(text), stepRules);

@@ -6,7 +6,7 @@ import { messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
 import { suggestion } from '../../lib/suggestion.ts';
 import type { IgnoredKey } from '../ignored.ts';
-import { ownKeys } from '../ignored.ts';
+import { describeMisplaced, ownKeys } from '../ignored.ts';
 import type { Data } from './document.ts';
 import type { Refuse } from './location.ts';
 import { at, atOnce, attempt, type Path, PathError } from './location.ts';
@@ -46,8 +46,10 @@ function conform(value: unknown, shape: Shape, position: Position): unknown {
   if (position.raw && typeof value === 'string' && value.includes('$')) return value;
   switch (shape.kind) {
     case 'anything':
-    case 'choice':
       return value;
+    case 'choice':
+      if (typeof value !== 'object' && shape.words.includes(String(value))) return value;
+      throw wrong(position, `one of ${shape.words.join(', ')}`, value);
     case 'list':
       if (!Array.isArray(value)) throw wrong(position, 'a list', value);
       return value.map((item: unknown, index) => conform(item, shape.item, below(position, String(index))));
@@ -116,15 +118,6 @@ function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, posi
 }
 
 /**
- * Whether the key is an `x-…` key that the file may use freely. A key that resembles one of ours is
- * not: a misspelt or misplaced `x-exclusive` must not pass in silence.
- */
-function isFree(key: string, { path }: Position): boolean {
-  const ours = Object.keys(ownKeys);
-  return key.startsWith('x-') && (path.length === 0 || suggestion(key, ours) === undefined);
-}
-
-/**
  * Checks an object, and leaves out keys without a value, such as `labels:` with nothing below it.
  */
 function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>, position: Position): unknown {
@@ -156,13 +149,17 @@ function conformKey(
   if (item === null && known !== undefined && protections.includes(key))
     throw new PathError(inner.path, ' has no value: give one, or remove the key');
   if (item === null) return undefined;
-  if (known?.kind === 'choice' && !position.raw && (typeof item === 'object' || !known.words.includes(String(item))))
-    return ignore();
   if (known !== undefined) {
     if (known.kind === 'anything' && known.later === undefined) ignore();
     return conform(item, known, inner);
   }
-  if (key.startsWith('x-')) return isFree(key, position) ? undefined : ignore();
+  if (key.startsWith('x-')) {
+    // Keys at the top hold YAML anchors, under any name.
+    const meant = position.path.length === 0 ? undefined : suggestion(key, Object.keys(ownKeys), 1);
+    if (meant !== undefined)
+      throw new PathError(inner.path, ` ${describeMisplaced(meant)}, or give the key another name`);
+    return position.path.length > 0 && suggestion(key, Object.keys(ownKeys)) !== undefined ? ignore() : undefined;
+  }
   if (!shape.open)
     throw new PathError(inner.path, `: Additional property ${key} is not allowed${adviseOnKey(key, shape)}`);
   ignore();

@@ -5,6 +5,8 @@ export type Variables = Readonly<Record<string, string | undefined>>;
 export type LookUp = (name: string) => string | undefined;
 
 interface Listeners {
+  /** Is called for each variable that is looked up, with its value. */
+  readonly onUse?: (name: string, value: string | undefined, hasDefault: boolean) => void;
   /**
    * Is called for a variable that is replaced by nothing, because it is not set and has no default.
    */
@@ -103,6 +105,7 @@ interface Expansion {
 
 function valueOf(name: string, isBraced: boolean, { lookUp, listeners }: Expansion): string {
   const value = lookUp(name);
+  listeners.onUse?.(name, value, false);
   if (value === undefined) listeners.onUnset?.(name, isBraced);
   return value ?? '';
 }
@@ -116,6 +119,7 @@ function expand(body: string, expansion: Expansion): string {
   const value = lookUp(name);
   const word = () => interpolate(operator[2] ?? '', lookUp, path, listeners);
   const kind = operator[1] ?? '';
+  listeners.onUse?.(name, value, !kind.endsWith('?'));
   const isSet = kind.startsWith(':') ? value !== undefined && value !== '' : value !== undefined;
   switch (kind.at(-1)) {
     case '-': {

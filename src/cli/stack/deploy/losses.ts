@@ -1,15 +1,28 @@
 /** Stops a deploy that would take something from a service unasked. No rollback comes here. */
 
-import type { ApiService, Client } from '../../../client/index.ts';
+import type { ApiService } from '../../../client/index.ts';
 import { messageOf } from '../../../lib/errors.ts';
+import type { PlanResult } from '../../../model/messages/control.ts';
+import { refuseEmptiedValues, refuseIgnoredKeys } from '../../../stack/deploy/compose-meanings.ts';
+import { judgeEarlierSecrets } from '../../../stack/deploy/earlier-secrets.ts';
+import {
+  findRecordedVariables,
+  judgeLostVariables,
+  type PlannedVariables,
+  planVariables,
+} from '../../../stack/deploy/lost-variables.ts';
 import type { Notice } from '../../../stack/deploy/notices.ts';
+import { lookUpIn } from '../../../stack/file/interpolate.ts';
 import { joinObstacles } from '../../../stack/obstacles.ts';
+import type { Context } from '../../context.ts';
 import { refuseLeftData } from './left-data.ts';
 import type { PlanOptions, StackSource } from './plan.ts';
 
 export interface LossOptions {
   /** The volumes and node paths that services may give up. */
   readonly leaveVolume?: readonly string[];
+  /** The secrets that may get an earlier content again. */
+  readonly revertSecret?: readonly string[];
   /** The command only compares, so it shows its plan, and warns of what would stop a deploy. */
   readonly isDiff?: boolean;
 }
@@ -17,20 +30,39 @@ export interface LossOptions {
 interface Planned {
   /** The stack's services now. */
   readonly services: readonly ApiService[];
+  readonly checked: PlanResult;
 }
 
 /**
- * Checks a plan against what runs. Returns the warnings.
+ * Checks a plan against what runs. Returns the warnings, and what to record for the next check.
  * Errors: `invalid`, with all that the deploy would lose.
  */
 export async function checkLosses(
-  client: Client,
+  ctx: Context,
   source: StackSource,
-  { services }: Planned,
+  { services, checked }: Planned,
   options: PlanOptions,
-): Promise<readonly Notice[]> {
+): Promise<{ readonly notices: readonly Notice[]; readonly variables: PlannedVariables | undefined }> {
+  const { stack, loaded, plan } = source;
+  const { file } = loaded;
   const specs = services.map(({ Spec }) => Spec);
-  const errors = (await refuseLeftData(client, source, specs, options)).map(source.loaded.located);
+  const recorded = findRecordedVariables(plan.services, services);
+  const found = [
+    ...(await judgeLostVariables(loaded, recorded, options.build === true)),
+    ...plan.services.flatMap(({ key, spec }) => {
+      const [entry = {}, running] = [file.services[key], specs.find(({ Name }) => Name === spec.Name)];
+      return running === undefined
+        ? refuseIgnoredKeys(key, entry)
+        : refuseEmptiedValues(key, entry, running, lookUpIn(ctx.env));
+    }),
+    ...judgeEarlierSecrets(checked, { stack, file }, options.revertSecret ?? []),
+    ...(await refuseLeftData(await ctx.client(), source, specs, options)),
+  ];
+  const errors = found.filter((one) => one instanceof Error).map(loaded.located);
   if (errors.length > 0 && options.isDiff !== true) throw joinObstacles(errors);
-  return errors.map((error) => ({ kind: 'would-stop', text: `a deploy would stop: ${messageOf(error)}` }));
+  const notices = [
+    ...found.filter((one): one is Notice => !(one instanceof Error)),
+    ...errors.map((error) => ({ kind: 'would-stop', text: `a deploy would stop: ${messageOf(error)}` })),
+  ];
+  return { notices, variables: planVariables(loaded, recorded) };
 }

@@ -1,21 +1,26 @@
 /** What a change of a service leaves for `service history` and `stack rollback`. */
 import { defined } from '../../../lib/defined.ts';
+import type { DeployRecords } from '../../../model/messages/control.ts';
 import { findBuild, revisionsOf } from '../../../model/releases/revisions.ts';
 import type { DeployStep, Service } from '../../../model/services/service.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
 type Draft = Omit<Service, 'meta'>;
 
-interface Change {
+interface Change extends DeployRecords {
   readonly by?: string | undefined;
-  readonly step?: DeployStep;
 }
 
 /**
  * Returns the draft with the author of its revision and the deploy that wrote it. `before` is
  * absent for a new service.
  */
-export function recorded(draft: Draft, before: Service | undefined, { by, step }: Change, now: number): Draft {
+export function recorded(
+  draft: Draft,
+  before: Service | undefined,
+  { by, step, variables }: Change,
+  now: number,
+): Draft {
   const After = pointOf(draft);
   const isRevised = before === undefined || before.revision !== draft.revision;
   // A deploy may write a service twice, and `Before` must stay the state before the first write.
@@ -24,6 +29,7 @@ export function recorded(draft: Draft, before: Service | undefined, { by, step }
     ...(before && step && followsInterim(before, step) ? withPreviousOf(before, draft) : draft),
     ...(isRevised &&
       by !== undefined && { author: defined({ revision: After.Revision, name: by, commit: step?.Commit }) }),
+    ...(variables && { variables: { Names: variables, At: now } }),
     ...(step && { deployed: { ...step, At: now, After, ...(Before && { Before }) } }),
   };
 }
