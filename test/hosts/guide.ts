@@ -67,7 +67,7 @@ export async function foundAlone(guest: Guest): Promise<void> {
   await setUp(guest, 'ufw', 'dependencies', 'plain');
   await guest.copyPackage();
   for (const { line } of stepsOf('Installing by hand', 'install')) await guest.sh(line);
-  await guest.ok(['init', '--advertise-addr', guest.address]);
+  await guest.ok(['init', '--advertise-addr', guest.address, '--data-path', 'plain']);
   await guest.ok(bePatient);
 }
 
