@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isAll } from '../support/tier.ts';
 import { beCalm, containers, formCluster, running } from './cluster.ts';
-import { type Host, Hosts, inTerminal, must, tscluster, until } from './hosts.ts';
+import { execute, type Host, Hosts, inTerminal, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -163,6 +163,43 @@ test('a deploy whose migration fails exits with 1 and keeps the old tasks', asyn
   expect(await deploy('2', 'false')).toEqual([1, '1']);
   expect(await ok('service explain shop_web')).toContain('shop_migrate has to complete first, but has failed');
   expect(await deploy('2', 'true')).toEqual([0, '2']);
+});
+
+test("a database's port is closed from outside, also after each write by Docker's client", async () => {
+  const command = ['sh', '-c', 'echo rows >/tmp/index.html; exec httpd -f -p 5432 -h /tmp'];
+  const db = { ...idle, command, deploy: quick };
+  const writeStack = (port: string) => file('closed.yml', { services: { db: { ...db, ports: [port] } } });
+  const curl = ['-s', '-m', '5', '--noproxy', '*'];
+  const askFromOutside = (port: number) =>
+    Promise.all(
+      hosts.hosts.map(async ({ address }) => (await execute('curl', [...curl, `${address}:${port}`])).stdout),
+    );
+  const expectClosed = async (step: string, port = 5433) => {
+    const answers = async (host: Host) => (await host.run('curl', [...curl, `127.0.0.1:${port}`])).stdout === 'rows\n';
+    for (const host of hosts.hosts)
+      await until(`it answers after ${step}`, async () => (await answers(host)) || undefined);
+    expect(await askFromOutside(port), step).toEqual(['', '']);
+    // A node may not have heard of the write yet, so the cluster's record must have the address too.
+    expect(await ok('service ls -f name=closed_db'), step).toContain(`127.0.0.1:${port}->5432`);
+  };
+  const docker = (line: string) => must('docker', ['-H', `unix://${manager.socket}`, ...line.split(' ')]);
+  await ok(`stack deploy -c ${writeStack('5433:5432')} closed`);
+  await expectClosed('our deploy');
+  for (const line of [
+    'service scale -d closed_db=2',
+    'service update -d --env-add A=1 closed_db',
+    'service rollback -d closed_db',
+    'service update -d --publish-add 5440:80 closed_db',
+    `stack deploy -c ${writeStack('5433:5432')} closed`,
+  ]) {
+    await docker(line);
+    await expectClosed(line);
+  }
+  await docker('service update -d --publish-rm 5432 --publish-add 5434:5432 closed_db');
+  await expectClosed('a new number', 5434);
+  await ok(`stack deploy -c ${writeStack('0.0.0.0:5434:5432')} closed`);
+  await until('it is open', async () => (await askFromOutside(5434)).join('') === 'rows\nrows\n' || undefined);
+  await ok('stack rm closed');
 });
 
 test.each(isAll ? ['rollback', 'pause'] : ['rollback'])(

@@ -47,7 +47,7 @@ test('an open port, a moving tag and a supervisor that gives up are each told on
       .mockResolvedValue({ digest: `sha256:${letter.repeat(64)}`, platforms: [] });
   const flows = {
     image: 'flows',
-    ports: ['1880:80'],
+    ports: ['0.0.0.0:1880:80'],
     volumes: ['flows:/data'],
     'x-routes': ['flows.test:80,tls=off,auth=staff'],
   };

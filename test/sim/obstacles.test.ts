@@ -267,6 +267,11 @@ const rows: Readonly<Record<string, Row>> = {
     outside: "--build needs a builder on the user's machine: test/integration/own-images.test.ts runs it",
     remedy: (p) => p.set('b', { image: 'x' }),
   },
+  openNetwork: {
+    provoke: (p) => void (p.file.networks = { default: { internal: true } }),
+    says: /exists without "internal"/,
+    remedy: (p, text) => Object.assign(p.file.networks.default, parse(/give it "(.*?)"/.exec(text)[1])),
+  },
   noNetwork: {
     provoke: (p) => (p.set('a', { networks: ['proxy'] }), (p.file.networks = { proxy: { external: true } })),
     says: /could not be found/,

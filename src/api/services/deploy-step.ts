@@ -8,6 +8,9 @@ import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
 import { param } from '../query.ts';
 
+const keyLabelsMax = 100;
+const keyLabelLengthMax = 100;
+
 export const secretChange = object<SecretChange>(
   { Before: string, After: string },
   { zero: { Before: '', After: '' } },
@@ -20,6 +23,7 @@ const stepRules = object<DeployStep>(
     Removed: list(string),
     RouteSecrets: list(secretChange),
     Commit: string,
+    KeyLabels: list(string),
   },
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
@@ -44,6 +48,8 @@ function readStep(request: FastifyRequest): DeployRecords {
   if (step.Removed.length > removedNamesMax) throw invalid(`step: at most ${removedNamesMax} removed services`);
   for (const name of [step.Next, ...step.Removed].filter(Boolean)) checkName(name);
   if ((step.RouteSecrets?.length ?? 0) > secretChangesMax) throw invalid(`step: at most ${secretChangesMax} secrets`);
+  if (step.KeyLabels?.some((name) => name.length > keyLabelLengthMax) || (step.KeyLabels?.length ?? 0) > keyLabelsMax)
+    throw invalid(`step: at most ${keyLabelsMax} labels of ${keyLabelLengthMax} characters`);
   const commit = param(request, 'commit');
   if ([commit || undefined, step.Commit].some((one) => one !== undefined && !/^[0-9a-f]{40,64}(-dirty)?$/.test(one)))
     throw invalid('commit: give a full hash, with or without "-dirty"');

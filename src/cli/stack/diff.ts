@@ -37,5 +37,6 @@ async function diff(ctx: Context, stack: string | undefined, options: Options): 
   const { entries, notices } = await prepareDeploy(ctx, stack, { ...options, isDiff: true });
   ctx.stdout.write(format === undefined ? summaryText(entries, getWidth(ctx.stdout)) : `${JSON.stringify(entries)}\n`);
   printNotices(ctx, notices);
-  if (entries.some(({ Action }) => Action !== 'unchanged')) ctx.fail(1);
+  // A network cannot change, so only its note shows that it differs from the file.
+  if (entries.some(({ Action, Kind, Note }) => Action !== 'unchanged' || (Kind === 'network' && Note))) ctx.fail(1);
 }

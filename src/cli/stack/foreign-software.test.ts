@@ -46,11 +46,12 @@ async function makeCluster() {
 
 describe('a published port', () => {
   test.each([
-    [['8080:80'], ',auth=staff', 1],
-    [['80'], ',allow=192.0.2.1', 1],
-    [['8080:80', '8081:80'], ',auth=staff', 1],
+    [['0.0.0.0:8080:80'], ',auth=staff', 1],
+    [['0.0.0.0::80'], ',allow=192.0.2.1', 1],
+    [['0.0.0.0:8080:80', '0.0.0.0:8081:80'], ',auth=staff', 1],
     [['10.0.0.1:8080:80'], ',auth=staff', 1],
-    [[{ target: 80, published: 8080, mode: 'host' }], ',auth=staff', 1],
+    [[{ target: 80, published: 8080, mode: 'host', host_ip: '0.0.0.0' }], ',auth=staff', 1],
+    [['8080:80'], ',auth=staff', 0],
     [['127.0.0.1:8080:80'], ',auth=staff', 0],
     [['222:22', '8080:80/udp'], ',auth=staff', 0],
     [['8080:80'], '', 0],
@@ -147,6 +148,7 @@ test.each(examples)('stacks/%s gets none of these, when it is deployed and chang
     ]);
     const words = ['stack', 'deploy', '-d', '-c', join(stacks, path), '-c', '-', 'app'];
     const text = await run(words, { services: Object.fromEntries(changed) }, variables);
-    for (const warning of Object.values(said)) expect(text).not.toContain(warning);
+    for (const warning of [...Object.values(said), 'only on 127.0.0.1', 'differs from the file'])
+      expect(text).not.toContain(warning);
   }
 });

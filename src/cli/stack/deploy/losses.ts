@@ -13,6 +13,7 @@ import {
 } from '../../../stack/deploy/lost-variables.ts';
 import type { Notice } from '../../../stack/deploy/notices.ts';
 import { lookUpIn } from '../../../stack/file/interpolate.ts';
+import type { PathError } from '../../../stack/file/location.ts';
 import { joinObstacles } from '../../../stack/obstacles.ts';
 import type { Context } from '../../context.ts';
 import { refuseLeftData } from './left-data.ts';
@@ -28,6 +29,8 @@ export interface LossOptions {
 }
 
 interface Planned {
+  /** The losses that the plan has found itself. */
+  readonly obstacles: readonly PathError[];
   /** The stack's services now. */
   readonly services: readonly ApiService[];
   readonly checked: PlanResult;
@@ -40,7 +43,7 @@ interface Planned {
 export async function checkLosses(
   ctx: Context,
   source: StackSource,
-  { services, checked }: Planned,
+  { obstacles, services, checked }: Planned,
   options: PlanOptions,
 ): Promise<{ readonly notices: readonly Notice[]; readonly variables: PlannedVariables | undefined }> {
   const { stack, loaded, plan } = source;
@@ -48,6 +51,7 @@ export async function checkLosses(
   const specs = services.map(({ Spec }) => Spec);
   const recorded = findRecordedVariables(plan.services, services);
   const found = [
+    ...obstacles,
     ...(await judgeLostVariables(loaded, recorded, options.build === true)),
     ...plan.services.flatMap(({ key, spec }) => {
       const [entry = {}, running] = [file.services[key], specs.find(({ Name }) => Name === spec.Name)];
