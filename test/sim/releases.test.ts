@@ -137,6 +137,7 @@ describe('a routed port', () => {
     expect([code, `${stdout}${stderr}`.match(/waits for a new task whose port 80 is closed/g)?.length]).toEqual([1, 1]);
     expect(stderr.includes('tscluster stack rollback shop'), stderr).toBe(failure_action !== 'rollback');
     if (failure_action !== 'rollback') await shell.ok('stack rollback shop');
+    await run.until('the bad task has stopped', () => shown(run, 'shop_web').length === 2);
     expect(shown(run, 'shop_web')).toEqual(['rollback_completed', expect.stringContaining('good')]);
   });
 
