@@ -46,10 +46,15 @@ async function makeCluster(path = '') {
     expect(code, `${line}: ${stderr}`).toBe(0);
     return stderr;
   };
-  const deployWith = (run: typeof docker) => (a: object) => {
-    writeFileSync(join(cwd, 'app.yml'), JSON.stringify({ version: '3.8', services: { a: { image: 'x', ...a } } }));
-    return run(`stack deploy ${run === ours ? '-d ' : ''}--resolve-image never -c ${cwd}/app.yml app`);
-  };
+  const deployWith =
+    (run: typeof docker) =>
+    (a: object, networks = {}) => {
+      writeFileSync(
+        join(cwd, 'app.yml'),
+        JSON.stringify({ version: '3.8', networks, services: { a: { image: 'x', ...a } } }),
+      );
+      return run(`stack deploy ${run === ours ? '-d ' : ''}--resolve-image never -c ${cwd}/app.yml app`);
+    };
   const read = () => api.node.store.view.serviceByName('app_a') ?? expect.fail('no service');
   const listPorts = () =>
     (read().spec.EndpointSpec?.Ports ?? []).map(({ HostIP, PublishedPort, TargetPort, Source }) =>
@@ -213,6 +218,15 @@ describe.for(clients)('$name', ({ path }) => {
     await deploy({ ports: ['127.0.0.1:6390:6379'] });
     for (const flag of ['rm 6379', 'add 6390:6379']) await docker(`service update -d --publish-${flag} app_a`);
     expect(listPorts()).toEqual(['*:6390:6379']);
+  });
+
+  withDocker('makes networks that our deploy of the same file accepts without a warning', async () => {
+    const { deploy, deployWithDocker } = await makeCluster(path);
+    const ipam = { config: [{ subnet: '10.9.0.0/24' }] };
+    const back = { internal: true, attachable: true, labels: { team: 'a' }, driver_opts: { encrypted: '' }, ipam };
+    const service = { networks: ['back', 'default'] };
+    await deployWithDocker(service, { back });
+    expect(await deploy(service, { back })).not.toContain('WARNING');
   });
 
   const route = 'a.test:80,tls=off';
