@@ -152,3 +152,20 @@ volumes: { dev: {}, prod: {} }`,
     stderr: expect.stringContaining('Its tasks see volume "shop_dev"'),
   });
 });
+
+test('a service gives up an empty volume, but one with a file only with the flag', async () => {
+  const swap = (volume: string, flags = '') => {
+    const app = {
+      image: 'shop/base',
+      stop_signal: 'SIGKILL',
+      volumes: [`${volume}:/data`],
+      deploy: { update_config: { monitor: '100ms' } },
+    };
+    laptop.write({ 'swap.yaml': JSON.stringify({ services: { app }, volumes: { [volume]: {} } }) });
+    return laptop.run(`tscluster stack deploy ${flags} -f swap.yaml swap`);
+  };
+  for (const volume of ['one', 'two']) expect(await swap(volume)).toMatchObject({ code: 0 });
+  await hosts.host(1).ok(['exec', 'swap_app.1', 'touch', '/data/a']);
+  expect(await swap('one')).toMatchObject({ code: 1, stderr: expect.stringContaining('--leave-volume swap_two') });
+  expect(await swap('one', '--leave-volume swap_two')).toMatchObject({ code: 0 });
+});

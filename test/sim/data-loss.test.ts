@@ -105,7 +105,7 @@ test.each(['rollback', 'continue'])('a cut first start fails an update whose fai
   const settings = { deploy: { update_config: { failure_action: action } } };
   await deploy({ db: { ...db, ...settings, volumes: [`other:${data}`] } });
   cuts.set('postgres', { hasScripts: true });
-  const { code, stderr } = await deploy({ db: { ...db, ...settings } });
+  const { code, stderr } = await deploy({ db: { ...db, ...settings } }, '--wait --leave-volume app_other');
   expect([code, stderr.match(/was cut short/g)?.length]).toEqual([1, 1]);
   expect(stderr.includes('rolled back')).toBe(action === 'rollback');
 });
@@ -151,7 +151,7 @@ test("an image's volume that hides a database is a warning from the first deploy
   expect(await scene.sh('service ls')).toContain(`WARNING: app_db loses its files in ${data}`);
   await scene.sh('service stop app_db');
   expect(listLosses()).toEqual([expect.stringMatching(/^warning volume-hidden/)]);
-  await deploy({ db: { ...db, volumes: [`other:${data}`] } }, '-d');
+  await deploy({ db: { ...db, volumes: [`other:${data}`] } }, '-d --leave-volume app_data');
   expect(listLosses()).toEqual([]);
 });
 
@@ -207,7 +207,11 @@ test('a deploy notes that a database keeps its old password, unless the volume i
       secrets: { pw: { environment: 'PW' }, tls: { environment: 'TLS' } },
     });
     const env = { TSCLUSTER_HOST: `unix://${scene.shell.dir}/api.sock`, PW: content.split(' ')[0], TLS: content };
-    const { code, stderr } = await scene.shell.run('stack deploy --resolve-image never --wait -c - app', file, { env });
+    const { code, stderr } = await scene.shell.run(
+      'stack deploy --resolve-image never --wait --leave-volume app_data -c - app',
+      file,
+      { env },
+    );
     expect([code, stderr]).toEqual([0, expect.not.stringContaining('hush')]);
     return stderr.match(/\w+(?= gets another .*keeps its old password.*docs\/databases.md)/g) ?? [];
   };

@@ -15,8 +15,8 @@ import { hasConditions } from '../start-order.ts';
 import type { Notice } from './notices.ts';
 
 /**
- * Leaves a running service with `restart: "no"` its policy. Docker's stacks ignore that line, so the
- * service may be a server that would stay down after its next crash. They refuse a file with
+ * Leaves a running service with `restart: "no"` its policy. Docker's stacks ignore that line, so
+ * the service may be a server that would stay down after its next crash. They refuse a file with
  * conditions, so there the line always counts.
  */
 export function keepRestartPolicies(
@@ -52,8 +52,8 @@ export function refuseIgnoredKeys(key: string, entry: ServiceEntry): readonly Pa
 }
 
 /**
- * Refuses to empty a variable that the shell sets. Docker's stacks read `A: ""` as the shell's value,
- * so the running service may have its value from that very line.
+ * Refuses to empty a variable that the shell sets. Docker's stacks read `A: ""` as the shell's
+ * value, so the running service may have its value from that very line.
  */
 export function refuseEmptiedValues(
   key: string,

@@ -8,7 +8,10 @@ import type { LoadedStack } from '../file/read.ts';
 import { refusals } from '../refusals.ts';
 import type { Notice } from './notices.ts';
 
-/** Returns the names in the newest record of the planned services. The stack's other services may come from another file. */
+/**
+ * Returns the names in the newest record of the planned services. The stack's other services may
+ * come from another file.
+ */
 export function findRecordedVariables(
   planned: readonly ServicePlan[],
   present: readonly ApiService[],
@@ -32,8 +35,8 @@ export function planVariables({ uses }: LoadedStack, recorded: readonly string[]
 }
 
 /**
- * Refuses each variable that was set at the last deploy, and would now be replaced by nothing. Warns
- * of one that falls back to its default. A variable without an effect on this deploy passes.
+ * Refuses each variable that was set at the last deploy, and would now be replaced by nothing.
+ * Warns of one that falls back to its default. A variable without an effect on this deploy passes.
  */
 export async function judgeLostVariables(
   loaded: LoadedStack,

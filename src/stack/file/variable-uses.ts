@@ -33,7 +33,10 @@ export class VariableUses {
     return [...this.#set].filter((name) => this.#unset.get(name)?.isOptional !== false).sort();
   }
 
-  /** Lists the unset variables. An env file may give one its own default, as in `A=${A:-1}`, which sets it. */
+  /**
+   * Lists the unset variables. An env file may give one its own default, as in `A=${A:-1}`, which
+   * sets it.
+   */
   listUnset(): readonly UnsetUse[] {
     return [...this.#unset.values()].filter(
       ({ name, isOptional }) => !isOptional || !(this.#set.has(name) || this.#empty.has(name)),

@@ -42,12 +42,17 @@ export function listLeftMounts(
   });
 }
 
-/** Whether the service keeps what it writes there. Many binds are the host's sockets and devices. */
+/**
+ * Whether the service keeps what it writes there. Many binds are the host's sockets and devices.
+ */
 function isOwnData({ Type, Target, ReadOnly }: MountedSource): boolean {
   return ReadOnly !== true && (Type === 'volume' || databaseAt(Target) !== undefined);
 }
 
-/** Whether both lead to the same files. The name of a network share or a bound device is only a label. */
+/**
+ * Whether both lead to the same files. The name of a network share or a bound device is only a
+ * label.
+ */
 function isSamePlace(one: MountedSource, other: MountedSource): boolean {
   const deviceOf = ({ VolumeOptions }: MountedSource) => {
     const { Name, Options = {} } = VolumeOptions?.DriverConfig ?? {};

@@ -28,12 +28,12 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy, adopt
 
 export function leaderNotices({ services }: StackPlan, { checked, operations }: Deploy): readonly Notice[] {
   return services.flatMap(({ key, spec }) => {
-    const results = (checked.services ?? []).filter(({ name }) => name === spec.Name);
+    const results = checked.services.filter(({ name }) => name === spec.Name);
     // Leave out two warnings. The plan itself shows that a service gets its own volume. The warning
     // about Docker's socket comes from the file, with its line, whichever of the two texts the
     // leader sends.
     const told = [false, true].flatMap((isGlobal) => socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts, isGlobal));
-    const warnings = results.flatMap(({ warnings, kinds = [] }) =>
+    const warnings = results.flatMap(({ warnings, kinds }) =>
       warnings.flatMap((text, at) => {
         if (told.includes(text) || kinds[at] === 'tied') return [];
         // Without a kind, only equal warnings share a line.

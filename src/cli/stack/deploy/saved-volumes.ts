@@ -74,7 +74,7 @@ function listAddedVolumes({ operations, checked }: Deploy): readonly AddedVolume
   const added = operations.flatMap((operation) => {
     if (operation.kind !== 'service' || operation.isInterim) return [];
     const { name: service, spec, existing } = operation;
-    const tasks = checked.services?.findLast(({ name }) => name === service)?.forecast.Created ?? [];
+    const tasks = checked.services.findLast(({ name }) => name === service)?.forecast.Created ?? [];
     return tasks.flatMap(({ Name, NodeID }) => {
       const slot = parseSlot(Name).number || 0;
       const before =
