@@ -1,4 +1,4 @@
-/** Which labels of a service come from `x-` keys, so that Docker's `stack deploy` keeps them. Pure. */
+/** Which labels come from `x-` keys, so that Docker's `stack deploy` keeps them. Pure. */
 
 import type { ApiService } from '../../model/messages/api-types.ts';
 import { extensionLabels } from '../../model/services/extension-labels.ts';

@@ -53,7 +53,7 @@ export function settlePorts(
   return { services, notices };
 }
 
-/** Finds the ports with the same published port, or with the same target if the cluster chooses that. */
+/** Finds the ports with the same published port. Without one, the target counts. */
 function findPresentPorts(wanted: PortConfig, specs: readonly ServiceSpec[]): readonly PresentPort[] {
   const identify = (port: PortConfig): string =>
     port.PublishedPort ? portKey(port, port.PublishedPort) : `to ${portKey(port, port.TargetPort)}`;
@@ -79,7 +79,7 @@ function settlePort(
   return { port: { ...port, HostIP: loopback }, notice: { kind: wasClosed ? 'loopback-port' : 'closed-port', text } };
 }
 
-/** Whether the file names 0.0.0.0 for this port. A spec does not show that: it has no address then. */
+/** Whether the file names 0.0.0.0 for this port. The spec then has no address at all. */
 function isOpenedOnPurpose(port: PortConfig, { ports = [] }: ServiceEntry): boolean {
   return ports
     .filter(({ target, protocol = 'tcp' }) => target === port.TargetPort && protocol === port.Protocol)

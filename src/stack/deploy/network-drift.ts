@@ -1,4 +1,4 @@
-/** How the networks of a stack differ from its file. A network cannot change once it exists. Pure. */
+/** How the networks of a stack differ from its file. A network cannot change. Pure. */
 
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
@@ -49,8 +49,8 @@ interface Wanted {
 }
 
 /**
- * Finds an obstacle for each network that lacks the `internal` or the encryption of its file, because
- * its services would run without a protection that they rely on. Other differences get a warning.
+ * Finds an obstacle for each network that lacks the `internal` or the encryption of its file,
+ * because its services rely on that protection. Other differences get a warning.
  */
 export function compareNetworks(
   { stack, file, planned }: Wanted,
