@@ -44,7 +44,9 @@ export function findClosedCause(port: number, running: readonly Task[]): string 
   return telling && describeClosedPort(port, telling);
 }
 
-/** Says where the program listens, if all these running tasks refuse the port and one shows that. */
+/**
+ * Says where the program listens, if all these running tasks refuse the port and one shows that.
+ */
 export function locateListener(port: number, running: readonly Task[]): 'other-address' | 'other-port' | undefined {
   const telling = findListeningElsewhere(port, running);
   return telling && (mayBeStarting(telling, [port]) ? 'other-port' : 'other-address');

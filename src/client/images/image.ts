@@ -40,7 +40,9 @@ export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string)
   return kept ?? spec;
 }
 
-/** Whether the lookup has failed, so that `pinImage` leaves the service on the digest that it has. */
+/**
+ * Whether the lookup has failed, so that `pinImage` leaves the service on the digest that it has.
+ */
 export function keepsOldDigest(spec: ServiceSpec, { answer, service }: Lookup): boolean {
   return answer === undefined && keepingPin(spec, service?.Spec) !== undefined;
 }

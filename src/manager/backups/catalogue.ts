@@ -47,7 +47,7 @@ export interface VolumeNote extends SavedClaim {
    */
   readonly createdAt: number;
   readonly hostname: string;
-  /** Absent: the volume has no labels, or 0.2.0 has saved it. */
+  /** Absent: the volume has no labels, or the backup has not saved them. */
   readonly labels?: Labels;
 }
 
@@ -73,13 +73,9 @@ export interface Run extends RunMark {
    * `mayLoseImages`.
    */
   readonly hasLostImages: boolean;
-  /**
-   * Whether the run's manifest has the tag `images`. Releases up to 0.6.0 did not write that tag.
-   */
+  /** Whether the run's manifest has the tag `images`. A run without it keeps its images. */
   readonly mayLoseImages: boolean;
-  /**
-   * The stacks that were stopped while the run saved the volumes. Releases up to 0.7.0 name none.
-   */
+  /** The stacks that were stopped while the run saved the volumes. */
   readonly stoppedStacks: readonly string[];
   /** The manifest. */
   readonly state: Snapshot;

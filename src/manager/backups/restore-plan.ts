@@ -229,8 +229,8 @@ export function isStartedJob(view: ClusterView, { desired, serviceId, serviceLab
 }
 
 /**
- * Returns the labels for the restored volume. A backup of 0.2.0 has no labels, so the result
- * includes the labels of the volume's mounts.
+ * Returns the labels for the restored volume. A backup may have no labels, so the result includes
+ * the labels of the volume's mounts.
  */
 export function collectLabels(view: ClusterView, saved: SavedVolume): Labels {
   const { volume } = saved;

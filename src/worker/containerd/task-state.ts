@@ -18,10 +18,7 @@ export interface ContainerRecord {
   readonly snapshotter: string;
   readonly cgroupsPath: string;
   readonly stopSignal: number;
-  /**
-   * The digest of the container's image, whose tag may move on. Absent: an older agent has prepared
-   * the container.
-   */
+  /** The digest of the container's image, whose tag may move on. Absent: unknown. */
   readonly imageDigest?: string;
   readonly ports: readonly PortConfig[];
   /** The container's address on the node's gateway subnet. */

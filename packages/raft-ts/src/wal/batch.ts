@@ -72,10 +72,7 @@ export function encodeFollowed(by: number): Uint8Array {
 /** The most bytes that `withFileSize` adds. */
 export const fileSizeBytesMax = 6;
 
-/**
- * Puts the durable size of the segment's file in front of a record's body. Earlier releases skip
- * the field.
- */
+/** Puts the durable size of the segment's file in front of a record's body. */
 export function withFileSize(body: Uint8Array, size: number): Uint8Array {
   const w = new Writer(body.length + fileSizeBytesMax);
   w.raw(body);
