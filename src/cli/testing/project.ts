@@ -1,5 +1,4 @@
 /** A folder with a stack's files, and commands that run in it against the real API. For tests. */
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -45,7 +44,6 @@ export async function project(files: Files) {
         );
       }
     },
-    track: () => execFileSync('sh', ['-c', 'git init -qb main && git add .'], { cwd: self.cwd, env }),
     move() {
       renameSync(self.cwd, join(top, 'other'));
       self.cwd = join(top, 'other');

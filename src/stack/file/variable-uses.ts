@@ -1,7 +1,7 @@
 /** Which variables the files of a stack use, and whether they are set. Keeps no value. Pure. */
 
 /** The first use of a variable that is not set. */
-export interface UnsetUse {
+interface UnsetUse {
   readonly name: string;
   /** `FILE:LINE`. Absent: the variable is only passed on under its own name. */
   readonly place?: string;

@@ -4,7 +4,6 @@ import { sameSpec } from '../../model/equal.ts';
 import type { ApiVolume, ApiVolumeOnNode } from '../../model/messages/api-types.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { databaseAt } from '../../model/volumes/data-folders.ts';
-import { parseSlot } from '../../tasks/name.ts';
 import type { ServicePlan } from '../convert.ts';
 import { findEarlierSpecs, isData, listVisible, type MountedSource } from './changes.ts';
 import { type ClusterFacts, mountsOfSpec } from './choose.ts';
@@ -83,8 +82,8 @@ export function listFormerMounts(
   const fresh = listWrittenVolumes(spec).filter((mount) => findVolumes(mount, volumes).length === 0);
   const mounted = new Set(inUse.flatMap(mountsOfSpec).flatMap((mount) => findVolumes(mount, volumes)));
   return volumes.flatMap((volume) => {
-    const slots = listCopies(volume).flatMap(({ LastUsedBy = [] }) => LastUsedBy.map(parseSlot));
-    const slot = slots.find(({ service }) => service === spec.Name);
+    const users = listCopies(volume).flatMap(({ LastUsedBy = [] }) => LastUsedBy);
+    const slot = users.find((user) => user.startsWith(`${spec.Name}.`))?.slice(spec.Name.length + 1);
     if (slot === undefined || mounted.has(volume)) return [];
     const { Name, Labels, Driver = 'local', Options } = volume;
     const isRemote = Driver !== 'local' || Object.keys(Options ?? {}).length > 0;
@@ -93,7 +92,7 @@ export function listFormerMounts(
       ...(isRemote && { DriverConfig: { Name: Driver, Options: Options ?? {} } }),
     };
     return fresh.flatMap((next) => {
-      const Source = next.Source?.includes('.Task.Slot') ? withSlotTemplate(Name, slot.number) : Name;
+      const Source = next.Source?.includes('.Task.Slot') ? withSlotTemplate(Name, Number(slot)) : Name;
       const current = { Type: 'volume', Source, Target: next.Target, VolumeOptions };
       return isSamePlace(current, next) ? [] : { key, current, next };
     });

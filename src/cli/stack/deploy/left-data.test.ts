@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { selfId } from '../../../api/testing/fake-node.ts';
@@ -11,7 +12,7 @@ async function deployed(files: Files, text = 'rows', flags = '') {
   const app = await project(files);
   const disk = new MemoryVolumes({ clock: app.api.node.clock, description: memoryDescription });
   app.api.node.volumes.set(selfId, disk);
-  app.track();
+  execFileSync('git', ['init', '-qb', 'main'], { cwd: app.cwd, env: app.env });
   expect(await app.deploy(`${flags}app`)).toMatchObject({ code: 0 });
   const { spec } = app.view().serviceByName('app_a');
   for (let slot = 1; slot <= (spec.Mode.Replicated.Replicas ?? 1); slot++)

@@ -7,6 +7,7 @@ import { printable, shellArgument } from '../../../lib/text.ts';
 import type { ApiVolume } from '../../../model/messages/api-types.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { PathError } from '../../../stack/file/location.ts';
+import type { LoadedStack, StackPlan } from '../../../stack/index.ts';
 import { describeSource, formatMountToKeep, mayHaveFiles } from '../../../stack/mounts/changes.ts';
 import {
   findVolumes,
@@ -18,8 +19,19 @@ import {
 } from '../../../stack/mounts/left-data.ts';
 import { refusals } from '../../../stack/refusals.ts';
 import { inBatches } from './batches.ts';
-import { allVolumes } from './mounts.ts';
-import type { PlanOptions, StackSource } from './plan.ts';
+
+/** A stack as its files describe it. */
+export interface WantedStack {
+  readonly stack: string;
+  readonly loaded: LoadedStack;
+  readonly plan: StackPlan;
+}
+
+export interface LeaveOptions {
+  readonly prune?: boolean;
+  /** The volumes and node paths that services may give up. */
+  readonly leaveVolume?: readonly string[];
+}
 
 /**
  * Returns a refusal for each volume or node path whose files a service would no longer see, unless
@@ -27,9 +39,9 @@ import type { PlanOptions, StackSource } from './plan.ts';
  */
 export async function refuseLeftData(
   client: Client,
-  source: StackSource,
+  source: WantedStack,
   present: readonly ServiceSpec[],
-  { prune, leaveVolume = [] }: PlanOptions,
+  { prune, leaveVolume = [] }: LeaveOptions,
 ): Promise<readonly PathError[]> {
   const wanted = source.plan.services;
   const services = new Map(present.map((spec) => [spec.Name, spec]));
@@ -37,7 +49,7 @@ export async function refuseLeftData(
   const changed = listLeftMounts(wanted, { services, strays: prune === true ? strays : [] });
   const added = wanted.filter(({ spec }) => !services.has(spec.Name) && listWrittenVolumes(spec).length > 0);
   if (changed.length + added.length === 0) return [];
-  const volumes = await allVolumes(client);
+  const volumes = (await client.volumes.list()).Volumes ?? [];
   const inUse = [...wanted.map(({ spec }) => spec), ...present];
   const left = [...changed, ...added.flatMap((service) => listFormerMounts(service, volumes, inUse))].filter(
     ({ current }) => !leaveVolume.includes(current.Source ?? ''),
@@ -68,7 +80,7 @@ async function losesFiles(client: Client, { current, next }: LeftMount, known: r
 }
 
 /** Words one refusal for all mounts of one source, with a line for each. */
-function explain(all: readonly LeftMount[], { stack, loaded }: StackSource): readonly PathError[] {
+function explain(all: readonly LeftMount[], { stack, loaded }: WantedStack): readonly PathError[] {
   const lines = new Set(all.map((one) => formatMountToKeep(one, stack, loaded.file)));
   return all.slice(0, 1).map(({ key, current, next }) => {
     const change = `${current.Target} would get ${next === undefined ? 'no mount' : describeSource(next)} in place of ${describeSource(current)}`;

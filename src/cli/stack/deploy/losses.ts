@@ -16,12 +16,9 @@ import { lookUpIn } from '../../../stack/file/interpolate.ts';
 import type { PathError } from '../../../stack/file/location.ts';
 import { joinObstacles } from '../../../stack/obstacles.ts';
 import type { Context } from '../../context.ts';
-import { refuseLeftData } from './left-data.ts';
-import type { PlanOptions, StackSource } from './plan.ts';
+import { type LeaveOptions, refuseLeftData, type WantedStack } from './left-data.ts';
 
-export interface LossOptions {
-  /** The volumes and node paths that services may give up. */
-  readonly leaveVolume?: readonly string[];
+export interface LossOptions extends LeaveOptions {
   /** The secrets that may get an earlier content again. */
   readonly revertSecret?: readonly string[];
   /** The command only compares, so it shows its plan, and warns of what would stop a deploy. */
@@ -42,9 +39,9 @@ interface Planned {
  */
 export async function checkLosses(
   ctx: Context,
-  source: StackSource,
+  source: WantedStack,
   { obstacles, services, checked }: Planned,
-  options: PlanOptions,
+  options: LossOptions & { readonly build?: boolean },
 ): Promise<{ readonly notices: readonly Notice[]; readonly variables: PlannedVariables | undefined }> {
   const { stack, loaded, plan } = source;
   const { file } = loaded;
