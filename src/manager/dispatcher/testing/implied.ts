@@ -5,7 +5,6 @@
 
 import { defined } from '../../../lib/defined.ts';
 import { isRecord } from '../../../lib/record.ts';
-import { forLastRelease } from '../../../model/last-release.ts';
 import type { NetworkState } from '../../../model/networks/network.ts';
 import type { NetworkAddresses, Node, Service, Task } from '../../../model/objects.ts';
 import { routesOf } from '../../../model/routes/routing.ts';
@@ -130,7 +129,7 @@ function nodeRecord({ id, network, status, manager }: Node): readonly Item[] {
 
 function peer(node: Node): readonly Item[] {
   const down = node.status.state === 'down' ? { down: true } : {};
-  const tunnel = node.tunnel?.key === undefined ? {} : { tunnelKey: node.tunnel.key, ...forLastRelease.tunnelPeer };
+  const tunnel = defined({ tunnelKey: node.tunnel?.key });
   return nodeRecord(node).map((item) => ({ ...item, ...down, ...tunnel }));
 }
 
