@@ -55,7 +55,7 @@ export function withKept(list: ImageList, rows: readonly ClusterImageRow[]): Ima
  * Returns a document for each image on the nodes, and for each image of services that no node has
  * pulled yet.
  */
-export function imageDocuments(view: ClusterView, { images, details = [] }: ImageList): readonly ImageDocument[] {
+export function imageDocuments(view: ClusterView, { images, details }: ImageList): readonly ImageDocument[] {
   const byId = new Map<string, Gathered>();
   const documentOf = (name: string, known: string | undefined) => {
     const { repository, tag, digest = known } = shownImageName(name);

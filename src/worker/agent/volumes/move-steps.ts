@@ -40,7 +40,7 @@ export class MoveSteps {
         this.#lastPasses.delete(name);
         if (action === 'unmark') {
           await unmark(moves, own, step);
-          return void stream.send({ kind: 'moved', digest: '' });
+          return stream.send({ kind: 'moved', digest: '' });
         }
         const { pass } = answer;
         if (pass === undefined) throw invalid(`the manager has named no pass for "${name}"`);
