@@ -2,7 +2,7 @@
  * Keeps a host from routing between its own networks. A node has to turn forwarding on, and the
  * kernel would then pass a neighbour's packets from any link to any other.
  */
-import type { Kernel } from '../kernel/kernel.ts';
+import { isMissing, type Kernel } from '../kernel/kernel.ts';
 import { tableName } from '../kernel/names.ts';
 import { entries, type Fields, field, type TablePlan, type TableView } from '../kernel/table.ts';
 import { linkPrefix } from './names.ts';
@@ -42,10 +42,14 @@ export async function wasUnrouted(kernel: Kernel, view: TableView | undefined): 
 
 /** Counts the packets that the chain has dropped since the table was last written whole. */
 export async function countUnrouted(kernel: Kernel): Promise<number> {
-  const listing = await kernel.read('nft', ['-j', 'list', 'table', 'ip', tableName]);
-  const drop = entries(listing)
-    .map((item) => field(item, 'rule'))
-    .findLast((rule) => rule?.['chain'] === chainName);
+  let listing: string;
+  try {
+    listing = await kernel.read('nft', ['-j', 'list', 'chain', 'ip', tableName, chainName]);
+  } catch (error) {
+    if (isMissing(error)) return 0;
+    throw error;
+  }
+  const drop = field(entries(listing).at(-1) ?? {}, 'rule');
   const [first = {}] = (drop?.['expr'] ?? []) as readonly Fields[];
   return Number(field(first, 'counter')?.['packets'] ?? 0);
 }
