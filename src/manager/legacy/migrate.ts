@@ -1,5 +1,7 @@
 /** Brings what earlier releases have stored to today's form, once for each cluster. */
 
+import { listManagersBehind } from '../../model/kinds.ts';
+import { forLastRelease } from '../../model/last-release.ts';
 import type { Store } from '../store/port.ts';
 import { deriveClaims } from './claims.ts';
 import { convertObjects } from './objects.ts';
@@ -21,6 +23,10 @@ export async function migrateStore(store: Store): Promise<void> {
   for (const migrate of migrations.slice(done)) await migrate(store);
   await store.transact((tx) => {
     const cluster = tx.cluster();
-    if (cluster !== undefined) tx.update('cluster', { ...cluster, convertedUpTo: migrationCount });
+    if (cluster === undefined) return;
+    // A manager would stop at a name that it does not know, and its tasks would start elsewhere.
+    const readByAll = forLastRelease.notedKinds.filter((kind) => listManagersBehind(tx, kind).length === 0);
+    const kinds = [...new Set([...(cluster.kinds ?? []), ...readByAll])];
+    tx.update('cluster', { ...cluster, kinds, convertedUpTo: migrationCount });
   });
 }
