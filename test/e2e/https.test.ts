@@ -86,7 +86,7 @@ test("a deploy names the CA's terms once, waits for the certificates and prints 
   await serves('https://shop.test');
   expect((await deploy()).stdout).not.toContain('terms');
   expect(await manager.ok(['route', 'ls'])).toMatch(
-    /https:\/\/shop.test +shop_web +:80 +1\/1 +2xx=1.* Pebble .*, until 20/,
+    /https:\/\/shop.test +shop_web +open +:80 +1\/1 +2xx=1.* Pebble .*, until 20/,
   );
   const metrics = await (await fetch(`http://${manager.address}:9323/metrics`)).text();
   expect(metrics).toMatch(/^tscluster_route_certificate_expiry_seconds\{host="shop.test"\} \d{6}/m);

@@ -137,7 +137,7 @@ test('a route to a port on which no task listens is pointed out', async () => {
     .toContain(
       'https://wrong.test has answered with 5xx and never with 2xx: port 81 is closed: the program listens on',
     );
-  expect(await ok('route ls')).toMatch(/web.test +web +:80 +2\/2 .*\n.*wrong.test +web +:81 +0\/2 /);
+  expect(await ok('route ls')).toMatch(/web.test +web +open +:80 +2\/2 .*\n.*wrong.test +web +open +:81 +0\/2 /);
   expect(await ok('route logs --status 5xx wrong.test')).toMatch(
     /Z n1 [\d.]+ POST wrong.test\/ 503 \d+ms web\.\d\S+ \(the task refused the connection/,
   );

@@ -35,7 +35,7 @@ test('tscluster dev serves routes as plain HTTP', async () => {
     403, 503, 403,
   ]);
   expect(await node.ok(['route', 'ls'])).toMatch(
-    new RegExp(`http://www.localhost:${port} +web +web.localhost +3xx=1\\b`),
+    new RegExp(`http://www.localhost:${port} +web +open +web.localhost +3xx=1\\b`),
   );
 
   const deploy = (route: string) =>

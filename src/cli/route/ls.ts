@@ -21,7 +21,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (options: ListOptions) => {
       const { Routes, Warnings } = await (await ctx.client()).routes.list({ answers: true });
       const sorted = Routes.toSorted((a, b) => naturally(a.URL, b.URL));
-      printList(ctx, columns(ctx.clock.now(), ctx.stdout.isTTY === true), sorted, {
+      printList(ctx, columns(ctx.clock.now()), sorted, {
         ...options,
         spare: ['TARGET'],
       });
@@ -29,11 +29,7 @@ export function define(command: Command, ctx: Context): void {
     });
 }
 
-/**
- * Defines the columns of `route ls`. Scripts count the columns, so only a terminal gets the newer
- * column `Access`.
- */
-function columns(now: number, isTerminal: boolean): Column<ApiRoute>[] {
+function columns(now: number): Column<ApiRoute>[] {
   const column = (field: string, value: (route: ApiRoute) => string, shown = true) => ({
     field,
     value,
@@ -43,7 +39,7 @@ function columns(now: number, isTerminal: boolean): Column<ApiRoute>[] {
   return [
     column('URL', ({ URL }) => URL),
     column('Service', ({ Service }) => Service),
-    column('Access', describeAccess, isTerminal),
+    column('Access', describeAccess),
     column('Target', targetText),
     column('Tasks', tasksText),
     column('Answers', answersText),
