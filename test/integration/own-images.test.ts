@@ -376,22 +376,22 @@ describe('what runs is what was meant', () => {
     expect(await findLines('../outside.tar')).toBeNull();
   });
 
-  test("a plan that interrupts a site prints the README's line, if two tasks may run at once", async () => {
-    const [line] = /deploy: \{ update_config.*\}/.exec(
-      readFileSync(new URL('../../README.md', import.meta.url), 'utf8'),
-    );
+  test('a plan that interrupts a site for its reservation prints the line that keeps it up', async () => {
+    const line = 'deploy: { update_config: { order: start-first } }';
+    const resources = { reservations: { memory: '10M' } };
     const site = { ...web, 'x-routes': [{ host: 'site.internal', port: 80, tls: 'internal' }] };
-    const hints = async (keys: object) => {
-      compose({ web: { ...site, environment: { A: '1' }, ...keys } });
+    const hints = async (keys: { deploy?: object }) => {
+      compose({ web: { ...site, environment: { A: '1' }, ...keys, deploy: { resources, ...keys.deploy } } });
       const { code, stderr } = await cli('stack diff site');
       expect(code, stderr).toBeLessThan(2);
       return stderr.includes(line);
     };
-    compose({ web: site });
+    compose({ web: { ...site, deploy: { resources } } });
     expect(await ok('stack deploy --build site')).not.toContain(line);
     expect([await hints({}), await hints({ volumes: ['/etc:/d:ro'] })]).toEqual([true, true]);
     for (const keys of [
       { environment: undefined },
+      { deploy: { resources: undefined } },
       { 'x-routes': undefined },
       { volumes: ['/d'] },
       { volumes: ['/etc:/d'] },
