@@ -28,9 +28,12 @@ export interface PlannedVariables {
   readonly haveChanged: boolean;
 }
 
-/** Plans the new record. A stack that has never used a variable needs none. */
+/**
+ * Plans the new record. A name stays while no file uses it, because a rollback may bring its use
+ * back. A stack that has never used a variable needs no record.
+ */
 export function planVariables({ uses }: LoadedStack, recorded: readonly string[]): PlannedVariables | undefined {
-  const names = fitVariables(uses.listSet());
+  const names = fitVariables([...uses.listSet(), ...recorded.filter((name) => !uses.has(name))]);
   return names.length + recorded.length === 0 ? undefined : { names, haveChanged: names.join() !== recorded.join() };
 }
 

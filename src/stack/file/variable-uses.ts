@@ -33,6 +33,11 @@ export class VariableUses {
     return [...this.#set].filter((name) => this.#unset.get(name)?.isOptional !== false).sort();
   }
 
+  /** Whether a file uses the variable, with or without a value. */
+  has(name: string): boolean {
+    return this.#set.has(name) || this.#empty.has(name) || this.#unset.has(name);
+  }
+
   /**
    * Lists the unset variables. An env file may give one its own default, as in `A=${A:-1}`, which
    * sets it.

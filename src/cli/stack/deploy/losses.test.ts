@@ -55,6 +55,15 @@ describe('a variable that was set at the last deploy', () => {
     expect([(await app.next()).code, app.task().ContainerSpec.Env]).toEqual([0, ['K=']]);
   });
 
+  test('still counts after a rollback has brought its use back', async () => {
+    const app = await deployed(key, { KEY: 'plum' });
+    app.write(one({ environment: { K: 'none' } }));
+    expect((await app.next()).code).toBe(0);
+    expect((await app.run('stack rollback -d app')).code).toBe(0);
+    app.write(key);
+    expect(await app.next()).toMatchObject(says(1, /^Error: .*KEY was set/m));
+  });
+
   test('is recorded by a deploy that changes nothing, which stays unchanged and restarts no task', async () => {
     const app = await deployed(one({ environment: { K: 'plum' } }));
     const { specVersion, revision, deployed: step, spec, previousSpec } = app.service();
