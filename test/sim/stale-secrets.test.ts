@@ -52,7 +52,7 @@ test('an outdated file stops the deploy, stack diff warns, and the flag lets it 
     stderr: expect.stringMatching(/^WARNING: a deploy would stop: .*which was replaced at 20\S+Z/),
   });
   expect(password()).toBe('new');
-  expect(await deploy('old', '--revert-secret shop_pw')).toMatchObject({ code: 0, stderr: '' });
+  expect(await deploy('old', '--revert-secret pw')).toMatchObject({ code: 0, stderr: '' });
   expect([await deploy('old'), password()]).toMatchObject([{ code: 0, stderr: '' }, 'old']);
 });
 
