@@ -70,3 +70,11 @@ test('a bridge that comes later is routed', async () => {
   await addNetwork(plain, '192.168.9', bridge, 'docker0');
   await expect.poll(() => reaches('192.168.9.2')).toBe(true);
 });
+
+test('a tunnel that comes later is routed', async () => {
+  const tunnel = (own: string, other: string) =>
+    `ip link add vpn0 type vxlan id 7 dstport 4999 local ${own} remote ${other}`;
+  await sh(lanOf(plain), tunnel('192.168.1.2', '192.168.1.1'));
+  await addNetwork(plain, '192.168.8', () => tunnel('192.168.1.1', '192.168.1.2'), 'vpn0');
+  await expect.poll(() => reaches('192.168.8.2')).toBe(true);
+});

@@ -106,8 +106,15 @@ describe('a routed port', () => {
   test('that loses its route ends the wait', async () => {
     const run = await withWeb();
     await run.put(web('deaf'));
-    await run.put(web('deaf', { routes: 'a.test:81,tls=off' }), 12_000);
+    await run.put(web('deaf', { routes: 'b.test:81,tls=off' }), 12_000);
     expect(shown(run, 'web')).toEqual(['completed', 'deaf']);
+  });
+
+  test('whose route moves to another closed port keeps the old release', async () => {
+    const run = await withWeb();
+    await run.put(web('deaf'));
+    await run.put(web('deaf', { routes: 'a.test:81,tls=off' }), 12_000);
+    expect(shown(run, 'web')).toEqual(['updating', 'deaf', 'good']);
   });
 
   test('on a node with a firewall holds up nothing', async () => {

@@ -220,7 +220,7 @@ describe('a deploy', () => {
     services.api['x-routes'] = ['a.test:80,tls=off'];
     const rig = await Rig.open(services);
     await rig.world.pass(8_000);
-    await check(rig.deploy({ api: 'deaf:2', web: 'web:2' }), 1, ['api:1', 'deaf:2']);
+    await check(rig.deploy({ api: 'deaf:2', web: 'web:2' }), 1, ['deaf:2']);
   });
 
   test('counts a migration that has completed on a host that has died since', async () => {
