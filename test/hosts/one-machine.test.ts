@@ -24,7 +24,7 @@ test('each command works at its first try, and the last one shows the page', asy
   expect(await pids(guest)).toHaveLength(3);
   // That section opens no port, which only further nodes need.
   expect((await guest.cli(['node', 'ls'])).stderr.trim().split('\n')).toEqual(
-    ['tcp/2377', 'udp/4789'].map((port) => expect.stringContaining(`ufw blocks ${port}`)),
+    ['tcp/2377', 'udp/2377'].map((port) => expect.stringContaining(`ufw blocks ${port}`)),
   );
 });
 
