@@ -1,12 +1,16 @@
 /** `secret update` and `config update`. */
 import type { Command } from 'commander';
+import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
-import type { FileKind } from '../../model/services/file-versions.ts';
+import { type FileKind, isSameFile, listVersions, usesVersion } from '../../model/services/file-versions.ts';
 import { isJobSpec } from '../../model/services/job.ts';
+import type { FileVersion } from '../../model/services/service.ts';
+import type { TaskSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readData } from '../read-data.ts';
+import { isStalled } from '../service/wait/outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/wait/progress.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -29,7 +33,7 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
       const { ID, Version, Spec } = await files.inspect(name);
       const Templating = 'Templating' in Spec ? Spec.Templating : undefined;
       const kept = { Name: Spec.Name, Labels: Spec.Labels ?? {}, ...defined({ Templating }) };
-      const earlier = await client.services.list();
+      const earlier = await client.services.list({}, { status: true });
       const updated = await files.roll(ID, Version.Index, { ...kept, Data: data.toString('base64') });
       printWarnings(ctx, updated);
       ctx.stdout.write(`${updated.ID}\n`);
@@ -37,24 +41,46 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
       if (options.detach === true) return;
       // Wait for all services that use the secret or config, so that a repeated command waits for
       // what the first command began.
-      const users = earlier.filter(({ Spec: spec }) => {
-        const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
-        const uses =
-          Secrets.some(({ SecretID }) => SecretID === updated.ID) ||
-          Configs.some(({ ConfigID }) => ConfigID === updated.ID);
-        return (uses || updated.Services.includes(spec.Name)) && !isJobSpec(spec);
-      });
-      for (const { Spec: spec, UpdateStatus: status } of users) {
-        if (status?.State !== 'paused' || updated.Services.includes(spec.Name)) continue;
-        const retry = `tscluster service update ${spec.Name}`;
-        ctx.stderr.write(
-          `${spec.Name} has this content already, and its update stays paused. To resume it, run "${retry}"\n`,
-        );
-      }
+      const users = earlier.filter(
+        ({ Spec: spec }) => (usesVersion(spec, updated.ID) || updated.Services.includes(spec.Name)) && !isJobSpec(spec),
+      );
+      const stalled = users.filter((one) => isStalled(one) && !updated.Services.includes(one.Spec.Name));
+      printWarnings(ctx, { Warnings: stalled.map(describeStall) });
+      const unconcerned = await listUnconcerned(client, stalled, { Kind: kind, Name: Spec.Name, ID: updated.ID });
       await waitForServices(
         ctx,
-        users.map((before) => ({ ref: before.Spec.Name, before })),
+        users.filter((one) => !unconcerned.includes(one)).map((before) => ({ ref: before.Spec.Name, before })),
         options,
       );
     });
+}
+
+function describeStall(service: ApiService): string {
+  const { Name } = service.Spec;
+  const head = `${Name} has this content already, and its`;
+  if (service.UpdateStatus?.State === 'paused')
+    return `${head} update stays paused. To resume it, run "tscluster service update ${Name}"`;
+  const held = service.ServiceStatus?.Held;
+  return held === undefined ? `${head} rollback stays paused` : `${head} update stays held: ${held.Message}`;
+}
+
+/**
+ * Lists the services whose paused or held update has nothing to do with this version: they had it
+ * before, and no task has another. Their failure must not fail the command, since a pipeline that
+ * writes its secrets first would never get to the deploy that mends them.
+ */
+async function listUnconcerned(
+  client: Client,
+  stalled: readonly ApiService[],
+  version: FileVersion,
+): Promise<readonly ApiService[]> {
+  if (stalled.length === 0) return [];
+  const tasks = await client.tasks.list({ service: stalled.map(({ ID }) => ID), 'desired-state': ['running'] });
+  const hasOtherVersion = (spec: TaskSpec): boolean =>
+    listVersions(spec).some((one) => isSameFile(one, version) && one.ID !== version.ID);
+  return stalled.filter(
+    ({ ID, Spec, PreviousSpec = Spec }) =>
+      !hasOtherVersion(PreviousSpec.TaskTemplate) &&
+      !tasks.some((task) => task.ServiceID === ID && hasOtherVersion(task.Spec)),
+  );
 }

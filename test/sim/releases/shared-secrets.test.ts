@@ -1,7 +1,7 @@
 /** What a rollback does with a secret that several services share, and what writing its present content does. */
 import { describe, expect, test } from 'vitest';
 import { describeScheduledJob } from './migrated-stack.ts';
-import { describeServer, healthy, Rig } from './rig.ts';
+import { describeServer, describeShop, healthy, Rig } from './rig.ts';
 
 const updatePassword = 'secret update shop_pw -';
 const usesPassword = { secrets: ['pw'] };
@@ -76,7 +76,8 @@ describe('writing the present content of a secret', () => {
     if (isRestarted) await rig.run('service restart shop_web');
     rig.refused.clear();
     await rig.world.pass(60_000);
-    const { text } = await rig.run(updatePassword, 'first');
+    const { code, text } = await rig.run(updatePassword, 'first');
+    expect([code, text]).toEqual([0, expect.stringContaining('WARNING: shop_web has this content already')]);
     await rig.settle(3_000);
     expect(rig.listRunning('web'), text).toEqual(['web:1', 'web:1', 'web:2']);
     expect((await rig.run(/To resume it, run "tscluster (.*)"/.exec(text)[1])).code).toBe(0);
@@ -95,6 +96,24 @@ describe('writing the present content of a secret', () => {
     const { text } = await rig.run(updatePassword, 'first');
     await rig.settle(5_000);
     expect(rig.listRunning(), text).toEqual(['api:1', 'web:1']);
+  });
+
+  test.each([
+    ['api', 'shop_api has this content already, and its update stays paused'],
+    ['migrate', 'shop_api has this content already, and its update stays held'],
+  ])('warns and exits with 0 while a release of %s still fails', async (key, warning) => {
+    const rig = await Rig.open(describeShop({ failure_action: 'pause' }));
+    expect((await rig.deploy({ migrate: 'once:2', api: 'api:2', [key]: 'bad:2' })).code).toBe(1);
+    const { code, text } = await rig.run(updatePassword, 'first');
+    expect([code, text]).toEqual([0, expect.stringContaining(`WARNING: ${warning}`)]);
+  });
+
+  test('exits with 1 if the paused release has brought that content, which the old tasks lack', async () => {
+    const rig = await openReplicas(3);
+    rig.writeFile('pw', 'second');
+    expect((await rig.deploy({ web: 'bad:2' })).code).toBe(1);
+    const { code, text } = await rig.run(updatePassword, 'second');
+    expect([code, rig.listServing('web')], text).toEqual([1, ['web:1 first', 'web:1 first']]);
   });
 
   test('retries a paused deploy that has brought only that content', async () => {
