@@ -65,7 +65,7 @@ function advanced(stored: ScheduleStatus, context: Context): ScheduleStatus {
   }
   const status = rewound(stored, context);
   const run = openRun(status);
-  const end = run && endOfRun(run, context);
+  const end = run && endOfRun(run, context, nextDue(context.dueAfter, status) <= now);
   return end === undefined ? serve(status, context) : withEnd(status, end, now);
 }
 

@@ -83,6 +83,38 @@ test('a global job does not wait for a node that is down, and fails without any'
   expect(shown().Runs).toMatchObject([{ Reason: 'no node can run it' }, { Outcome: 'succeeded' }]);
 });
 
+test('a run that may not be repeated fails with its node, and the next run starts elsewhere', async () => {
+  const { world, shown } = await job({}, { TaskTemplate: nginx({ RestartPolicy: { Condition: 'none' } }) });
+  world.agent = obedient;
+  await world.advance(40 * minute);
+  const [{ nodeId }] = world.tasks();
+  await world.node(nodeId, { state: 'down' });
+  await world.advance(20_000);
+  await world.node(nodeId, { state: 'ready' });
+  await world.advance(minute);
+  expect(shown().Counts).toEqual({});
+  await world.node(nodeId, { state: 'down' });
+  await world.advance(minute);
+  expect(shown().Runs).toMatchObject([{ Outcome: 'failed', Reason: `it needs node ${nodeId}, which is down` }]);
+  world.agent = (task) => (task.nodeId === nodeId ? undefined : ending(TaskState.complete)(task));
+  await world.advance(2 * hour);
+  expect(shown().Counts).toEqual({ failed: 1, succeeded: 2 });
+});
+
+test('a run that waits out a failover delay gives way to the next one', async () => {
+  const Labels = { 'tscluster.schedule': '@hourly', 'tscluster.failover-delay': '24h' };
+  const { world, shown } = await job({}, { Labels });
+  world.agent = obedient;
+  await world.advance(40 * minute);
+  const [{ nodeId }] = world.tasks();
+  await world.node(nodeId, { state: 'down' });
+  await world.advance(30 * minute);
+  expect(shown().Counts).toEqual({});
+  world.agent = (task) => (task.nodeId === nodeId ? undefined : ending(TaskState.complete)(task));
+  await world.advance(30 * minute);
+  expect(shown().Counts).toEqual({ failed: 1, succeeded: 1 });
+});
+
 test.each([
   [{}, 4],
   [{ Window: 1e9 }, 4],

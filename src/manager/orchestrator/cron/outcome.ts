@@ -7,12 +7,19 @@ import { ownLabels } from '../../../model/services/labels.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { formatDuration } from '../../../model/values/duration.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { isGlobal, type SlotTasks, slotsOf } from '../../../tasks/slot.ts';
-import { endedByItself, isLiveOn } from '../../../tasks/task.ts';
+import { hostnameOf } from '../../../tasks/name.ts';
+import { mayMove } from '../../../tasks/restarts.ts';
+import { currentTask, isGlobal, type SlotTasks, slotsOf } from '../../../tasks/slot.ts';
+import { endedByItself, isLiveOn, waitOf } from '../../../tasks/task.ts';
 import { jobSlotOf } from '../reconcile/job.ts';
 import { globalIntent } from '../reconcile/mode.ts';
 
 const reasonCharsMax = 300;
+/**
+ * How long a run that cannot go on elsewhere waits for its node. A node is down after seconds, and
+ * the end of the run stops a task that has merely been cut off.
+ */
+const returnWaitMs = 30_000;
 
 interface Context {
   readonly service: Service;
@@ -20,8 +27,12 @@ interface Context {
   readonly now: number;
 }
 
-/** Returns how a scheduled run has ended, or undefined if it goes on. */
-export function endOfRun({ iteration, startedAt, isRestored }: Run, context: Context): RunEnd | undefined {
+/**
+ * Returns how a scheduled run has ended, or undefined if it goes on. `isNextDue`: the time of a
+ * further run has come.
+ */
+export function endOfRun(run: Run, context: Context, isNextDue: boolean): RunEnd | undefined {
+  const { iteration, startedAt, isRestored } = run;
   const { service, view, now } = context;
   const own = [...view.tasksOfService(service.id)].filter((task) => task.jobIteration === iteration);
   const slots = slotsOf(own, (id) => view.get('node', id));
@@ -32,6 +43,11 @@ export function endOfRun({ iteration, startedAt, isRestored }: Run, context: Con
       task.status.state >= TaskState.starting && isLiveOn(task, view.get('node', task.nodeId));
     if (isRestored && !own.some(goesOn))
       return { outcome: 'failed', reason: 'the cluster was restored, and does not repeat work that may be done' };
+    const active = slots.filter(({ tasks }) => jobSlotOf(tasks, iteration).state === 'active');
+    const awaited = active.map((slot) => findDeadNode(slot, context, isNextDue));
+    const [node] = awaited;
+    if (node !== undefined && !awaited.includes(undefined))
+      return { outcome: 'failed', reason: `it needs node ${hostnameOf(node)}, which is down` };
     const limitMs = ownLabels.runTimeout.read(service.spec.Labels);
     if (now < startedAt + limitMs) return undefined;
     const reason = `it reached its time limit of ${formatDuration(limitMs * 1e6)}${error ? ` (${error})` : ''}`;
@@ -41,6 +57,18 @@ export function endOfRun({ iteration, startedAt, isRestored }: Run, context: Con
   if (last === undefined) return { outcome: 'succeeded', exitCode: 0 };
   if (!endedByItself(last)) return { outcome: 'failed', reason: 'its task lost its node' };
   return { outcome: 'failed', ...defined({ exitCode: last.status.container?.exitCode || undefined, reason: error }) };
+}
+
+/**
+ * Finds the node that is down, and for which the slot waits no longer. A task that may yet get a
+ * successor, or its volume, has time until the next run is due.
+ */
+function findDeadNode({ tasks }: SlotTasks, { view, now }: Context, isNextDue: boolean): Node | undefined {
+  const task = currentTask(tasks);
+  const node = task && view.get('node', waitOf(task)?.nodeId ?? task.nodeId);
+  if (task === undefined || node?.status.state !== 'down') return undefined;
+  const isStranded = task.nodeId !== '' && !mayMove(task) && now - node.status.since >= returnWaitMs;
+  return isNextDue || isStranded ? node : undefined;
 }
 
 function isComplete({ status }: Task): boolean {
