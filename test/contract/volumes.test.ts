@@ -6,6 +6,7 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -21,6 +22,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Clock } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
+import { stagingName } from '../../src/worker/storage/copy-up.ts';
 import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { type VolumeRequest, Volumes } from '../../src/worker/storage/volumes.ts';
 import { embed } from '../../src/worker/system/embedded.ts';
@@ -192,6 +194,37 @@ describe('copy-up', () => {
     });
     await expect(interrupted).rejects.toThrow('interrupted');
     expect(readdirSync(await volumes.use(copying, imageWith('seed')))).toEqual(['seed']);
+  });
+
+  test.each([false, true])('goes on in a volume that exists, after a kill in mid-file (bound: %s)', async (isBound) => {
+    const device = mkdtempSync(join(directory, 'share-'));
+    const own = { ...copying, fileSystem: isBound ? { type: 'none', device, options: 'bind' } : undefined };
+    const data = await volumes.use({ ...own, copy: false }, noImage);
+    const programs = mkdtempSync(join(directory, 'bin-'));
+    writeFileSync(join(programs, 'cp'), '#!/bin/sh\ntouch "$4/seed"; kill -9 $PPID\n', { mode: 0o755 });
+    const { text } = embed('src/worker/storage/embedded/copy-up.sh');
+    const args = ['--mount', 'sh', '-c', text, 'sh', programs, data, '0:0', '755', join(data, stagingName)];
+    expect(() => execFileSync('unshare', args, { env: { PATH: `${programs}:${process.env['PATH']}` } })).toThrow();
+    expect(readdirSync(data)).toEqual([stagingName]);
+    await volumes.use(own, imageWith('seed'));
+    expect([readdirSync(data), readFileSync(join(data, 'seed'), 'utf8')]).toEqual([['seed'], 'seed']);
+    await volumes.release('two');
+  });
+
+  test('has the files on the disk when it returns, so that a power cut leaves none empty', async () => {
+    const [disk, copy] = ['disk', 'copy'].map((name) => join(directory, `cut-${name}`));
+    execFileSync('sh', ['-c', `truncate -s 8M ${disk} && mkfs.ext4 -q ${disk}`]);
+    const fileSystem = { type: 'ext4', device: disk, options: 'loop' };
+    rmSync(join(await volumes.use(request('data', 'two', { fileSystem }), noImage), 'lost+found'), { recursive: true });
+    await volumes.use({ ...copying, fileSystem }, imageWith('seed'));
+    copyFileSync(disk, copy);
+    await volumes.release('two');
+    const after = { ...copying, name: 'after-cut', fileSystem: { ...fileSystem, device: copy } };
+    const data = await volumes.use({ ...after, copy: false }, noImage);
+    const files = readdirSync(data, { recursive: true }).map(String);
+    const texts = files.filter((path) => path.endsWith('seed')).map((path) => readFileSync(join(data, path), 'utf8'));
+    await volumes.release('two');
+    expect(texts).toEqual(['seed']);
   });
 
   test('does not follow a link that a running container puts in the volume', async () => {
