@@ -41,6 +41,9 @@ export interface GroupResult {
   readonly refusals: Refusals;
 }
 
+/** Assigns the task to a node, and returns that node. Undefined: none fits. */
+type Placer = (task: Task) => NodeInfo | undefined;
+
 /**
  * Chooses a node for each task, and reserves the task's resources there at once. `tasks` must share
  * a service and spec version, and `infos` must belong to one index. `infoOfTask` finds a
@@ -57,25 +60,40 @@ export function scheduleGroup(
   const filters = filtersFor(sample);
   const nodes: readonly NodeInfo[] = Array.isArray(infos) ? infos : [...infos];
   const levels = spreadLevels(sample.spec.Placement);
-  const createPlacer = (areUnfit: boolean) => {
+  const createPlacer = (areUnfit: boolean, avoided: readonly string[] = []): Placer => {
     const ranking = prepareRanking(sample, nodes, now);
-    const isEligible = (info: NodeInfo) => info.isUnfit === areUnfit && passesAll(filters, info);
+    const isEligible = (info: NodeInfo) =>
+      info.isUnfit === areUnfit && !avoided.includes(info.node.id) && passesAll(filters, info);
     const root = buildSpreadTree(nodes, levels, { ranking, isEligible, count: tasks.length });
     return (task: Task) => {
       const oldNode = task.replaces === undefined ? undefined : infoOfTask(task.replaces);
       return (
         root.place(task, filters) ??
-        (oldNode?.isUnfit === areUnfit ? placeOnPredecessorNode(task, filters, oldNode) : undefined)
+        (oldNode?.isUnfit === areUnfit && !avoided.includes(oldNode.node.id)
+          ? placeOnPredecessorNode(task, filters, oldNode)
+          : undefined)
       );
     };
   };
-  const placeOnSound = createPlacer(false);
-  let placeOnUnfit: typeof placeOnSound | undefined;
+  let placeOnSound: Placer | undefined;
+  let placeOnUnfit: Placer | undefined;
+  // Another node may get the image that these were denied. The verdict on the slot's failed starts
+  // relies on this order.
+  const placeOnUntried: Placer = (task) => {
+    const denied = task.failedStarts?.deniedNodeIds ?? [];
+    const info = denied.length === 0 ? undefined : createPlacer(false, denied)(task);
+    // The ranking for the other tasks does not count this one.
+    if (info !== undefined) placeOnSound = undefined;
+    return info;
+  };
   const placed: Placement[] = [];
   const unplaced: Task[] = [];
   for (const task of tasks) {
     const info =
-      placeAsPlanned(task, filters, nodes) ?? placeOnSound(task) ?? (placeOnUnfit ??= createPlacer(true))(task);
+      placeAsPlanned(task, filters, nodes) ??
+      placeOnUntried(task) ??
+      (placeOnSound ??= createPlacer(false))(task) ??
+      (placeOnUnfit ??= createPlacer(true))(task);
     if (info === undefined) unplaced.push(task);
     else placed.push({ task, nodeId: info.node.id, generic: info.assignedTo(task.id) });
   }

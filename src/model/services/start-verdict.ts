@@ -1,0 +1,20 @@
+/** The leader's verdict on a service whose start has failed, although the cluster keeps trying. */
+
+import type { Lack } from '../task.ts';
+
+/** Sent as it is in `ServiceStatus`. Waiting commands and the history of deploys both go by it. */
+export interface StartVerdict {
+  /**
+   * `route-port`: the program listens, but not where a route leads. `first-start`: a database's
+   * first start was interrupted. A later release may have more values.
+   */
+  readonly Reason: Lack | 'route-port' | 'first-start';
+  readonly Message: string;
+  /** False: it is too early to tell. */
+  readonly HasFailed: boolean;
+  /**
+   * When the failure was last confirmed, or else when the verdict is due. By the leader's clock, ms
+   * since the epoch.
+   */
+  readonly At: number;
+}

@@ -1,0 +1,122 @@
+/**
+ * Decides whether the start of a service has failed in a way that no update reports. Commands that
+ * wait and the history of deploys both use this one answer, so they agree. Pure.
+ */
+
+import { effectiveUpdateConfig } from '../../model/defaults.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { isUpdating } from '../../model/releases/update.ts';
+import { listRoutedPorts } from '../../model/routes/routing.ts';
+import { hasSchedule } from '../../model/services/job.ts';
+import { ownLabels } from '../../model/services/labels.ts';
+import type { StartVerdict } from '../../model/services/start-verdict.ts';
+import { isStopped } from '../../model/services/stopped.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { FailedStarts } from '../../model/task.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { findClosedCause, locateListener } from '../closed-port.ts';
+import { describeFailedStarts, getFailedStarts } from '../failed-starts.ts';
+import { isHealthyOn } from '../serving.ts';
+import { slotsOf } from '../slot.ts';
+import { isOnNode } from '../task.ts';
+import { isUpToDate } from '../up-to-date.ts';
+import { hasWorked } from './change.ts';
+import { revisedAt } from './migration.ts';
+
+/** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */
+const failingMs = 30_000;
+/** How long a program gets to open a route's port. Most programs listen sooner. */
+const listenMs = 10_000;
+/** How long a program gets that listens on another port. Some open a port for metrics first. */
+const otherPortMs = 60_000;
+
+/** Returns the verdict on the service's present spec. Undefined: nothing speaks against it. */
+export function judgeStart(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
+  // An update has its own verdict, and is first left to end.
+  if (isStopped(service) || isUpdating(service)) return undefined;
+  return judgeFirstStart(view, service) ?? judgeFailedStarts(view, service) ?? judgeRoutedPorts(view, service, now);
+}
+
+/** Fails a database whose init scripts may not have finished, although its next task is healthy. */
+function judgeFirstStart(view: ClusterView, service: Service): StartVerdict | undefined {
+  const tasks = [...view.tasksOfService(service.id)].filter(({ status }) => status.container?.firstStart);
+  const interrupted = slotsOf(tasks, (id) => view.get('node', id))
+    .flatMap((slot) => slot.tasks.slice(-1))
+    .findLast(({ status }) => status.container?.firstStart?.state === 'cut' && status.container.firstStart.hasScripts);
+  if (interrupted === undefined) return undefined;
+  const Message = 'the database may be incomplete, because its first start has failed';
+  return { Reason: 'first-start', Message, HasFailed: true, At: interrupted.meta.createdAt };
+}
+
+/**
+ * Fails a service that has never been updated and never run, if every slot that has had a node
+ * keeps failing for a lasting reason. A service with its own deadline gets all of that time.
+ */
+function judgeFailedStarts(view: ClusterView, service: Service): StartVerdict | undefined {
+  const { spec, updateStatus, workedVersion, specVersion } = service;
+  if (updateStatus !== undefined || workedVersion === specVersion) return undefined;
+  if (hasOwnDeadline(spec) || hasSchedule(spec.Labels)) return undefined;
+  const tasks = [...view.tasksOfService(service.id)];
+  if (!tasks.some((task) => getFailedStarts(task) !== undefined) || hasWorked(view, service)) return undefined;
+  const tried = slotsOf(tasks, (id) => view.get('node', id))
+    .flatMap((slot) => slot.tasks.slice(-1))
+    .filter((task) => isUpToDate(task, service, view))
+    .filter((task) => task.failedStarts !== undefined || task.status.state >= TaskState.assigned);
+  const hopeless = tried.flatMap((task) => findHopelessStarts(task) ?? []);
+  const [latest] = hopeless.toSorted((one, other) => other.lastAt - one.lastAt);
+  // A write since the last failure may have mended its cause, as by a login.
+  if (latest === undefined || hopeless.length < tried.length || latest.lastAt < service.meta.updatedAt)
+    return undefined;
+  const Message = describeFailedStarts(latest, spec.TaskTemplate.ContainerSpec.Image);
+  return { Reason: latest.reason, Message, HasFailed: true, At: latest.lastAt };
+}
+
+/** Returns the failed starts of the task's slot, unless waiting or another node may still help. */
+function findHopelessStarts(task: Task): FailedStarts | undefined {
+  const starts = getFailedStarts(task);
+  if (starts === undefined || !starts.hasTriedAllNodes || starts.lastAt - starts.firstAt < failingMs) return undefined;
+  // The task's node has the image by now, or is pulling it.
+  return starts.reason === 'image' && isOnNode(task) ? undefined : starts;
+}
+
+/** Returns the first failure among the ports of the service's routes, or else the first doubt. */
+function judgeRoutedPorts(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
+  const ports = listRoutedPorts(service.spec);
+  if (ports.length === 0) return undefined;
+  const running = [...view.tasksOfService(service.id)].filter((task) =>
+    isHealthyOn(task, view.get('node', task.nodeId)),
+  );
+  if (running.length === 0) return undefined;
+  const verdicts = ports.flatMap((port) => judgePort(port, running, service, now) ?? []);
+  return verdicts.find(({ HasFailed }) => HasFailed) ?? verdicts[0];
+}
+
+/**
+ * Fails a port that all tasks refuse while the program listens elsewhere. A program that listens
+ * nowhere gets time to show where it will, and never fails.
+ */
+function judgePort(port: number, running: readonly Task[], service: Service, now: number): StartVerdict | undefined {
+  if (running.some(({ status }) => status.routed?.open.includes(port))) return undefined;
+  const At = findPortDeadline(port, running, service, now);
+  const cause = findClosedCause(port, running);
+  if (now < At) return { Reason: 'route-port', Message: cause ?? `port ${port} is not open yet`, HasFailed: false, At };
+  return cause === undefined ? undefined : { Reason: 'route-port', Message: cause, HasFailed: true, At };
+}
+
+/** Returns until when these tasks may keep the port closed. */
+function findPortDeadline(port: number, running: readonly Task[], service: Service, now: number): number {
+  const { spec } = service;
+  const { monitorMs } = effectiveUpdateConfig(spec.UpdateConfig);
+  // The nodes have yet to check a new route's port, or cannot check it.
+  if (!running.every(({ status }) => status.routed?.closed.includes(port))) return revisedAt(service) + monitorMs;
+  // The oldest task counts, or the restarts of one replica would put the verdict off for ever.
+  const runningSince = running.reduce((first, task) => Math.min(first, task.runningSince ?? now), now);
+  const slowMs = hasOwnDeadline(spec) ? ownLabels.progressDeadline.read(spec.Labels) : otherPortMs;
+  const patienceMs = locateListener(port, running) === 'other-port' ? slowMs : listenMs;
+  return Math.max(revisedAt(service), runningSince) + monitorMs + patienceMs;
+}
+
+function hasOwnDeadline({ Labels }: ServiceSpec): boolean {
+  return Object.hasOwn(Labels, ownLabels.progressDeadline.name);
+}
