@@ -45,14 +45,15 @@ export function whyStays(view: ClusterView, service: Service): string | undefine
   return tasks[0] && whyTied(view, tasks[0], spec);
 }
 
-function whyTied(view: ClusterView, task: Task, { UpdateConfig }: ServiceSpec): string | undefined {
+function whyTied(view: ClusterView, task: Task, { Labels, UpdateConfig }: ServiceSpec): string | undefined {
   if (task.spec.Networks?.some(({ Target }) => (view.get('network', Target)?.spec.Name ?? Target) === 'host'))
     return 'it uses the ports of its host';
   const written = (task.spec.ContainerSpec.Mounts ?? []).filter(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
   const isLocal = written.some(({ Type, Source }) => Type !== 'volume' || !Source || Source.includes('.Node'));
   if (isLocal || listLocalVolumes(view, task).length > 0 || task.status.container?.anonymousVolumes !== undefined)
     return 'its data is stored on the nodes where it runs';
-  const mayOverlap = written.length === 0 || safeUpdateConfig(task.spec, UpdateConfig).order === 'start-first';
+  const { order } = safeUpdateConfig({ Labels, TaskTemplate: task.spec }, UpdateConfig);
+  const mayOverlap = written.length === 0 || order === 'start-first';
   return mayOverlap ? undefined : 'it writes to a volume, and its update order is stop-first';
 }
 

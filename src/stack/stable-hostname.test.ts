@@ -4,7 +4,10 @@ import { addStableHostname, sharesDataFolder } from './stable-hostname.ts';
 const mount = (Target: string, more = {}) => ({ Mounts: [{ Type: 'volume', Source: 'data', Target, ...more }] });
 
 function makeSpec({ Mode = { Replicated: {} }, Networks = [], ...container } = {}) {
-  return { Mode, TaskTemplate: { Networks, ContainerSpec: { ...mount('/var/lib/rabbitmq'), ...container } } };
+  return {
+    Mode,
+    TaskTemplate: { Networks, ContainerSpec: { Image: 'own', ...mount('/var/lib/rabbitmq'), ...container } },
+  };
 }
 
 function choose(wanted: object, existing?: object): string | undefined {

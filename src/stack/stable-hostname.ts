@@ -2,6 +2,7 @@
 
 import type { ServiceSpec } from '../model/spec.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
+import { databases } from '../model/volumes/databases.ts';
 import { describeHostnameRisk, findNodeNameSetting } from '../model/volumes/hostname-risk.ts';
 
 const labelCharsMax = 63;
@@ -36,11 +37,12 @@ export function sharesDataFolder(one: ServiceSpec, other: ServiceSpec): boolean 
   return source !== undefined && source === findDataSource(other);
 }
 
-function findDataSource({ TaskTemplate }: ServiceSpec): string | undefined {
-  const target = dataFolderOf(TaskTemplate)?.target;
-  return TaskTemplate.ContainerSpec.Mounts?.find(({ Target }) => Target === target)?.Source;
+function findDataSource(spec: ServiceSpec): string | undefined {
+  const target = dataFolderOf(spec)?.target;
+  return spec.TaskTemplate.ContainerSpec.Mounts?.find(({ Target }) => Target === target)?.Source;
 }
 
-function mayRecordHostname({ TaskTemplate }: ServiceSpec): boolean {
-  return ['RabbitMQ', 'MongoDB'].includes(dataFolderOf(TaskTemplate)?.database ?? '');
+function mayRecordHostname(spec: ServiceSpec): boolean {
+  const database = dataFolderOf(spec)?.database;
+  return database === databases.rabbitmq || database === databases.mongo;
 }

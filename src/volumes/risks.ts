@@ -8,6 +8,7 @@ import { findCommonVolume } from '../model/services/renamed.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
+import { databaseOf } from '../model/volumes/database-servers.ts';
 import { isNamedVolume, oneNodeLabel } from '../model/volumes/volume.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
@@ -30,7 +31,7 @@ export function listVolumeRisks(view: ClusterView, service: Service): readonly s
   const consumer = imagineConsumer(view, service);
   return [
     // A database stops first whatever its spec says.
-    ...(dataFolderOf(TaskTemplate) === undefined ? warnOfOrder(consumer) : []),
+    ...(dataFolderOf(service.spec) === undefined ? warnOfOrder(consumer) : []),
     ...listLastingVolumes(view, consumer.task).flatMap((volume) => [
       ...(needsOneFolder(view, consumer, volume) ? warnOfSplit(view, consumer, volume) : []),
       ...warnOfSecondServer(view, consumer, volume),
@@ -53,10 +54,10 @@ function needsOneFolder(view: ClusterView, consumer: VolumeConsumer, volume: str
 /** Warns of `start-first` for a service that writes to a volume. */
 export function warnOfOrder({ spec, task }: VolumeConsumer): readonly string[] {
   if (![spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first')) return [];
-  const folder = dataFolderOf(spec.TaskTemplate);
+  const folder = dataFolderOf(spec);
   if (folder !== undefined) {
     return [
-      `service ${spec.Name} stops first in spite of start-first: ${folder.target} is the data folder of ${folder.database}, and two servers on it would destroy the data`,
+      `service ${spec.Name} stops first in spite of start-first: ${folder.target} is the data folder of ${folder.database.title}, and two servers on it would destroy the data`,
     ];
   }
   const written = listTaskVolumes(task, undefined).find(({ mount }) => mount.ReadOnly !== true);
@@ -125,11 +126,13 @@ function explainSeparation(
  * a service is renamed.
  */
 export function warnOfSecondServer(view: ClusterView, consumer: VolumeConsumer, volume: string): readonly string[] {
-  if (isJobSpec(consumer.spec) || dataFolderOf(consumer.spec.TaskTemplate) === undefined) return [];
+  const isServer = ({ spec }: VolumeConsumer): boolean =>
+    !isJobSpec(spec) && databaseOf(spec) !== undefined && dataFolderOf(spec) !== undefined;
+  if (!isServer(consumer)) return [];
   return listSharers(view, consumer, volume)
     .filter(
       (other) =>
-        !isJobSpec(other.spec) &&
+        isServer(other) &&
         findCommonVolume(consumer.spec, other.spec) !== undefined &&
         !isPinnedApart(view, consumer, [other]),
     )

@@ -8,11 +8,11 @@ import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
 import type { SavedClaim } from '../model/backups/backup.ts';
 import type { Node, Service } from '../model/objects.ts';
-import { imageIn } from '../model/releases/image-pin.ts';
 import { stackLabel } from '../model/services/labels.ts';
 import { isStopped } from '../model/services/stopped.ts';
 import type { ClusterView } from '../model/view.ts';
-import { dataFolderOf, findImageFolder } from '../model/volumes/data-folders.ts';
+import { dataFolderOf } from '../model/volumes/data-folders.ts';
+import { databaseOf } from '../model/volumes/database-servers.ts';
 import { isOnNode } from '../tasks/task.ts';
 import { listGroupsToSave, listRestoredOwners } from './backups.ts';
 import { listClaimedCopies, listOwners } from './claims.ts';
@@ -110,13 +110,7 @@ function findStack(owners: readonly VolumeConsumer[]): string | undefined {
   return owners.flatMap(({ spec }) => spec.Labels[stackLabel] ?? [])[0];
 }
 
-/**
- * Whether the consumer is a database, judging by the folder that it writes, or by the name of its
- * image.
- */
+/** Whether the consumer is a database's server, or writes to a database's folder. */
 function isDatabase({ spec }: VolumeConsumer): boolean {
-  const name = imageIn(spec)
-    .replace(/^.*\//, '')
-    .replace(/[:@].*/, '');
-  return (dataFolderOf(spec.TaskTemplate) ?? findImageFolder(name)) !== undefined;
+  return (databaseOf(spec) ?? dataFolderOf(spec)) !== undefined;
 }

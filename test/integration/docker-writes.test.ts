@@ -110,6 +110,7 @@ const ofSite = {
   optionalDependencies: 'app_b',
   routes: 'a.test:81,tls=off',
   sticky: 'false',
+  database: 'false',
   rebalance: 'false',
   exclusive: 'true',
   autoscale: 'min=1,max=3,cpu=70',

@@ -47,7 +47,7 @@ function isDemanded(task: Task, service: Service, view: ClusterView): boolean {
 }
 
 function mustLeaveFirst(task: Task, next: Task | undefined, { spec }: Service, view: ClusterView): boolean {
-  if (task.leave.reason === 'volume' || ownsVolume(view, spec) || dataFolderOf(spec.TaskTemplate)) return true;
+  if (task.leave.reason === 'volume' || ownsVolume(view, spec) || dataFolderOf(spec)) return true;
   const writes = task.spec.ContainerSpec.Mounts?.some(({ ReadOnly }) => !ReadOnly);
   if (writes && spec.UpdateConfig?.Order !== 'start-first') return true;
   // The user wants the node empty, also if the task can run nowhere else.
@@ -58,7 +58,7 @@ function mustLeaveFirst(task: Task, next: Task | undefined, { spec }: Service, v
 }
 
 function updatesStopFirst({ id, spec, updateStatus, rollbackRevision }: Service, view: ClusterView): boolean {
-  if (dataFolderOf(spec.TaskTemplate) !== undefined) return true;
+  if (dataFolderOf(spec) !== undefined) return true;
   if (!updateStatus?.state.startsWith('rollback')) return spec.UpdateConfig?.Order !== 'start-first';
   if (spec.RollbackConfig !== undefined) return spec.RollbackConfig.Order !== 'start-first';
   const left = view.get('revision', `${id}.${rollbackRevision - 1}`)?.spec;

@@ -36,7 +36,7 @@ function withOrder(config: UpdateConfig | undefined, order: UpdateOrder): Update
 /** Returns the settings by which an update to this spec replaces tasks. */
 export function readUpdateConfig(spec: ServiceSpec): EffectiveUpdateConfig {
   const order = startsFirstByDefault(spec) ? 'start-first' : 'stop-first';
-  return safeUpdateConfig(spec.TaskTemplate, withOrder(spec.UpdateConfig, order));
+  return safeUpdateConfig(spec, withOrder(spec.UpdateConfig, order));
 }
 
 /**
@@ -44,7 +44,7 @@ export function readUpdateConfig(spec: ServiceSpec): EffectiveUpdateConfig {
  * it takes from the updates.
  */
 export function readRollbackConfig(spec: ServiceSpec, inherited: UpdateOrder = 'stop-first'): EffectiveUpdateConfig {
-  return safeUpdateConfig(spec.TaskTemplate, withOrder(spec.RollbackConfig, inherited));
+  return safeUpdateConfig(spec, withOrder(spec.RollbackConfig, inherited));
 }
 
 /** Whether a rollback takes the order start-first from the updates, provided that there is room. */

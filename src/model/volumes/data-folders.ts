@@ -5,72 +5,32 @@
 
 import type { EffectiveUpdateConfig } from '../defaults.ts';
 import { effectiveUpdateConfig } from '../defaults.ts';
-import type { TaskSpec, UpdateConfig } from '../spec.ts';
+import { ownLabels } from '../services/labels.ts';
+import type { ServiceSpec, UpdateConfig } from '../spec.ts';
+import { databaseAt, databaseOf, isDatabaseImage, isRepackaged } from './database-servers.ts';
+import type { Database } from './databases.ts';
 
-interface Database {
-  /**
-   * The usual mount targets, including all paths below them. `/data` is too common to indicate a
-   * database.
-   */
-  readonly folders: readonly string[];
-  /**
-   * Matches the images of the database's servers, by the last part of the image's name. Redis has
-   * no pattern, because it is mostly a cache.
-   */
-  readonly images?: RegExp;
-  /** Where those images write. Absent: in the first of `folders`. */
-  readonly imageFolder?: string;
-}
+type Subject = Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>;
 
-const databases: Readonly<Record<string, Database>> = {
-  PostgreSQL: {
-    folders: ['/var/lib/postgresql', '/var/lib/pgsql', '/bitnami/postgresql', '/home/postgres/pgdata'],
-    images: /^(postgres(ql)?|postgis|pgvector|timescaledb)$/,
-    imageFolder: '/var/lib/postgresql/data',
-  },
-  'MySQL or MariaDB': {
-    folders: ['/var/lib/mysql', '/bitnami/mysql', '/bitnami/mariadb'],
-    images: /^(mysql(-server)?|mariadb|percona(-server)?)$/,
-  },
-  MongoDB: { folders: ['/data/db', '/data/configdb', '/var/lib/mongodb', '/bitnami/mongodb'], images: /^mongo(db)?$/ },
-  'Redis or Valkey': { folders: ['/var/lib/redis', '/var/lib/valkey', '/bitnami/redis', '/bitnami/valkey'] },
-  etcd: { folders: ['/var/lib/etcd', '/etcd-data', '/bitnami/etcd'] },
-  'SQL Server': { folders: ['/var/opt/mssql'], images: /^(mssql-server|azure-sql-edge)$/ },
-  Elasticsearch: { folders: ['/usr/share/elasticsearch/data'], images: /^elasticsearch$/ },
-  OpenSearch: { folders: ['/usr/share/opensearch/data'], images: /^opensearch$/ },
-  ClickHouse: { folders: ['/var/lib/clickhouse'], images: /^clickhouse(-server)?$/ },
-  Cassandra: { folders: ['/var/lib/cassandra'], images: /^cassandra$/ },
-  CockroachDB: { folders: ['/cockroach/cockroach-data'] },
-  CouchDB: { folders: ['/opt/couchdb/data'], images: /^couchdb$/ },
-  InfluxDB: { folders: ['/var/lib/influxdb', '/var/lib/influxdb2'] },
-  Kafka: { folders: ['/var/lib/kafka', '/bitnami/kafka'] },
-  RabbitMQ: { folders: ['/var/lib/rabbitmq'] },
-};
-
-/** Finds where a database's image writes, by the last part of the image's name. */
-export function findImageFolder(name: string): string | undefined {
-  const database = Object.values(databases).find(({ images }) => images?.test(name));
-  return database?.imageFolder ?? database?.folders[0];
-}
-
-/** Finds the first mount that outlives the task, and in which a database writes. */
-export function dataFolderOf({
-  ContainerSpec,
-}: TaskSpec): { readonly target: string; readonly database: string } | undefined {
-  for (const { Source, Target: target, ReadOnly } of ContainerSpec.Mounts ?? []) {
-    if (!Source || ReadOnly === true) continue;
+/**
+ * Finds the volume or bind with a database's files to which the service writes. It need not be known
+ * as their server, since an owner's script may start one.
+ */
+export function dataFolderOf(spec: Subject): { readonly target: string; readonly database: Database } | undefined {
+  if (!ownLabels.database.read(spec.Labels)) return undefined;
+  const server = databaseOf(spec);
+  if (server?.persists && server.mount?.Source) return { target: server.mount.Target, database: server.database };
+  for (const { Source, Target: target, ReadOnly } of spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
     const database = databaseAt(target);
-    if (database !== undefined) return { target, database };
+    if (Source && ReadOnly !== true && database !== undefined) return { target, database };
   }
   return undefined;
 }
 
-/** Returns the database that usually writes at this path of a container. */
-export function databaseAt(target: string): string | undefined {
-  const path = `${target}/`.replace(/\/(\.?\/)+/g, '/');
-  return Object.entries(databases).find(([, { folders }]) =>
-    folders.some((folder) => path.startsWith(`${folder}/`)),
-  )?.[0];
+/** Whether the service may start a database's server, from the image of a known publisher. */
+export function isStockDatabase(spec: Subject): boolean {
+  const { Image } = spec.TaskTemplate.ContainerSpec;
+  return isDatabaseImage(Image) && !isRepackaged(Image) && (databaseOf(spec) ?? dataFolderOf(spec)) !== undefined;
 }
 
 /** Whether this path of a host is a socket, a device, its time zone or the like, and no data. */
@@ -87,9 +47,11 @@ export function holdsSettings(target: string): boolean {
 }
 
 /**
- * Returns the settings by which tasks of this spec replace others. A database always stops first.
+ * Returns the settings by which tasks of this spec replace others. A database stops first, unless
+ * none of its files outlast a task.
  */
-export function safeUpdateConfig(task: TaskSpec, config: UpdateConfig | undefined): EffectiveUpdateConfig {
+export function safeUpdateConfig(spec: Subject, config: UpdateConfig | undefined): EffectiveUpdateConfig {
   const effective = effectiveUpdateConfig(config);
-  return dataFolderOf(task) === undefined ? effective : { ...effective, order: 'stop-first' };
+  const keepsFiles = databaseOf(spec)?.persists && ownLabels.sticky.read(spec.Labels);
+  return keepsFiles || dataFolderOf(spec) !== undefined ? { ...effective, order: 'stop-first' } : effective;
 }

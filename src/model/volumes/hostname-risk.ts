@@ -6,6 +6,7 @@
 import { replicasOf } from '../defaults.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { dataFolderOf } from './data-folders.ts';
+import { databases } from './databases.ts';
 
 /**
  * Says what a new task's hostname would do to the data of this service, or returns undefined if it
@@ -17,11 +18,11 @@ export function describeHostnameRisk(spec: ServiceSpec): string | undefined {
   // On the host's network, a task has its host's name.
   if (Hostname || Networks.some(({ Target }) => Target === 'host')) return undefined;
   if (spec.Mode.Replicated === undefined || replicasOf(spec) > 1) return undefined;
-  const database = dataFolderOf(spec.TaskTemplate)?.database;
+  const database = dataFolderOf(spec)?.database;
   // RabbitMQ appends the hostname to a node's name that has none.
-  if (database === 'RabbitMQ' && !findNodeNameSetting(spec)?.includes('@'))
+  if (database === databases.rabbitmq && !findNodeNameSetting(spec)?.includes('@'))
     return 'RabbitMQ names its folder by the hostname, so it is empty after each restart or update';
-  if (database === 'MongoDB' && [...Command, ...Args].some((word) => word.includes('--replSet')))
+  if (database === databases.mongo && [...Command, ...Args].some((word) => word.includes('--replSet')))
     return 'a replica set of MongoDB records the hostname unless it was given another name, and then does not serve after a restart or update';
   return undefined;
 }

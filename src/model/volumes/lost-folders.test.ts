@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { packedMode } from '../services/packed-files.ts';
-import { findDatabaseMount, findMovedData, predictImageVolume } from './database-servers.ts';
+import { findMovedData, predictImageVolume } from './database-servers.ts';
 import { hidesDatabase, listLostFolders } from './lost-folders.ts';
 
 const data = '/var/lib/postgresql/data';
@@ -57,17 +57,4 @@ test.each([
   ['somebody/postgres:16', undefined],
 ])('the name %s shows the volume %s', (image, target) => {
   expect(predictImageVolume(image)).toBe(target);
-});
-
-test.each<[object, string | undefined]>([
-  [{ Image: 'own', Mounts: [volume('/var/lib/mysql')], Command: ['start.sh'] }, '/var/lib/mysql'],
-  [{ Image: 'own', Mounts: [volume('/pg')], Env: ['PGDATA=/pg/16'] }, '/pg'],
-  [{ Image: 'postgres', Mounts: [volume('/var/lib/postgresql'), volume(data)] }, data],
-  [{ Image: 'mongo', Mounts: [volume('/data/configdb'), volume('/data/db')] }, '/data/db'],
-  [{ Image: 'mysql', Mounts: [volume('/db')], Args: ['--datadir', '/db'], Env: ['PGDATA=/pg'] }, '/db'],
-  [{ Image: 'geth', Mounts: [volume('/db')], Args: ['--datadir', '/db'] }, undefined],
-  [{ Image: 'own', Mounts: [volume('/var/lib/mysql', { ReadOnly: true })] }, undefined],
-  [{ Image: 'rabbitmq', Mounts: [volume('/var/lib/rabbitmq')] }, undefined],
-])('the database of %j is in the mount at %s', (container, target) => {
-  expect(findDatabaseMount(container)?.Target).toBe(target);
 });

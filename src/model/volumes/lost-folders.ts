@@ -6,15 +6,15 @@
 
 import { listed } from '../../lib/listed.ts';
 import { isPacked } from '../services/packed-files.ts';
-import { databaseAt, holdsSettings, isSystemPath } from './data-folders.ts';
+import { holdsSettings, isSystemPath } from './data-folders.ts';
 import {
   type ContainerLayout,
-  findConfiguredFolder,
+  databaseAt,
   findMountOver,
-  findServerFolder,
+  identifyDatabase,
+  isDatabaseImage,
   isRepackaged,
   isWithin,
-  runsOtherProgram,
 } from './database-servers.ts';
 import { type AnonymousVolume, isNamedVolume } from './volume.ts';
 
@@ -31,7 +31,6 @@ export interface LostFolder {
 
 /** Folders that must follow the image, or whose files nobody misses. */
 const disposable = /\/(node_modules|vendor|\.?venv|\.next|\.?cache|tmp|run|logs?|configdb)(\/|$)/;
-const cacheImages = /(^|\/)(redis|valkey)([:@]|$)/;
 
 /**
  * Lists the lost folders of a container. `anonymous` are the volumes that its node reports, since
@@ -85,26 +84,26 @@ function findUnkeptDatabase(container: ContainerLayout): string | undefined {
   const { Image, Mounts = [], Env = [], Args = [] } = container;
   const anonymous = Mounts.find(({ Type, Source, Target }) => Type === 'volume' && !Source && databaseAt(Target));
   if (anonymous !== undefined) return anonymous.Target;
-  const folder = findServerFolder(container);
+  const folder = isDatabaseImage(Image) ? identifyDatabase(container, undefined)?.folder : undefined;
   if (folder === undefined) return undefined;
   // A tmpfs says that the data may go.
   const chosen = Mounts.filter(({ Type, Source, ReadOnly }) => (Source || Type === 'tmpfs') && ReadOnly !== true);
   const mayHaveData = (target: string): boolean =>
     databaseAt(target) !== undefined ||
     isWithin(target, folder) ||
-    [folder, ...Env, ...Args].some((text) => text.includes(target)) ||
+    isWithin(folder, target) ||
+    [...Env, ...Args].some((text) => text.includes(target)) ||
     (isRepackaged(Image) && !holdsSettings(target) && !isSystemPath(target));
   return chosen.some(({ Target }) => mayHaveData(Target)) ? undefined : folder;
 }
 
 /** Whether the files of an image's volume matter, and the spec mounts nothing at or below it. */
 function losesImageVolume(container: ContainerLayout, target: string): boolean {
-  if (cacheImages.test(container.Image)) return false;
-  const database = databaseAt(target);
-  if (database !== undefined) {
-    const dataFolder = findConfiguredFolder(container, database) ?? target;
-    if (runsOtherProgram(container) || !isWithin(dataFolder, target)) return false;
-  }
+  if (target.startsWith('/docker-entrypoint')) return false;
+  const server = identifyDatabase(container, undefined);
+  if (server?.persists === false) return false;
+  const isUnused = server === undefined || !(isWithin(server.folder, target) || isWithin(target, server.folder));
+  if (databaseAt(target) !== undefined && isUnused && (server ?? isDatabaseImage(container.Image))) return false;
   const mounted = [...(container.Mounts ?? []).map(({ Target }) => Target), ...listUploads(container)];
   return !mounted.some((path) => isWithin(path, target));
 }

@@ -6,20 +6,10 @@
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
 import type { ContainerSpec } from '../../model/spec.ts';
-import { findDatabaseMount, isWithin, readVariable } from '../../model/volumes/database-servers.ts';
+import { databaseOf, isWithin, readVariable } from '../../model/volumes/database-servers.ts';
 import type { StackPlan } from '../convert.ts';
 import type { Notice } from './notices.ts';
 import type { Operation } from './operations.ts';
-
-/** The variables that set a database's password. Each also has a form with `_FILE`. */
-const passwordVariables = [
-  'POSTGRES_PASSWORD',
-  'MYSQL_ROOT_PASSWORD',
-  'MYSQL_PASSWORD',
-  'MARIADB_ROOT_PASSWORD',
-  'MARIADB_PASSWORD',
-  'MONGO_INITDB_ROOT_PASSWORD',
-];
 
 /**
  * Notes each database that stays on its volume and gets another password. No note quotes a
@@ -31,8 +21,9 @@ export function noteChangedPasswords({ services }: StackPlan, operations: readon
     const { spec, existing } = written.findLast(({ name }) => name === Name) ?? {};
     if (spec === undefined || existing === undefined) return [];
     const [before, after] = [existing.Spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec];
-    const source = findDatabaseMount(after)?.Source;
-    if (!source || source !== findDatabaseMount(before)?.Source) return [];
+    const server = databaseOf(spec);
+    if (!server?.mount?.Source || server.mount.Source !== databaseOf(existing.Spec)?.mount?.Source) return [];
+    const { passwordVariables = [] } = server.database;
     const known = passwordVariables.flatMap((name) => identifyPassword(before, name) ?? []);
     // A first password needs no note: it mends a start that has failed for the lack of a password,
     // and so has written nothing.

@@ -70,7 +70,7 @@ function settlePort(
 ): SettledPort {
   if (port.HostIP !== undefined || isOpenedOnPurpose(port, entry)) return { port };
   const open = before.filter((old) => hostIpOf(old.port.HostIP) === undefined);
-  const isDatabase = isDatabasePort(entry, port.TargetPort);
+  const isDatabase = isDatabasePort(spec, port.TargetPort);
   const isNewDatabase = isDatabase && !open.some((old) => old.port.TargetPort === port.TargetPort);
   const reason = isNewDatabase ? "it is a database's" : describeNewBypass(port, spec, open);
   if (reason === undefined) return isDatabase ? { port, notice: warnOfOpenDatabase(port) } : { port };

@@ -3,7 +3,7 @@
 import { sameSpec } from '../../model/equal.ts';
 import type { ApiVolume, ApiVolumeOnNode } from '../../model/messages/api-types.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { databaseAt } from '../../model/volumes/data-folders.ts';
+import { databaseAt } from '../../model/volumes/database-servers.ts';
 import type { ServicePlan } from '../convert.ts';
 import { findEarlierSpecs, isData, listVisible, type MountedSource } from './changes.ts';
 import { type ClusterFacts, mountsOfSpec } from './choose.ts';

@@ -4,12 +4,8 @@ import { defined } from '../../../lib/defined.ts';
 import { messageOf } from '../../../lib/errors.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
 import type { Mount } from '../../../model/spec.ts';
-import {
-  findDatabaseMount,
-  initScriptsFolder,
-  isWithin,
-  mayStartServer,
-} from '../../../model/volumes/database-servers.ts';
+import { identifyDatabase, isWithin } from '../../../model/volumes/database-servers.ts';
+import { initScriptsFolder } from '../../../model/volumes/databases.ts';
 import type { FirstStart } from '../../../model/volumes/first-start.ts';
 import { isLocalVolume, isNamedVolume } from '../../../model/volumes/volume.ts';
 import type { ImageConfig } from '../../registry/manifest.ts';
@@ -52,11 +48,11 @@ export async function planFirstStart(
   prepared: PreparedDatabase,
 ): Promise<FirstStartPlan | undefined> {
   const { task, image, wanted, mounts, withImage } = prepared;
-  const { ContainerSpec: container } = task.spec;
-  const mount = findDatabaseMount({ ...container, Mounts: wanted, Env: [...image.env, ...(container.Env ?? [])] });
+  const server = identifyDatabase({ ...task.spec.ContainerSpec, Mounts: wanted }, task.serviceLabels, image);
+  const mount = server?.database.initializesOnce && server.mount;
   const isAt = ({ destination }: OciMount, path: string) => isWithin(destination, path) && isWithin(path, destination);
   const bound = mount && mounts.find((one) => isAt(one, mount.Target));
-  if (mount === undefined || bound === undefined || !mayStartServer(container, mount)) return undefined;
+  if (mount === undefined || bound === undefined) return undefined;
   const files = await listFiles(context, bound.source);
   if (files.length >= filesMax) return undefined;
   const [imageFiles, imageScripts] = await withImage(async (root) => [
