@@ -151,7 +151,7 @@ describe('the backups of a stack', () => {
     expect(await scene.sh('stack deploy --detach=false shop')).not.toContain('starts empty');
   });
 
-  test('that was removed and deployed again are not denied, and the printed restore needs only --force', async () => {
+  test('that was removed and deployed again are not denied, and the printed restore leads to both volumes', async () => {
     const scene = await withStack({ web: ['static', 'media'] });
     await scene.save();
     await removeStack(scene, 'shop_static', 'shop_media');
@@ -159,10 +159,11 @@ describe('the backups of a stack', () => {
     expect(await scene.sh('volume restore --all')).toMatch(/^skipped shop_media: node \w+ has a volume of this name/m);
     const printed = deployed.match(/(?<=a script needs --force\): )tscluster .*/g);
     expect(printed).toHaveLength(2);
-    for (const line of printed) {
-      expect((await scene.shell.run(line)).stderr).toContain('add --force');
-      expect(await restore(scene, `${line} --force`)).toMatch(/also use shop_\w+: if those files belong together/);
-    }
+    const { stderr } = await scene.shell.run(`${printed[0]} --force`);
+    const [stop, first, second, start] = /To restore them all, run: (.*)/.exec(stderr)[1].split(' && ');
+    await scene.sh(stop);
+    for (const line of [first, second]) expect(await restore(scene, line)).toMatch(/^restored shop_/m);
+    await scene.sh(start);
   });
 
   test.each([

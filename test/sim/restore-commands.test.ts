@@ -46,6 +46,22 @@ describe('the other volumes of a task', () => {
     expect(job().Warnings).toContainEqual(expect.stringMatching(advice));
   });
 
+  test('stop a restore that would leave them out, with or without --force, before any task stops', async () => {
+    const run = await withBackup({ volumes: ['data', 'log'] });
+    const tasks = () => [...run.view.list('task')].map(({ id, desired }) => [id, desired]);
+    const before = tasks();
+    for (const force of [false, true])
+      expect((await run.restore('data', { force })).Failures).toEqual([expect.stringMatching(/use log.*--partial/)]);
+    expect(tasks()).toEqual(before);
+    expect((await run.restore('data', { force: true, partial: true })).Failures).toEqual([]);
+  });
+
+  test('come back one by one without a flag if all are lost, since the task waits for the last', async () => {
+    const run = await withBackup({ volumes: ['data', 'log'] });
+    await run.powerOff('a1');
+    for (const volume of ['data', 'log']) expect((await run.restore(volume)).Failures).toEqual([]);
+  });
+
   test('need no warning if the command restores them from the same backup', async () => {
     const run = await withBackup({ volumes: ['data', 'log'] });
     await run.powerOff('a1');

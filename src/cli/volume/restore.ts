@@ -15,6 +15,7 @@ interface Options extends WaitOptions {
   readonly detach?: true;
   readonly force?: true;
   readonly node?: string;
+  readonly partial?: true;
 }
 
 const ifCutOff =
@@ -30,16 +31,17 @@ export function define(command: Command, ctx: Context): void {
     .option('-d, --detach', 'Do not wait for the services to run on the restored files')
     .option('-f, --force', 'Do not ask before replacing files that a node has; they stay as an old copy')
     .option('--node <node>', 'Put the files on this node')
+    .option('--partial', 'Restore a volume although its task has other volumes, which stay as they are')
     .action((volume: string | undefined, options: Options) => restore(ctx, volume, options));
 }
 
 async function restore(ctx: Context, volume: string | undefined, options: Options): Promise<void> {
-  const { all, at, node, force } = options;
+  const { all, at, node, force, partial } = options;
   if (!volume === !all) throw new CliError('Error: name one volume, or use --all for those that are lost');
   if (all && force) throw new CliError('Error: --all replaces no files, so it takes no --force: name the volume');
   if (at === '' || node === '') throw new CliError(`Error: ${at === '' ? '--at' : '--node'} is empty`);
   const { backups } = await ctx.client();
-  const asked = { ...(volume ? { volume } : { all: true as const }), at, node };
+  const asked = { ...(volume ? { volume } : { all: true as const }), at, node, partial };
   const following = { ifCutOff, warn: createWarner(ctx) };
   let job = await followJob(ctx, await backups.restore({ ...asked, force }), following);
   if (job.Refusal !== undefined) {

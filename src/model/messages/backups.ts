@@ -12,6 +12,8 @@ export type BackupRequest =
       readonly node?: string;
       /** The restore may replace files that a node has. */
       readonly force?: boolean;
+      /** The restore may leave a task's other volumes as they are. */
+      readonly partial?: boolean;
     };
 
 /** The progress of a `BackupRequest`. The leader keeps it in memory only. */

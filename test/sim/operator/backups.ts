@@ -35,10 +35,11 @@ export class BackupCommands {
 
   restore(volume: string): Promise<unknown> {
     const terminal = this.#terminal;
-    if (terminal.oneIn(6)) return this.work({ kind: 'restore', of: 'all' });
+    if (terminal.oneIn(6)) return this.work({ kind: 'restore', of: 'all', partial: true });
     return this.work({
       kind: 'restore',
       of: { volume },
+      partial: true,
       force: !terminal.oneIn(4),
       ...(terminal.oneIn(5) && { node: terminal.anyHost() }),
       ...(terminal.oneIn(5) && { at: terminal.pick(this.#repository.runs)?.id }),

@@ -84,8 +84,8 @@ export class Remedies {
       ([node = '', task = ''], service) => this.#moveTask({ task, node, withoutData: false }, service),
     ],
     [
-      /tscluster volume restore (\w[\w-]*)/i,
-      ([volume = ''], service) => !this.#unsaved.has(volume) && this.#restore(volume, service),
+      /tscluster volume restore (\w[\w-]*)( --partial)?/i,
+      ([volume = '', flag], service) => !this.#unsaved.has(volume) && this.#restore(volume, service, Boolean(flag)),
     ],
     [
       /tscluster task move (?:--node (\S+) )?--without-data (?:--node (\S+) )?([\w.-]+)/i,
@@ -243,10 +243,10 @@ export class Remedies {
     return mounted && mounted.then(() => sleep(this.#terminal.world.clock, listedMs));
   }
 
-  async #restore(volume: string, { id }: Service): Promise<void> {
+  async #restore(volume: string, { id }: Service, partial: boolean): Promise<void> {
     const judge = this.#outcomes.beginRestore(volume);
     const isInDoubt = this.#terminal.view?.get('backup', volume)?.folders.some(({ last }) => last === undefined);
-    const job = await this.#commands.backups.work({ kind: 'restore', of: { volume } });
+    const job = await this.#commands.backups.work({ kind: 'restore', of: { volume }, partial });
     this.#answers.set(id, job?.Failures.join('\n') ?? '');
     if (isInDoubt && job?.Failures.some((line) => /(no backup of this cluster has|does not have) a volume/i.test(line)))
       this.#unsaved.add(volume);
