@@ -77,7 +77,7 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
   if (entry === undefined) throw invalid(`undefined volume "${use.source}"`);
   const source = scopedName(stack, use.source, entry);
   const marks = {
-    ...(entry['x-one-node'] === true && { [oneNodeLabel.name]: 'true' }),
+    ...(entry['x-one-node'] !== undefined && { [oneNodeLabel.name]: String(entry['x-one-node']) }),
     ...(entry['x-backup'] !== undefined && { [volumeBackupLabel.name]: String(entry['x-backup']) }),
   };
   if (entry.external === true)
