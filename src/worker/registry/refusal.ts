@@ -28,7 +28,7 @@ export class PullLimitError extends ClusterError {}
 /** The registry itself has answered that the image is missing or denied. */
 export class ImageRefusedError extends ClusterError {}
 
-/** The cause of an error for a 408, 429 or 5xx. */
+/** The cause of an error for a rate limit, a 408 or a 5xx. */
 export class PassingRefusal extends Error {
   /** How long the server asks to wait. 0: it has not said. */
   readonly retryAfterMs: number;
@@ -51,28 +51,27 @@ export async function refusalOf(response: HttpResponse, now: number, asked: URL)
   const [challenge] = parseChallenges(response.header('www-authenticate') ?? '');
   const words = reasonIn(body) || (challenge?.parameters['error_description'] ?? challenge?.parameters['error'] ?? '');
   const reason = printable(words.replace(/\s+/g, ' ').trim().slice(0, reasonCharsMax));
-  const retryAfterMs = isPassing(status) ? delayOf(response, now) : 0;
-  return { url, status, reason, retryAfterMs, isRedirected: !isSameHost(asked, url) };
+  return { url, status, reason, retryAfterMs: delayOf(response, now), isRedirected: !isSameHost(asked, url) };
 }
 
 /** Turns a refusal into the error of a pull, with Docker's message where Docker has one. */
 export function pullError(reference: ImageReference, refusal: Refusal): ClusterError {
   const { status, reason, isTokenServer = false, isRedirected = false } = refusal;
   const name = familiarName(reference);
-  // A refusal after a redirect is not the registry's own: the store there may only lag, or its link
-  // may have expired.
-  const Refused = isRedirected ? ClusterError : ImageRefusedError;
-  if (status === 404 && !isTokenServer) {
-    const detail = /^(manifest unknown|404 page not found|)$/i.test(reason) ? '' : `: ${reason}`;
-    return new Refused('not_found', `No such image: ${name}${detail}`);
-  }
-  if (status === 429) {
+  if (isRateLimit(refusal)) {
     const advice = 'wait, or raise it with "docker login" and a deploy with --with-registry-auth';
     return new PullLimitError(
       'unavailable',
       `the registry's pull limit is reached (${advice}): ${answerText(refusal, ` for ${name}`)}`,
       { cause: new PassingRefusal(refusal), details: { code: 'pull_limit' } },
     );
+  }
+  // A refusal after a redirect is not the registry's own: the store there may only lag, or its link
+  // may have expired.
+  const Refused = isRedirected ? ClusterError : ImageRefusedError;
+  if (status === 404 && !isTokenServer) {
+    const detail = /^(manifest unknown|404 page not found|)$/i.test(reason) ? '' : `: ${reason}`;
+    return new Refused('not_found', `No such image: ${name}${detail}`);
   }
   if (isDenial(refusal)) {
     const own = reason || (status === 401 ? 'unauthorized' : 'denied');
@@ -81,19 +80,28 @@ export function pullError(reference: ImageReference, refusal: Refusal): ClusterE
     return new Refused('permission_denied', text);
   }
   const text = answerText(refusal, ` for ${name}`);
-  if (!isPassing(status)) return new ClusterError('failed_precondition', text);
+  if (!isPassing(refusal)) return new ClusterError('failed_precondition', text);
   return new ClusterError('unavailable', text, { cause: new PassingRefusal(refusal) });
 }
 
 export function loginError(base: URL, refusal: Refusal): ClusterError {
   const { status, reason } = refusal;
-  const kind = isDenial(refusal) ? 'unauthenticated' : isPassing(status) ? 'unavailable' : 'failed_precondition';
+  const kind = isPassing(refusal) ? 'unavailable' : isDenial(refusal) ? 'unauthenticated' : 'failed_precondition';
   const detail = reason === '' ? '' : `: ${reason}`;
   return new ClusterError(kind, `login attempt to ${base.origin}/v2/ failed with status: ${status}${detail}`);
 }
 
-function isPassing(status: number): boolean {
-  return status === 408 || status === 429 || status >= 500;
+function isPassing(refusal: Refusal): boolean {
+  return refusal.status === 408 || refusal.status >= 500 || isRateLimit(refusal);
+}
+
+/**
+ * Whether the server limits our requests. Some say so with a 403 or 404, and only their words or
+ * `Retry-After` show it. The words need a space, since a reason may quote the name `rate-limit`.
+ */
+function isRateLimit({ status, reason, retryAfterMs }: Refusal): boolean {
+  if (![401, 403, 404].includes(status)) return status === 429;
+  return retryAfterMs > 0 || /^toomanyrequests|too many requests|rate limit/i.test(reason);
 }
 
 /**

@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
@@ -17,6 +18,7 @@ import {
 } from '../outbound/testing/servers.ts';
 import type { RegistryAuth } from './auth.ts';
 import { sha256 } from './manifest.ts';
+import { ImageRefusedError, PullLimitError } from './refusal.ts';
 import { Registry, type RegistryOptions } from './registry.ts';
 
 const digest = sha256('{}');
@@ -203,6 +205,45 @@ describe("a token server's failure", () => {
     expect(tokens.seen).toHaveLength(1);
     await clock.settle(registry.waitForTurn(image(host), me, new AbortController().signal));
     expect(await resolve(host, me)).toBe(digest);
+  });
+});
+
+describe('a rate limit', () => {
+  const limit = { kind: 'unavailable', retryable: true, details: { code: 'pull_limit' } };
+
+  test.each<Answer>([
+    [403, errors('DENIED', 'You have exceeded a secondary rate limit')],
+    [403, errors('DENIED', 'denied'), { 'retry-after': '60' }],
+    [404, errors('NOT_FOUND', 'upstream: 429 Too Many Requests')],
+    [404, '', { 'retry-after': '60' }],
+    [401, errors('TOOMANYREQUESTS', 'later')],
+  ])('that comes as %i %j neither misses the image nor refuses the login', async (...answer) => {
+    const { host } = await serve('r.test', () => answer);
+    const { resolve, registry } = node();
+    const error = await resolve(host, me);
+    expect(error).toBeInstanceOf(PullLimitError);
+    expect(error).toMatchObject(limit);
+    await expect(registry.login(host, me)).rejects.toMatchObject({ kind: 'unavailable' });
+  });
+
+  test("that comes as a token server's 403 does not refuse the login", async () => {
+    const { host } = await withTokens(() => [403, errors('DENIED', 'API rate limit exceeded')]);
+    expect(await node().resolve(host, me)).toMatchObject(limit);
+  });
+
+  test.each<Answer>([
+    [404, errors('NAME_UNKNOWN', 'repository acme/rate-limit not found')],
+    [403, errors('DENIED', 'no access to envoyproxy/ratelimit')],
+  ])("is not read into the repository's name in %i %j", async (...answer) => {
+    const { host } = await serve('r.test', () => answer);
+    expect(await node().resolve(host)).toBeInstanceOf(ImageRefusedError);
+  });
+
+  test.each([403, 404])('may be behind a %i for a layer, which so proves no image missing', async (status) => {
+    const { host } = await serve('r.test', () => [status]);
+    const { registry, image } = node();
+    const error = await buffer(registry.blob(image(host), digest, 0)).catch((error) => error);
+    expect([error instanceof ImageRefusedError, error.retryable]).toEqual([false, false]);
   });
 });
 

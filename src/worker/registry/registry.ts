@@ -5,7 +5,7 @@
  */
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
-import { ClusterError, isKind } from '../../lib/errors.ts';
+import { ClusterError, detailsOf, isKind } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { ImageReference } from '../../model/values/image-reference.ts';
 import { type HttpResponse, isPlainHttpError, plainHttpText } from '../outbound/http.ts';
@@ -14,7 +14,7 @@ import { Access, type Ask } from './access.ts';
 import { credentialsKey, type RegistryAuth } from './auth.ts';
 import { type Endpoint, Endpoints } from './endpoints.ts';
 import { acceptHeader, type Descriptor, sha256 } from './manifest.ts';
-import { loginError, PullLimitError, pullError, type Refusal, refusalOf } from './refusal.ts';
+import { ImageRefusedError, loginError, PullLimitError, pullError, type Refusal, refusalOf } from './refusal.ts';
 
 export interface RegistryOptions {
   readonly clock: Clock;
@@ -120,7 +120,11 @@ export class Registry {
   ): AsyncIterable<Buffer> {
     const path = `${reference.repository}/blobs/${digest}`;
     const headers: Record<string, string> = offset > 0 ? { Range: `bytes=${offset}-` } : {};
-    const response = await this.#ask(reference, { method: 'GET', path, headers, auth, signal });
+    const ask: Ask = { method: 'GET', path, headers, auth, signal };
+    const response = await this.#ask(reference, ask).catch((error: unknown) => {
+      // The registry has granted the manifest that names this blob, so it has the image.
+      throw error instanceof ImageRefusedError ? new ClusterError(error.kind, error.message, { cause: error }) : error;
+    });
     const start = /^bytes (\d+)-/.exec(response.header('content-range') ?? '')?.[1] ?? offset;
     let skip = offset - (response.status === 206 ? Number(start) : 0);
     if (skip < 0) {
@@ -175,7 +179,8 @@ export class Registry {
       if (!(error instanceof ClusterError) || failures.length === 0) throw error;
       const Failure = error instanceof PullLimitError ? PullLimitError : ClusterError;
       const cause = new AggregateError([error, ...causes]);
-      throw new Failure(error.kind, error.message + failures.join(''), { retryable: error.retryable, cause });
+      const options = { retryable: error.retryable, details: detailsOf(error), cause };
+      throw new Failure(error.kind, error.message + failures.join(''), options);
     }
   }
 

@@ -311,7 +311,12 @@ export class ImageStore {
     }
     if (manifest.config.size > 1024 * 1024) return [];
     const blob = this.#options.registry.blob(reference, manifest.config.digest, 0, auth, signal);
-    const config = parseImageConfig(await buffer(blob));
+    const body = await buffer(blob).catch((error: unknown) => {
+      // The registry has granted the manifest, so neither is the login refused nor the tag missing.
+      const isRefusal = isKind(error, 'permission_denied') || isKind(error, 'not_found');
+      throw isRefusal ? new ClusterError('unavailable', messageOf(error), { cause: error }) : error;
+    });
+    const config = parseImageConfig(body);
     if (config.os === '' || config.architecture === '') return [];
     return [{ os: config.os, architecture: config.architecture, variant: config.variant }];
   }
