@@ -78,6 +78,23 @@ test("a notice of the client, and Ctrl-C with the terminal's echo, leave each li
   ]);
 });
 
+test.each([1, 30])('a terminal of 80 columns shows the whole cause of a wait, among %i services', async (count) => {
+  const [scene, screen] = [await Scene.make(), new Screen(80, 24)];
+  const others = Array.from({ length: count - 1 }, (_, at) => [nameOf(at), { image: 'web' }]);
+  const stuck = { image: 'web', deploy: { placement: { constraints: ['node.labels.absent==1'] } } };
+  const services = { ...Object.fromEntries(others), [nameOf(99)]: { ...stuck, 'x-progress-deadline': '8s' } };
+  let meanwhile: Promise<string[]>;
+  const stdout = {
+    write: (text: string) =>
+      text.includes(' new, ') && scene.world.clock.timer(4_000, () => (meanwhile = screen.read())),
+  };
+  await deploy(scene, services, { stdout, stderr: screen });
+  expect((await meanwhile).join(' ').replace(/ +/g, ' ')).toMatch(
+    /-99: overall progress: 0 out of 1 tasks \(no suitable node \(scheduling constraints [^…]* available for new tasks\)\)/,
+  );
+  expect((await screen.read()).filter((line) => line.includes('overall progress'))).toEqual([]);
+});
+
 test('a rollback is announced once, and a terminal keeps only its verdict', async () => {
   const [scene, screen] = [await Scene.make(), new Screen(80, 24)];
   const release = (image: string) => ({

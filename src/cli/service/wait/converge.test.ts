@@ -67,6 +67,7 @@ describe('progress', () => {
   test('a slot says its error rather than its state', () => {
     expect(look({ Replicated: { Replicas: 1 } }, ['1 pending running  no_suitable_node']).slowest).toEqual({
       text: 'no suitable node',
+      isError: true,
     });
   });
 

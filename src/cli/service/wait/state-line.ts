@@ -17,11 +17,17 @@ export interface LineStyle {
  * changes.
  */
 export function renderStateLines(outcome: Outcome, style: LineStyle): StateLine[] {
-  const { name, verdict, rollbackNotice } = outcome;
+  const { name, rollbackNotice } = outcome;
   const render = (key: string, text: string | undefined): StateLine[] =>
-    text === undefined ? [] : [[key, style.named ? `${name}: ${text}` : text, verdict === 'done']];
+    text === undefined ? [] : [[key, style.named ? `${name}: ${text}` : text, classifyState(outcome)]];
   const notice = style.isLive ? [] : render(`${name} rollback`, rollbackNotice);
   return [...notice, ...render(name, describeState(outcome, style))];
+}
+
+function classifyState({ verdict, progress, service }: Outcome): StateLine[2] {
+  if (verdict === 'done') return 'done';
+  const hasCause = service?.ServiceStatus?.Held !== undefined || progress?.slowest?.isError === true;
+  return verdict === undefined && hasCause ? 'cause' : undefined;
 }
 
 /**
