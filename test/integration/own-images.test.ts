@@ -497,6 +497,25 @@ describe('commits', () => {
     expect(new Set(versions)).toEqual(new Set([`commit ${first}`, `commit ${second}`]));
   });
 
+  test('stack diff exits with 1 if the files of a build differ from the commit that runs', async () => {
+    mkdirSync(join(dir, 'site'));
+    compose({ web: { ...web, image: 'stale/web' }, worker: { image: 'stale/web', deploy: web.deploy } });
+    write('.dockerignore', 'README.md');
+    const [first] = [commit(), await build('stale', 'one')];
+    write('README.md', 'text');
+    commit();
+    expect(await ok('stack diff stale')).toContain('0 changed');
+    write('site/index.html', 'text');
+    const second = commit();
+    const { code, stdout } = await cli('stack diff stale');
+    const lines = `stale_worker: changed (the files of its build differ: deploy with --build)\n    commit: ${first} -> ${second}`;
+    expect([code, stdout], stdout).toEqual([1, expect.stringContaining(lines)]);
+    await build('stale', 'two');
+    await ok('stack diff stale');
+    for (const line of [`reset -q --hard ${first}`, 'reflog expire --expire=now --all', 'prune']) git(line);
+    expect(await cli('stack diff stale')).toMatchObject({ code: 1, stdout: expect.stringContaining('checkout lacks') });
+  });
+
   /** Deploys a new build. `meanwhile` runs after the deploy has begun, and before its builder. */
   function deploySlowly(stack: string, meanwhile: () => Promise<unknown>) {
     const slow = withClient(({ nodes }) => {

@@ -4,6 +4,7 @@ import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { getWidth } from '../output/screen.ts';
 import { describeUsageError } from '../usage.ts';
+import { markStaleBuilds } from './build/stale-builds.ts';
 import { addPlanOptions, type PlanOptions } from './deploy/plan.ts';
 import { prepareDeploy } from './deploy/prepare.ts';
 import { printNotices } from './deploy/print-notices.ts';
@@ -34,7 +35,8 @@ export function define(command: Command, ctx: Context): void {
 async function diff(ctx: Context, stack: string | undefined, options: Options): Promise<void> {
   const { format } = options;
   if (format !== undefined && format !== 'json') throw new CliError(`Error: unknown format "${format}": use json`);
-  const { entries, notices } = await prepareDeploy(ctx, stack, { ...options, isDiff: true });
+  const { source, entries: planned, notices } = await prepareDeploy(ctx, stack, { ...options, isDiff: true });
+  const entries = await markStaleBuilds(ctx, source, planned);
   ctx.stdout.write(format === undefined ? summaryText(entries, getWidth(ctx.stdout)) : `${JSON.stringify(entries)}\n`);
   printNotices(ctx, notices);
   // A network cannot change, so only its note shows that it differs from the file.

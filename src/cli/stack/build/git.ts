@@ -95,26 +95,43 @@ export async function lacksCommit(
   return false;
 }
 
+/**
+ * Lists the absolute paths of the files that differ between two commits. Undefined if the checkout
+ * that holds `folder` lacks one of them.
+ */
+export async function listChangedFiles(
+  folder: string,
+  commits: readonly [string, string],
+  env: World['env'],
+): Promise<readonly string[] | undefined> {
+  const checkout = checkoutOf(folder);
+  if (checkout === undefined) return undefined;
+  const names = await readOfCommits(checkout, ['diff-tree', '-r', '-z', '--name-only'], commits, env);
+  return names?.split('\0').flatMap((name) => (name ? resolve(checkout, name) : []));
+}
+
 function listCheckouts(folders: readonly string[]): ReadonlySet<string> {
   return new Set(folders.filter((folder) => existsSync(`${folder}/.`)).flatMap((folder) => checkoutOf(folder) ?? []));
 }
 
+/** Whether git succeeds with `args` and these commits. */
+async function askOfCommits(...question: Parameters<typeof readOfCommits>): Promise<boolean> {
+  return (await readOfCommits(...question)) !== undefined;
+}
+
 /**
- * Whether git succeeds with `args` and these commits. The commits come from the cluster, so only
- * plain hashes are passed, which git cannot mistake for options.
+ * Returns what git prints for `args` and these commits, or undefined if it fails. The commits come
+ * from the cluster, so only plain hashes are passed, which git cannot mistake for options.
  */
-async function askOfCommits(
+async function readOfCommits(
   folder: string,
   args: readonly string[],
   commits: readonly string[],
   env: World['env'],
-): Promise<boolean> {
+): Promise<string | undefined> {
   const hashes = commits.map(hashOf);
-  if (!hashes.every((hash) => /^[0-9a-f]+$/.test(hash))) return false;
-  return runGit(folder, [...args, ...hashes], env).then(
-    () => true,
-    () => false,
-  );
+  if (!hashes.every((hash) => /^[0-9a-f]+$/.test(hash))) return undefined;
+  return runGit(folder, [...args, ...hashes], env).catch(() => undefined);
 }
 
 async function runGit(folder: string, args: readonly string[], env: World['env']): Promise<string> {
