@@ -38,7 +38,7 @@ export function problemStatus({ level, code }: Problem): Status {
 }
 
 export function serviceStatus(service: ServiceRow): Status {
-  const { mode, running, desired, done, update, stopped, schedule, problems } = service;
+  const { mode, running, desired, done, update, updated, stopped, schedule, problems } = service;
   const worst = problems.find(isFault);
   if (stopped) return { level: 'idle', text: 'Stopped' };
   if (worst?.level === 'critical') return { level: 'critical', text: mode === 'job' ? 'Failed' : 'Down' };
@@ -49,7 +49,8 @@ export function serviceStatus(service: ServiceRow): Status {
     return { level: 'idle', text: 'Complete' };
   if (mode === 'job') return { level: 'busy', text: running > 0 ? 'Running' : 'Starting' };
   if (desired === 0) return { level: 'idle', text: 'No tasks' };
-  if (update?.state === 'updating') return { level: 'busy', text: 'Updating' };
+  if (update?.state === 'updating')
+    return { level: 'busy', text: updated === undefined ? 'Updating' : `Updating ${updated}/${desired}` };
   if (update?.state === 'rollback_started') return { level: 'busy', text: 'Rolling back' };
   if (done < desired) return { level: 'busy', text: 'Starting' };
   return { level: 'ok', text: update?.state === 'rollback_completed' ? 'Rolled back' : 'Running' };

@@ -58,6 +58,8 @@ export interface ServiceRow {
   readonly problems: readonly Problem[];
   /** The last rolling update. `state` is Docker's: `updating`, `paused`, `rollback_started`, … */
   readonly update?: { readonly state: string; readonly message: string; readonly at: number };
+  /** During an update: how many tasks run the new spec. */
+  readonly updated?: number;
 }
 
 export interface TaskRow {

@@ -7,6 +7,7 @@ import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isHealthy, isHealthyOn } from './serving.ts';
 import { hasContainer, isLost, isWanted, mayRunOn } from './task.ts';
+import { isUpToDate } from './up-to-date.ts';
 
 export interface TaskCounts {
   readonly running: number;
@@ -51,6 +52,13 @@ export function countStopping(view: ClusterView, service: Service, { desired }: 
     if (desired === 0 ? hasContainer(task) : isHealthy(task)) stopping += 1;
   }
   return stopping;
+}
+
+/** Counts the tasks that run the service's present spec, and are to go on running. */
+export function countUpdated(view: ClusterView, service: Service): number {
+  const isUpdated = (task: Task): boolean =>
+    isWanted(task) && isHealthyOn(task, view.get('node', task.nodeId)) && isUpToDate(task, service, view);
+  return [...view.tasksOfService(service.id)].filter(isUpdated).length;
 }
 
 /**

@@ -487,7 +487,10 @@ describe('commits', () => {
     expect(await plan()).toContain(`from commit ${second}, which this checkout lacks`);
     write('.git/shallow', git('rev-parse HEAD'));
     expect(await plan()).not.toContain('WARNING');
+    const inspect = () => ok('service inspect -f {{.TsCluster.Deployed.Commit}} named_web');
+    expect(await inspect()).toContain(second);
     expect(await ok('stack rollback named')).toContain(`as in revision 1, commit ${first}`);
+    expect(await inspect()).toContain(first);
     const { stderr } = await cli('service update --timeout 1ms --update-monitor 1m named_web');
     expect(stderr).toContain(`(named/web:latest, commit ${first})`);
     const connected = vi.fn();
@@ -511,6 +514,12 @@ describe('commits', () => {
     const lines = `stale_worker: changed (the files of its build differ: deploy with --build)\n    commit: ${first} -> ${second}`;
     expect([code, stdout], stdout).toEqual([1, expect.stringContaining(lines)]);
     await build('stale', 'two');
+    await ok('stack diff stale');
+    // The builder gets this file, but the image stays the same.
+    write('notes', 'text');
+    commit();
+    expect((await cli('stack diff stale')).code).toBe(1);
+    expect(await ok('stack deploy -d --build stale')).toContain('0 changed');
     await ok('stack diff stale');
     for (const line of [`reset -q --hard ${first}`, 'reflog expire --expire=now --all', 'prune']) git(line);
     expect(await cli('stack diff stale')).toMatchObject({ code: 1, stdout: expect.stringContaining('checkout lacks') });

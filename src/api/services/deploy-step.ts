@@ -30,7 +30,7 @@ const stepRules = object<DeployStep>(
 
 /** Reads our own parameters, with which `stack deploy` creates and updates services. */
 export function deployStep(request: FastifyRequest): DeployRecords {
-  return { ...readStep(request), ...readVariables(request) };
+  return { ...readStep(request), ...readCommit(request), ...readVariables(request) };
 }
 
 function readVariables(request: FastifyRequest): DeployRecords {
@@ -50,8 +50,17 @@ function readStep(request: FastifyRequest): DeployRecords {
   if ((step.RouteSecrets?.length ?? 0) > secretChangesMax) throw invalid(`step: at most ${secretChangesMax} secrets`);
   if (step.KeyLabels?.some((name) => name.length > keyLabelLengthMax) || (step.KeyLabels?.length ?? 0) > keyLabelsMax)
     throw invalid(`step: at most ${keyLabelsMax} labels of ${keyLabelLengthMax} characters`);
+  if (step.Commit !== undefined) checkCommit(step.Commit);
+  return { step };
+}
+
+function readCommit(request: FastifyRequest): DeployRecords {
   const commit = param(request, 'commit');
-  if ([commit || undefined, step.Commit].some((one) => one !== undefined && !/^[0-9a-f]{40,64}(-dirty)?$/.test(one)))
-    throw invalid('commit: give a full hash, with or without "-dirty"');
-  return commit === '' ? { step } : { step, commit };
+  if (commit === '') return {};
+  checkCommit(commit);
+  return { commit };
+}
+
+function checkCommit(commit: string): void {
+  if (!/^[0-9a-f]{40,64}(-dirty)?$/.test(commit)) throw invalid('commit: give a full hash, with or without "-dirty"');
 }

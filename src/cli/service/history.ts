@@ -6,7 +6,7 @@ import { diffSpecs } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { shortenDigest } from '../../presentation/images.ts';
-import { outcomeText, shortenCommit } from '../../presentation/update-text.ts';
+import { describeScaling, getOriginalSpec, outcomeText, shortenCommit } from '../../presentation/update-text.ts';
 import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context } from '../context.ts';
 import { addShowValuesOption, formatHelp } from '../options.ts';
@@ -47,11 +47,13 @@ async function list(ctx: Context, name: string, options: Options): Promise<void>
   const current = revisions.find(({ StillRuns }) => StillRuns) ?? revisions[0];
   const isBrief = format === undefined && getWidth(ctx.stdout) !== undefined;
   const rows = revisions.map((revision, at): Row => {
-    const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
+    const original = getOriginalSpec(revision);
+    const changes = diffSpecs(revisions[at + 1]?.Spec ?? original, original, networks);
     const texts = changes
       .map((change) => showChange(change, options))
       .map((one) => (isBrief ? describeBriefly(one) : one.Text));
-    return { ...revision, isCurrent: revision === current, changes: texts };
+    const scaling = describeScaling(revision, (time) => ago(time, ctx.clock.now()).toLowerCase());
+    return { ...revision, isCurrent: revision === current, changes: [...texts, ...scaling] };
   });
   // Programs read the output of `--format`, so a format that does not name the commit gives what it
   // always gave.

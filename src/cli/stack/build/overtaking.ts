@@ -5,7 +5,7 @@ import { printable } from '../../../lib/text.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import { diffSpecs } from '../../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { shortenCommit } from '../../../presentation/update-text.ts';
+import { getOriginalSpec, shortenCommit } from '../../../presentation/update-text.ts';
 import { isSameRelease } from '../../../stack/deploy/last-deploy.ts';
 import type { Context } from '../../context.ts';
 import { CliError } from '../../failure.ts';
@@ -86,9 +86,10 @@ function describeChange(change: Change, now: number): string {
   return `${Spec.Name}: ${By} ${describeDeed(change)} (revision ${Revision}, ${ago(Since, now).toLowerCase()})`;
 }
 
-function describeDeed({ revision: { Spec, IsRollback, DeployedFrom }, from }: Change): string {
+function describeDeed({ revision, from }: Change): string {
+  const { IsRollback, DeployedFrom } = revision;
   if (IsRollback) return 'rolled it back';
   if (DeployedFrom !== undefined) return `deployed commit ${shortenCommit(DeployedFrom)}`;
   if (from === undefined) return 'created it';
-  return `changed ${[...new Set(diffSpecs(from, Spec).map(({ Field }) => Field))].join(', ')}`;
+  return `changed ${[...new Set(diffSpecs(from, getOriginalSpec(revision)).map(({ Field }) => Field))].join(', ')}`;
 }

@@ -8,7 +8,8 @@ import type { StackSource } from '../deploy/plan.ts';
 import type { Entry } from '../deploy/summary.ts';
 import { readRules } from './context.ts';
 import { isIgnored } from './dockerignore.ts';
-import { hashOf, listChangedFiles, readCommit } from './git.ts';
+import { listChangedFiles, readCommit } from './git.ts';
+import { readHistories } from './overtaking.ts';
 
 /** Where a build reads its files. All paths are absolute. */
 interface Sources {
@@ -21,25 +22,46 @@ interface Sources {
  * Marks each service as changed that runs another commit than the checkout's, unless the files of
  * its build are the same in both.
  */
-export function markStaleBuilds(
+export async function markStaleBuilds(
   ctx: Context,
   source: StackSource,
   entries: readonly Entry[],
 ): Promise<readonly Entry[]> {
+  if (!Object.values(source.loaded.file.services).some((service) => service['build'] !== undefined)) return entries;
+  const running = [...(await readHistories(ctx, source.stack)).values()].flatMap(
+    (history) => history.find(({ StillRuns }) => StillRuns) ?? history[0] ?? [],
+  );
   return inBatches(entries, async (entry): Promise<Entry> => {
-    const keepsCommit = entry.Commit === undefined && (entry.Action === 'unchanged' || entry.Action === 'changed');
-    const sources = entry.Kind === 'service' && keepsCommit ? findSources(source, entry.Name) : undefined;
-    const New = sources && (await readCommit(sources.context, ctx.env));
-    if (sources === undefined || New === undefined) return entry;
-    const history = await (await ctx.client()).services.history(entry.Name);
-    const Old = (history.find(({ StillRuns }) => StillRuns) ?? history[0])?.Commit;
-    if (Old === undefined || hashOf(Old) === hashOf(New)) return entry;
-    const changed = await listChangedFiles(sources.context, [Old, New], ctx.env);
-    if (changed !== undefined && !(await readsAny(sources, changed))) return entry;
-    const why = changed === undefined ? 'this checkout lacks the commit that runs' : 'the files of its build differ';
+    const own = running.find(({ Spec }) => entry.Kind === 'service' && Spec.Name === entry.Name);
+    const sources = own && findSources(source, entry.Name);
+    if (own?.Commit === undefined || sources === undefined || entry.Commit !== undefined) return entry;
+    const New = await readCommit(sources.context, ctx.env);
+    if (New === undefined) return entry;
+    // A deploy does not write an unchanged job, so only the image's other services know of a rebuild.
+    const alike = running.filter(({ Spec }) => imageIn(Spec) === imageIn(own.Spec));
+    const commits = new Set([own.Commit, ...alike.flatMap(({ RebuiltFrom }) => RebuiltFrom ?? [])]);
+    const why = await findDifference(ctx, sources, commits, New);
+    if (why === undefined) return entry;
     const Note = `${entry.Note === undefined ? '' : `${entry.Note}; `}${why}: deploy with --build`;
-    return { ...entry, Action: 'changed', Commit: { Old, New }, Note };
+    return { ...entry, Action: 'changed', Commit: { Old: own.Commit, New }, Note };
   });
+}
+
+/** Says why `wanted` may give another image than the `commits` that have given the running one. */
+async function findDifference(
+  ctx: Context,
+  sources: Sources,
+  commits: ReadonlySet<string>,
+  wanted: string,
+): Promise<string | undefined> {
+  let why = 'this checkout lacks the commit that runs';
+  for (const commit of commits) {
+    const changed = await listChangedFiles(sources.context, [commit, wanted], ctx.env);
+    if (changed === undefined) continue;
+    if (!(await readsAny(sources, changed))) return undefined;
+    why = 'the files of its build differ';
+  }
+  return why;
 }
 
 /**

@@ -1,8 +1,9 @@
 /** What a change of a service leaves for `service history` and `stack rollback`. */
 import { defined } from '../../../lib/defined.ts';
+import { sameSpec } from '../../../model/equal.ts';
 import type { DeployRecords } from '../../../model/messages/control.ts';
-import { findBuild, revisionsOf } from '../../../model/releases/revisions.ts';
-import type { DeployStep, Service } from '../../../model/services/service.ts';
+import { findBuild, noteScaling, revisionsOf } from '../../../model/releases/revisions.ts';
+import type { BuildRecord, DeployStep, Service } from '../../../model/services/service.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
 type Draft = Omit<Service, 'meta'>;
@@ -18,7 +19,7 @@ interface Change extends DeployRecords {
 export function recorded(
   draft: Draft,
   before: Service | undefined,
-  { by, step, variables }: Change,
+  { by, step, variables, commit }: Change,
   now: number,
 ): Draft {
   const After = pointOf(draft);
@@ -29,6 +30,8 @@ export function recorded(
     ...(before && step && followsInterim(before, step) ? withPreviousOf(before, draft) : draft),
     ...(isRevised &&
       by !== undefined && { author: defined({ revision: After.Revision, name: by, commit: step?.Commit }) }),
+    ...(!isRevised && !sameSpec(before.spec.Mode, draft.spec.Mode) && { scaling: noteScaling(before, now, by) }),
+    ...(!isRevised && commit !== undefined && { builds: noteRebuild(draft, commit) }),
     ...(variables && { variables: { Names: variables, At: now } }),
     ...(step && { deployed: { ...step, At: now, After, ...(Before && { Before }) } }),
   };
@@ -41,6 +44,13 @@ export function recordCommit(view: ClusterView, draft: Draft, commit: string | u
   const needed = new Set(revisionsOf(view, id).map((one) => findBuild(draft, one)));
   const added = { revision, image: spec.TaskTemplate.ContainerSpec.Image, commit };
   return { ...draft, builds: [...builds.filter((one) => needed.has(one)), added] };
+}
+
+/** Returns the service's builds, after a build from `commit` has given the image that it has. */
+function noteRebuild(draft: Draft, commit: string): readonly BuildRecord[] {
+  const { spec, revision: number = 1, builds = [] } = draft;
+  const present = findBuild(draft, { number, spec });
+  return builds.map((one) => (one === present && one.commit !== commit ? { ...one, rebuiltFrom: commit } : one));
 }
 
 /** Whether the service's last change was an earlier step of this deploy, as in a swap. */

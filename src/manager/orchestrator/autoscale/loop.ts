@@ -2,10 +2,12 @@
  * Asks the nodes of autoscaled services for their latest samples, and writes a number of replicas
  * that has changed. Without such a service it sleeps.
  */
+
 import { abortable } from '../../../lib/abortable.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import { type NodeUsage, usageStepMs } from '../../../model/messages/usage.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { noteScaling } from '../../../model/releases/revisions.ts';
 import { autoscaleOf } from '../../../model/schedules/autoscale.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import { isLive } from '../../../tasks/task.ts';
@@ -92,5 +94,5 @@ function write(tx: Transaction, { service, replicas, reason }: Item): void {
   if (tx.get('service', service.id)?.meta.version !== service.meta.version) return;
   const spec = { ...service.spec, Mode: { Replicated: { Replicas: replicas } } };
   const lastStep = { at: tx.now, from: replicasOf(service.spec), to: replicas, reason };
-  tx.update('service', { ...service, spec, lastStep });
+  tx.update('service', { ...service, spec, lastStep, scaling: noteScaling(service, tx.now, 'autoscaling') });
 }
