@@ -2,10 +2,10 @@
 
 import { listed } from '../lib/listed.ts';
 import type { Service } from '../model/objects.ts';
+import { scaleToMax } from '../model/schedules/autoscale.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import { ownLabels } from '../model/services/labels.ts';
 import { findCommonVolume } from '../model/services/renamed.ts';
-import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
 import { databaseOf } from '../model/volumes/database-servers.ts';
@@ -65,12 +65,6 @@ export function warnOfOrder({ spec, task }: VolumeConsumer): readonly string[] {
   return [
     `with start-first, the old and the new task of ${spec.Name} write to volume "${written.name}" at once: use stop-first unless the application bears that`,
   ];
-}
-
-/** Returns the spec at the most replicas that it can reach without another command. */
-export function scaleToMax(spec: ServiceSpec): ServiceSpec {
-  const range = ownLabels.autoscale.read(spec.Labels);
-  return range === undefined ? spec : { ...spec, Mode: { Replicated: { Replicas: range.max } } };
 }
 
 /** Warns that each node has its own folder of the volume. */

@@ -9,6 +9,12 @@ import type { ScaleRange } from '../values/scale-range.ts';
 /** Usage within this share of the target changes nothing. */
 export const tolerance = 0.1;
 
+/** Returns the spec at the most replicas that it can reach without another command. */
+export function scaleToMax(spec: ServiceSpec): ServiceSpec {
+  const range = autoscaleOf(spec);
+  return range === undefined ? spec : { ...spec, Mode: { Replicated: { Replicas: range.max } } };
+}
+
 export function autoscaleOf({ Labels, Mode }: ServiceSpec): ScaleRange | undefined {
   return Mode.Replicated === undefined ? undefined : ownLabels.autoscale.read(Labels);
 }
