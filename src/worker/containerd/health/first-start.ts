@@ -70,6 +70,7 @@ export async function planFirstStart(
     folder: bound.source,
     imageFiles,
     isAnonymous: !mount.Source,
+    isCertain: true,
     // The managers refuse a status with a text of more than 1,024 characters.
     target: bound.destination.slice(0, 1024),
     ...defined({ volume: facts !== undefined && isLocalVolume(facts) ? facts.name : undefined }),
@@ -99,9 +100,9 @@ export class FirstStartWatch {
   }
 
   describe(): FirstStart | undefined {
-    const { target, volume, hasScripts } = this.#plan;
+    const { target, volume, hasScripts, isCertain } = this.#plan;
     const state = this.#record?.state ?? 'open';
-    return state === 'forestalled' ? undefined : { state, target, ...defined({ volume, hasScripts }) };
+    return state === 'forestalled' ? undefined : { state, target, ...defined({ volume, hasScripts, isCertain }) };
   }
 
   /** Reads how far an earlier daemon or container of the task has come. */
