@@ -87,7 +87,7 @@ export const port = wholeNumber(1, 65_535);
 /** The id of an object. It is part of paths and of interface names. */
 export const id = matching(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/, 'an id');
 /** The kernel refuses longer host names. */
-export const hostname = matching(/^[^\s\p{C}#]{1,64}$/u, 'a host name');
+export const hostname = matching(/^[^\s\p{C}#]{1,64}$/u, 'a host name of 1 to 64 characters, without spaces');
 /** One word of a line. */
 export const word = matching(/^[^\s\p{C}#]{1,255}$/u, 'one word');
 
