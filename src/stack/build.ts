@@ -5,7 +5,7 @@ import { asList, getOwn, isRecord } from '../lib/record.ts';
 import { sameSpec } from '../model/equal.ts';
 import { parseImageReference } from '../model/values/image-reference.ts';
 import { checkValue } from './file/check.ts';
-import type { Environment, Pairs, ServiceEntry, StackFile } from './file/document.ts';
+import type { Environment, Pairs, Section, ServiceEntry, StackFile } from './file/document.ts';
 import type { LookUp } from './file/interpolate.ts';
 import { at, PathError } from './file/location.ts';
 import { buildShape } from './file/schema.ts';
@@ -89,7 +89,7 @@ export function imageOf(stack: string, key: string, { image = '', build }: Servi
 }
 
 /** Lists one build for each image, in the order of `depends_on`. Errors: PathError. */
-export function buildsOf(stack: string, file: StackFile, variables: LookUp): readonly Build[] {
+export function buildsOf(stack: string, file: StackFile, findVariables: Project['findVariables']): readonly Build[] {
   const nameOf = (key: string) => {
     const name = imageOf(stack, key, file.services[key] ?? {});
     return /:[^/]*$/.test(name) ? name : `${name}:latest`;
@@ -105,7 +105,7 @@ export function buildsOf(stack: string, file: StackFile, variables: LookUp): rea
     });
     const services = Object.keys(file.services).filter((other) => nameOf(other) === image);
     const path = ['services', key, 'build'];
-    const build = { image, services, ...at(path, () => settings(entry['build'], { stack, file, variables })) };
+    const build = { image, services, ...at(path, () => settings(key, { stack, file, findVariables })) };
     if (!sameSpec(builds.get(image) ?? build, build))
       throw new PathError(path, `: another service builds ${image} differently: give each its own image`);
     builds.set(image, build);
@@ -127,12 +127,13 @@ function dependenciesFirst({ services }: StackFile): readonly string[] {
 interface Project {
   readonly stack: string;
   readonly file: StackFile;
-  readonly variables: LookUp;
+  findVariables(section: Section, key: string): LookUp;
 }
 
-function settings(given: unknown, project: Project): Omit<Build, 'image' | 'services'> {
-  const { file, variables } = project;
-  const entry = checkValue(given, buildShape) as BuildEntry;
+function settings(key: string, project: Project): Omit<Build, 'image' | 'services'> {
+  const { file, findVariables } = project;
+  const variables = findVariables('services', key);
+  const entry = checkValue(file.services[key]?.['build'], buildShape) as BuildEntry;
   const { context, dockerfile, dockerfile_inline: dockerfileText, target, platforms = [], tags = [] } = entry;
   if (dockerfile !== undefined && dockerfileText !== undefined)
     throw new PathError(['dockerfile_inline'], ' and dockerfile conflict: remove one');
@@ -145,7 +146,7 @@ function settings(given: unknown, project: Project): Omit<Build, 'image' | 'serv
     const { source, target: id = source } = typeof use === 'string' ? { source: use } : use;
     const { file: path, environment: name, content } = getOwn(file.secrets, source) ?? {};
     if (path !== undefined) return { id, file: path };
-    const value = name === undefined ? content : variables(name);
+    const value = name === undefined ? content : findVariables('secrets', source)(name);
     if (value !== undefined) return { id, value };
     const why = name === undefined ? 'a file or an environment under the top-level secrets' : `the variable ${name}`;
     throw new PathError(['secrets'], `: the secret "${source}" needs ${why}`);

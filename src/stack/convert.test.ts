@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { convertStack } from './convert.ts';
+import { atOnce } from './file/location.ts';
 import { mergeFiles } from './file/merge.ts';
+import { normalize } from './file/normalize.ts';
 import { parseSource } from './file/parse.ts';
 import { renderStack } from './file/render.ts';
 
@@ -13,9 +15,9 @@ function convert(
   options: { more?: string[]; env?: Record<string, string>; files?: Record<string, string> } = {},
 ) {
   const env = options.env ?? {};
-  const file = mergeFiles([text, ...(options.more ?? [])].map((source) => parse(source, env)));
+  const file = normalize(mergeFiles([text, ...(options.more ?? [])].map((source) => parse(source, env))), atOnce);
   const contents = new Map(Object.entries(options.files ?? {}).map(([name, data]) => [paths(name), Buffer.from(data)]));
-  return convertStack({ stack: 'st', file, contents, environment: env });
+  return convertStack({ stack: 'st', file, contents });
 }
 
 const web = (body: string, rest = '') =>

@@ -55,6 +55,8 @@ export interface NetworkPlan {
 
 export interface StackPlan {
   readonly services: readonly ServicePlan[];
+  /** The names of the file's services whose profiles are not active. A deploy leaves them alone. */
+  readonly inactive?: readonly string[];
   readonly networks: readonly NetworkPlan[];
   /** Names that must exist already. */
   readonly externalNetworks: readonly string[];
@@ -170,15 +172,13 @@ function filePlans(input: ConvertInput, section: 'secrets' | 'configs', refuse: 
  * Returns the content of a secret or config. Returns undefined for an entry with a driver, which
  * supplies the data.
  */
-function dataOf(entry: FileEntry, { contents, environment }: ConvertInput): Uint8Array | undefined {
+function dataOf(entry: FileEntry, { contents }: ConvertInput): Uint8Array | undefined {
   if (entry.driver !== undefined) return undefined;
   if (entry.content !== undefined) return Buffer.from(entry.content);
   if (entry.file !== undefined) return contents.get(entry.file);
   if (entry.environment === undefined) {
     throw invalid('needs one of: file, content, environment, driver, external');
   }
-  const value = environment[entry.environment];
-  if (value !== undefined) return Buffer.from(value);
   throw invalid(`the variable ${entry.environment} is not set`);
 }
 

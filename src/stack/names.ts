@@ -9,8 +9,6 @@ export interface ConvertInput {
   readonly file: StackFile;
   /** The contents of the files of secrets and configs, by absolute path. */
   readonly contents: ReadonlyMap<string, Uint8Array>;
-  /** For secrets and configs whose content is a variable's value. */
-  readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
 /** Returns the name of a stack's object: `<stack>_<key>`, or the name that the file gives. */

@@ -6,7 +6,7 @@ import { parseSource } from './file/parse.ts';
 
 function labelOf(...texts: string[]): string {
   const file = mergeFiles(texts.map((text) => parseSource({ name: 'stack.yml', text }, {}, (path) => path)));
-  const { services } = convertStack({ stack: 'st', file, contents: new Map(), environment: {} });
+  const { services } = convertStack({ stack: 'st', file, contents: new Map() });
   return services.at(-1).spec.Labels['tscluster.routes'];
 }
 

@@ -92,8 +92,7 @@ async function read(files: readonly string[]): Promise<Map<string, unknown>> {
 /** The differences that the forms can give. Each has a test below. */
 function isKnownToDiffer([key, values]: Case, how: string): boolean {
   if (how === 'extends' && values[2] === values[0] && values[2] !== values[1]) return true;
-  if (key === 'gpus') return values[0] === 'all' && values[1] !== reset;
-  return /preferences|generic_resources/.test(key) && new Set(values).size < values.length;
+  return key === 'gpus' && values[0] === 'all' && values[1] !== reset;
 }
 
 async function findDifferences(all: readonly Case[], how: string) {
@@ -147,19 +146,14 @@ describe.skipIf(!compose)('as in Compose', () => {
   );
 });
 
-const spread = { spread: 'node.labels.a' };
-const resource = { discrete_resource_spec: { kind: 'one', value: 1 } };
 const at = (target: string) => ({ source: 'dev', target });
 
-/** As docs/reference/swarm.md and design/stacks.md list them: key, base, override, result. */
+/** As the reference lists them: key, base, override, result. */
 const differences = [
   ['networks.default.aliases', ['one'], ['two'], ['two']],
   ['ports', ['80:81'], ['80:82'], [{ target: 82 }]],
   ['secrets', [at('one')], [at('two')], [at('two')]],
   ['configs', [at('one'), at('two')], ['prod'], [at('two'), { source: 'prod' }]],
-  ['devices', ['/dev/a:/dev/c'], ['/dev/b:/dev/c'], ['/dev/a:/dev/c', '/dev/b:/dev/c']],
-  ['deploy.placement.preferences', [spread], [spread], [spread, spread]],
-  ['deploy.resources.reservations.generic_resources', [resource], [resource], [resource, resource]],
   ['gpus', 'all', [{ count: 1 }], [{ count: '1' }]],
 ] as const;
 

@@ -50,3 +50,10 @@ test("a secret's pipe is not read", async () => {
   const text = `${service('secrets: [key]')}secrets: { key: { file: pipe } }`;
   expect(await showConfig(text)).toMatchObject({ code: 0, stderr: '' });
 });
+
+test("the stack's name is the argument, as for a deploy, and is printed", async () => {
+  const text = `name: shop\n${service('user: "${COMPOSE_PROJECT_NAME}"')}`;
+  expect((await showConfig(text)).stdout).toMatch(/^name: shop$.*user: shop$/ms);
+  expect((await showConfig(text, 'staging')).stdout).toMatch(/^name: staging$.*user: staging$/ms);
+  expect((await showConfig('name: $N', '--skip-interpolation')).stdout).toMatch(/^name: \$N$/m);
+});

@@ -11,14 +11,14 @@ import { printWarnings } from '../output/warnings.ts';
 import { addFileOption, type FileOptions, load } from './load.ts';
 
 export function define(command: Command, ctx: Context): void {
-  command.usage('[OPTIONS]');
+  command.usage('[OPTIONS] [STACK]').argument('[stack]');
   addFileOption(command);
   command
     .option('--skip-interpolation', 'Skip interpolation and output only merged config')
-    .action(async (options: FileOptions & { skipInterpolation?: boolean }) => {
-      const loaded = await load(ctx, options);
+    .action(async (stack: string | undefined, options: FileOptions & { skipInterpolation?: boolean }) => {
+      const loaded = await load(ctx, { ...options, stack });
       const interpolated = options.skipInterpolation !== true;
-      ctx.stdout.write(renderStack(loaded.file, { interpolated }));
+      ctx.stdout.write(renderStack(loaded.file, { interpolated, name: loaded.name() }));
       // Scripts also merge parts of a stack, so an obstacle must not change the exit code.
       if (interpolated)
         await checkWithoutCluster(loaded).catch((error: unknown) =>

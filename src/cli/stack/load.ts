@@ -62,10 +62,11 @@ export function fileNotices(ctx: Context, request: ReadRequest, { files, notices
 /** Reads, merges and checks the files. All notices go to stderr. */
 export function load(
   ctx: Context,
-  options: FileOptions & { readonly skipInterpolation?: boolean },
+  options: FileOptions & { readonly skipInterpolation?: boolean; readonly stack?: string | undefined },
 ): Promise<LoadedStack> {
   return withObstacles(async (refuse) => {
-    const request = { ...readRequest(ctx, options), refuse, skipInterpolation: options.skipInterpolation === true };
+    const { stack, skipInterpolation = false } = options;
+    const request = { ...readRequest(ctx, options), stack, refuse, skipInterpolation };
     const loaded = await loadStack(request);
     for (const { text } of fileNotices(ctx, request, loaded)) ctx.stderr.write(`${text}\n`);
     return loaded;

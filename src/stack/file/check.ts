@@ -10,7 +10,7 @@ import { describeMisplaced, ownKeys } from '../ignored.ts';
 import type { Data } from './document.ts';
 import type { Refuse } from './location.ts';
 import { at, atOnce, attempt, type Path, PathError } from './location.ts';
-import { fileShape, protections, type Shape } from './schema.ts';
+import { fileShape, nullableKeys, protections, type Shape } from './schema.ts';
 
 /**
  * Checks the data of a file against the schema, and leaves out the keys that it refuses. Unknown
@@ -72,6 +72,10 @@ function conform(value: unknown, shape: Shape, position: Position): unknown {
       if (/^(false|no|n|off|0)$/i.test(String(value))) return false;
       throw wrong(position, 'a boolean', value);
     default: {
+      if (shape.isOctal && typeof value === 'string' && /^\d+$/.test(value)) {
+        if (/[89]/.test(value)) throw wrong(position, 'an octal number such as 0440', value);
+        return Number.parseInt(value, 8);
+      }
       const number = typeof value === 'string' ? numberOf(value) : value;
       if (typeof number === 'number' && (shape.kind === 'number' || Number.isSafeInteger(number))) return number;
       throw wrong(position, shape.kind === 'number' ? 'a number' : 'an integer', value);
@@ -148,7 +152,7 @@ function conformKey(
     void position.ignored.push({ path: inner.path, name: inner.words.join('.').replace(/^services\./, '') });
   if (item === null && known !== undefined && protections.includes(key))
     throw new PathError(inner.path, ' has no value: give one, or remove the key');
-  if (item === null) return undefined;
+  if (item === null) return known !== undefined && nullableKeys.includes(key) ? null : undefined;
   if (known !== undefined) {
     if (known.kind === 'anything' && known.later === undefined) ignore();
     return conform(item, known, inner);

@@ -1,7 +1,7 @@
 import type { StartCondition } from '../../model/services/labels.ts';
 import type { PortConfig } from '../../model/spec.ts';
 
-/** A checked stack file with all short forms written out. Field names are Compose's. */
+/** The merged and normalized files of a stack. Field names are Compose's. */
 export interface StackFile {
   readonly services: Readonly<Record<string, ServiceEntry>>;
   readonly networks: Readonly<Record<string, NetworkEntry>>;
@@ -9,6 +9,12 @@ export interface StackFile {
   readonly secrets: Readonly<Record<string, FileEntry>>;
   readonly configs: Readonly<Record<string, FileEntry>>;
 }
+
+export const sections = ['services', 'networks', 'volumes', 'secrets', 'configs'] as const;
+export type Section = (typeof sections)[number];
+
+/** What files say, in the long syntax, and without any default. Files are merged in this form. */
+export type WrittenFile = Readonly<Record<Section, Readonly<Record<string, Data>>>>;
 
 /** The file must exist unless `required` is false. Without a format it has Compose's syntax. */
 export type EnvFile = string | { readonly path: string; readonly required?: false; readonly format?: 'raw' };

@@ -11,6 +11,9 @@ export function parseBytes(text: string): number {
   return bytes;
 }
 
+/** The memory limit that lifts the limit of an earlier file. */
+export const unlimited = '-1';
+
 /** Parses a decimal number of CPUs to billionths. */
 export function parseCpus(text: string): number {
   const match = /^(\d*)(?:\.(\d*))?$/.exec(text.trim());
@@ -23,8 +26,11 @@ export function parseCpus(text: string): number {
   return Number(whole || '0') * 1e9 + Number(fraction.slice(0, 9).padEnd(9, '0'));
 }
 
-/** Splits a command line as a POSIX shell would, comments included, without expansions. */
-export function splitWords(line: string): string[] {
+/**
+ * Splits a command line as a POSIX shell would, without expansions. Docker's flags have comments.
+ * Stack files have none, as in Compose, since a variable's value may begin with `#`.
+ */
+export function splitWords(line: string, { hasComments } = { hasComments: true }): string[] {
   const words: string[] = [];
   let word: string | undefined;
   let quote = '';
@@ -46,7 +52,7 @@ export function splitWords(line: string): string[] {
     } else if (/\s/.test(char)) {
       if (word !== undefined) words.push(word);
       word = undefined;
-    } else if (char === '#' && word === undefined) {
+    } else if (hasComments && char === '#' && word === undefined) {
       const end = line.indexOf('\n', at);
       at = end < 0 ? line.length : end;
     } else {

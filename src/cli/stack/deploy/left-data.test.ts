@@ -44,6 +44,19 @@ const otherVolumes: [string, Files, Files][] = [
   ['a variable in the name', { ...named('db-${STAGE}'), '.env': 'STAGE=prod' }, { '.env': 'STAGE=test' }],
   ['COMPOSE_PROJECT_NAME in the name', named('shop-db'), named('${COMPOSE_PROJECT_NAME:-shop}-db')],
   ['COMPOSE_FILE in .env', using('one:/d'), overridden({ volumes: { one: { name: 'prod' } } })],
+  [
+    'external: false in a later file',
+    named('ledger'),
+    {
+      ...file({ a: { image: 'x', volumes: ['ledger:/d'] } }, { volumes: { ledger: { external: true } } }),
+      ...overridden({ volumes: { ledger: { external: false } } }),
+    },
+  ],
+  [
+    "the stack's name in place of the COMPOSE_PROJECT_NAME of .env",
+    named('shop_up'),
+    { ...named('${COMPOSE_PROJECT_NAME}_up'), '.env': 'COMPOSE_PROJECT_NAME=shop' },
+  ],
   ['a renamed folder', mounting('./d:/d'), mounting('./e:/d/')],
   ['a folder for a named volume', using('one:/d'), mounting('./d:/d')],
   ['a named volume for a folder', mounting('./d:/d'), using('two:/d')],
