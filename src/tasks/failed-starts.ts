@@ -1,7 +1,7 @@
 /** Follows a slot whose tasks fail one after the other for a reason that no retry mends. Pure. */
 
 import type { Task } from '../model/objects.ts';
-import type { FailedStarts, Lack } from '../model/task.ts';
+import type { FailedStarts, FailureReason } from '../model/task.ts';
 import { imageWithoutDigest } from '../model/values/image-reference.ts';
 import { endOf } from './restarts.ts';
 import { endedByItself } from './task.ts';
@@ -9,7 +9,7 @@ import { endedByItself } from './task.ts';
 /** More nodes than a slot can try within the default progress deadline. */
 const deniedNodesMax = 32;
 
-const causes: Readonly<Record<Lack, (image: string) => string>> = {
+const causes: Readonly<Record<FailureReason, (image: string) => string>> = {
   image: (image) => `the registry says that the image ${image} is missing or denied`,
   program: (image) => `the image ${image} lacks the program to run`,
   user: (image) => `the image ${image} lacks the user or group to run as`,

@@ -49,6 +49,6 @@ test.each([
     return (await controller.wait(signal)).exitCode;
   };
   expect(await run().catch(String)).not.toBe(0);
-  expect(controller.lack()).toBe(lack);
+  expect(controller.failureReason()).toBe(lack);
   await controller.remove();
 });

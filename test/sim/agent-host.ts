@@ -367,7 +367,7 @@ function guardedController(
     status: () => process.outside(() => controller.status()),
     ports: () => controller.ports(),
     verdict: () => toHostTime(controller.verdict?.()),
-    lack: () => controller.lack?.(),
+    failureReason: () => controller.failureReason?.(),
     watchProbes: (listener) => controller.watchProbes?.((failure) => process.enter(() => listener(failure))),
   };
 }

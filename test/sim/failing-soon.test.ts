@@ -1,6 +1,7 @@
-/** Which failures of a new service end a wait after half a minute, and which keep it. */
+/** Which failures of a new service end a wait early, and which keep it. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
+import * as verdicts from '../../src/tasks/releases/start-verdict.ts';
 import { MemoryExecutor } from '../../src/worker/executor/memory.ts';
 import { describeServer, healthy, Rig } from './releases/rig.ts';
 
@@ -15,11 +16,11 @@ function failImage({ world }: Rig, image: string, error?: ClusterError): void {
 }
 
 /** Lets the nodes record this for each task of the image `bad:1`. */
-function recordLack(lack: string | undefined): void {
+function recordReason(reason: string | undefined): void {
   const { controller } = MemoryExecutor.prototype;
   vi.spyOn(MemoryExecutor.prototype, 'controller').mockImplementation(function (task, dependencies) {
     const isBad = task.spec.ContainerSpec.Image === 'bad:1';
-    return { ...controller.call(this, task, dependencies), lack: () => (isBad ? lack : undefined) };
+    return { ...controller.call(this, task, dependencies), failureReason: () => (isBad ? reason : undefined) };
   });
 }
 
@@ -38,12 +39,13 @@ test('a missing image fails its service and its dependant, also in a second run,
   rig.services.api = describeNew('absent:1');
   rig.services.front = describeNew('front:1', { depends_on: { api: healthy } });
   const { code, text, seconds } = await deploy(rig);
-  expect([code, seconds >= 30 && seconds < 40], text).toEqual([1, true]);
+  expect([code, seconds >= 30 && seconds < 60], text).toEqual([1, true]);
   expect(text).toContain(`shop_api: Error: ${soon} the registry says that the image absent:1 is missing or denied`);
   expect(text).toContain('shop_front: Error: it waits for shop_api, which has failed');
-  expect(text).toMatch(/time left: \d+ seconds/);
   expect(await deploy(rig)).toMatchObject({ code: 1, text: expect.stringContaining(soon) });
   failImage(rig, 'absent:1');
+  // The next try is over a minute away, and the leader's verdict stands until then.
+  await rig.world.pass(60_000);
   expect(await deploy(rig)).toMatchObject({ code: 0 });
 });
 
@@ -58,9 +60,9 @@ test.each([
   ['program', 'the program to run'],
   ['user', 'the user or group'],
   ['check-program', 'the program of the health check'],
-])('an image that lacks its %s fails, also under --timeout', async (lack, words) => {
+])('an image that lacks its %s fails, also under --timeout', async (reason, words) => {
   const rig = await open();
-  recordLack(lack);
+  recordReason(reason);
   rig.services.api = describeNew('bad:1');
   const { code, text } = await deploy(rig, '--wait --timeout 15m');
   expect([code, text]).toEqual([1, expect.stringContaining(`${soon} the image bad:1 lacks ${words}`)]);
@@ -91,9 +93,9 @@ test.each([
 test.each([
   ['the node records no reason', undefined],
   ['a newer node records an unknown reason', 'licence'],
-])('the wait goes on if %s', async (_, lack) => {
+])('the wait goes on if %s', async (_, reason) => {
   const rig = await open();
-  recordLack(lack);
+  recordReason(reason);
   failImage(rig, 'bad:1', new ClusterError('not_found', 'No such image'));
   rig.world.clock.timer(60_000, () => (delete rig.exits.bad, failImage(rig, 'bad:1')));
   rig.services.api = describeNew('bad:1');
@@ -115,6 +117,63 @@ test('a service of which one task runs is awaited, although a node is denied its
   rig.world.clock.timer(60_000, () => failImage(rig, 'api:1'));
   rig.services.api = describeNew('api:1', { deploy: { mode: 'global' } });
   expect(await deploy(rig)).toMatchObject({ code: 0 });
+});
+
+/** Denies the image on the first nodes that are asked for it. */
+function denyOnFirstNodes({ world }: Rig, image: string, count: number): void {
+  const denied = new Set<MemoryExecutor>();
+  for (const { executor } of world.agents) {
+    const controller = executor.controller.bind(executor);
+    executor.controller = (task, dependencies) => {
+      if (task.spec.ContainerSpec.Image === image && denied.size < count) denied.add(executor);
+      if (denied.has(executor)) executor.failImage(image, new ClusterError('permission_denied', 'pull access denied'));
+      return controller(task, dependencies);
+    };
+  }
+}
+
+const withDelay = (delay?: string) => ({ deploy: { update_config: { monitor: '1s' }, restart_policy: { delay } } });
+
+test.each([undefined, '10s', '60s'])(
+  'a release is kept if one node of two is denied its image, with a restart delay of %s',
+  async (delay) => {
+    const rig = await open();
+    denyOnFirstNodes(rig, 'api:1', 1);
+    rig.services.api = describeNew('api:1', withDelay(delay));
+    const { code, text } = await rig.deploy({ web: 'web:2' }, '--rollback-on-failure');
+    expect([code, rig.listRunning()], text).toEqual([0, ['api:1', 'web:2']]);
+  },
+);
+
+test('a release is kept if its image arrives after 5 s, and the restart delay is a minute', async () => {
+  const rig = await open();
+  failImage(rig, 'api:1', new ClusterError('not_found', 'No such image'));
+  rig.world.clock.timer(5_000, () => failImage(rig, 'api:1'));
+  rig.services.api = describeNew('api:1', withDelay('60s'));
+  const { code, text } = await rig.deploy({ web: 'web:2' }, '--rollback-on-failure');
+  expect([code, rig.listRunning()], text).toEqual([0, ['api:1', 'web:2']]);
+});
+
+test.each([
+  ['is pinned to the denied node', { deploy: { placement: { constraints: ['node.hostname==a1'] } } }],
+  ['has three replicas', { deploy: { replicas: 3 } }],
+  ['is global', { deploy: { mode: 'global' } }],
+  ['is a job', { deploy: { mode: 'replicated-job' } }],
+])('a new service without its image that %s fails early, also without a task history', async (_, more) => {
+  const rig = await open();
+  await rig.run('update --task-history-limit 0');
+  rig.services.api = describeNew('absent:1', more);
+  const { code, text } = await deploy(rig);
+  expect([code, text]).toEqual([1, expect.stringContaining(soon)]);
+});
+
+test('against a leader that sends no verdict, the wait goes on', async () => {
+  const rig = await open();
+  vi.spyOn(verdicts, 'judgeStart').mockReturnValue(undefined);
+  recordReason('program');
+  rig.services.api = describeNew('bad:1');
+  const { code, text } = await deploy(rig, '--timeout 90s');
+  expect([code, text]).toEqual([1, expect.stringMatching(/Error: .*1m30s; the cluster keeps trying/)]);
 });
 
 test('a timeout that follows a rejected task does not deny that failure', async () => {

@@ -3,6 +3,8 @@ import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import { announceRoutes } from './announce.ts';
 
+const services = { inspect: async () => ({ ID: 'git' }) };
+
 test('a route whose server ends before it has answered is not printed as working', async () => {
   const clock = new VirtualClock();
   const route = { Service: 'git', URL: 'http://git.test', TLS: 'off', Port: 80, RunningTasks: 1, AcceptingTasks: 0 };
@@ -10,7 +12,7 @@ test('a route whose server ends before it has answered is not printed as working
   const list = async () => ({ Routes: [{ ...route }], Warnings: [] });
   const lines = [];
   const stderr = { write: (line) => lines.push(line) };
-  const ctx = { clock, stderr, client: async () => ({ routes: { list } }), onInterrupt: () => () => {} };
+  const ctx = { clock, stderr, client: async () => ({ routes: { list }, services }), onInterrupt: () => () => {} };
   const spec = { Name: 'git', Labels: { [ownLabels.routes.name]: 'git.test:80,tls=off' } };
   await Promise.all([announceRoutes(ctx, [spec], {}, async () => true), clock.advance(20_000)]);
   expect(lines).toEqual([
@@ -37,7 +39,7 @@ test.each([
   const list = async () => ({ Routes: [route], Warnings: [] });
   const lines = [];
   const stderr = { write: (text) => lines.push(text) };
-  const ctx = { clock, stderr, client: async () => ({ routes: { list } }), onInterrupt: () => () => {} };
+  const ctx = { clock, stderr, client: async () => ({ routes: { list }, services }), onInterrupt: () => () => {} };
   const spec = { Name: 'git', Labels: { [ownLabels.routes.name]: 'git.test:80' } };
   await Promise.all([announceRoutes(ctx, [spec], {}, async () => true), clock.advance(100_000)]);
   expect(lines.at(-1)).toBe(`${line}\n`);
@@ -50,7 +52,7 @@ test('a wait for a certificate names a missing DNS record and the proxies when i
   const list = async () => ({ Routes: [route], Warnings: [], Proxies: [{ Name: 'host1', Addr: '192.0.2.1' }] });
   const lines = [];
   const stderr = { write: (text) => lines.push(text) };
-  const ctx = { clock, stderr, client: async () => ({ routes: { list } }), onInterrupt: () => () => {} };
+  const ctx = { clock, stderr, client: async () => ({ routes: { list }, services }), onInterrupt: () => () => {} };
   const spec = { Name: 'git', Labels: { [ownLabels.routes.name]: 'git.test:80' } };
   const announced = announceRoutes(ctx, [spec], {}, async () => true);
   await clock.advance(100);

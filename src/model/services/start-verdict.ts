@@ -1,6 +1,6 @@
 /** The leader's verdict on a service whose start has failed, although the cluster keeps trying. */
 
-import type { Lack } from '../task.ts';
+import type { FailureReason } from '../task.ts';
 
 /** Sent as it is in `ServiceStatus`. Waiting commands and the history of deploys both go by it. */
 export interface StartVerdict {
@@ -8,7 +8,7 @@ export interface StartVerdict {
    * `route-port`: the program listens, but not where a route leads. `first-start`: a database's
    * first start was interrupted. A later release may have more values.
    */
-  readonly Reason: Lack | 'route-port' | 'first-start';
+  readonly Reason: FailureReason | 'route-port' | 'first-start';
   readonly Message: string;
   /** False: it is too early to tell. */
   readonly HasFailed: boolean;

@@ -1,5 +1,5 @@
 /** Finds out whether one task has failed for want of something that no retry brings. */
-import type { Lack } from '../../model/task.ts';
+import type { FailureReason } from '../../model/task.ts';
 import { ImageRefusedError } from '../registry/refusal.ts';
 import { UnknownUserError } from './spec/user.ts';
 
@@ -14,10 +14,10 @@ export interface ImagePrograms {
  * Finds what a failed task lacks. It looks only after a failure, so a start that succeeds costs
  * nothing.
  */
-export class LackFinder {
+export class FailureReasonFinder {
   /** Undefined: the container is not prepared, or an earlier agent has prepared it. */
   programs: ImagePrograms | undefined;
-  found: Lack | undefined;
+  found: FailureReason | undefined;
 
   /** Notes why the container could not be created or started. */
   async examine(error: unknown): Promise<void> {

@@ -10,7 +10,7 @@ import { stackLabel } from '../../../model/services/labels.ts';
 import { describeCutStart } from '../../../model/volumes/first-start.ts';
 import type { Context } from '../../context.ts';
 import { nodeName } from '../../output/tasks.ts';
-import { isUpdating, type Outcome, type Target } from './outcome.ts';
+import type { Outcome, Target } from './outcome.ts';
 
 interface Seen {
   /** The command has caused the tasks that were created since then, by the leader's clock. */
@@ -24,17 +24,14 @@ export class FirstStarts {
   readonly incomplete: string[] = [];
   readonly #seen = new Map<Outcome, Seen>();
 
-  /**
-   * Fails the outcome if a database's init scripts may not have finished. An update that is under
-   * way is first left to end.
-   */
+  /** Fails the outcome if the leader fails a first start that this command has begun. */
   judge(outcome: Outcome, tasks: readonly ApiTask[]): void {
     const { service, verdict } = outcome;
-    const hasScripts = this.#note(outcome, tasks).some(({ Status }) => Status.FirstStart?.HasScripts);
-    if (!hasScripts || service === undefined || isUpdating(service)) return;
+    const { Reason, Message = '' } = service?.ServiceStatus?.Verdict ?? {};
+    if (this.#note(outcome, tasks).length === 0 || Reason !== 'first-start') return;
     this.incomplete.push(outcome.name);
     outcome.hasFailedForGood = true;
-    if (typeof verdict !== 'object') outcome.fail('the database may be incomplete, because its first start has failed');
+    if (typeof verdict !== 'object') outcome.fail(Message);
   }
 
   /** Prints what each first start that was cut short has left behind, and how to begin anew. */

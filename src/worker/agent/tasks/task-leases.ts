@@ -68,7 +68,7 @@ export class TaskLeases {
       ports: () => controller.ports(),
       watchProbes: (listener) => controller.watchProbes?.(listener),
       verdict: () => controller.verdict?.(),
-      lack: () => controller.lack?.(),
+      failureReason: () => controller.failureReason?.(),
     };
   }
 
