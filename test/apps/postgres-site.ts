@@ -169,7 +169,12 @@ export class PostgresSite {
         .replace('--build', '--detach=false')
         .replace('restic.env', join(this.project, 'restic.env'))
         .replaceAll(/\bhost(\d)/g, (_, number) => cast[number - 1].name)
-        .replaceAll(/192\.0\.2\.(\d)/g, (_, number) => cast[number - 1].address);
+        .replaceAll(/192\.0\.2\.(\d)/g, (_, number) => cast[number - 1].address)
+        // The page's third members stand for those that `node rm` has named.
+        .replace(/--without-data (\w+)\.3$/, (words, service) => {
+          const named = output.match(new RegExp(`--without-data ${service}\\.\\d`, 'g')) ?? [];
+          return named.length === 1 ? named[0] : words;
+        });
       const run = () =>
         command.host === undefined ? this.onLaptop(line) : this.#onHost(cast[Number(command.host.at(-1)) - 1], line);
       // A demotion takes a moment.

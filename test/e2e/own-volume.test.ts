@@ -136,14 +136,16 @@ test('its owner starts it empty, is warned of two copies, and returns to the old
   await eventually(warnings).toBe('');
 });
 
-test('removing its node names the data, and ends the wait', async () => {
+test('removing its node names the data, and the command that ends the wait', async () => {
   await manager.ok(beQuick);
   await home.losePower();
   await eventually(warnings).toContain('(it is down)');
   await manager.ok(beCalm);
-  expect(await warnings(`node rm ${home.name}`)).toContain(
-    `db.1 loses its volume "data" with node ${home.name}, and starts empty on another node; if host ${home.name} still exists, join it again`,
+  const warned = await warnings(`node rm ${home.name}`);
+  expect(warned).toContain(
+    `db.1 loses its volume "data" with node ${home.name}, and waits; if host ${home.name} still exists, join it again`,
   );
+  await ok(/tscluster (task move --without-data db\.1)/.exec(warned)[1]);
   expect(await rowsOn(other)).toBe('');
 });
 

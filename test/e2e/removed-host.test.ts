@@ -69,9 +69,10 @@ beforeAll(async () => {
 afterAll(() => hosts?.down());
 
 if (isAll)
-  test('after node rm --force without a backup, the task starts empty, and the advice brings its rows back', async () => {
+  test('after node rm --force without a backup, the task waits, and gets its rows back even after an empty start', async () => {
     await write('never saved');
     await ok('node rm --force n2');
+    await follow(await readCommands(/To start it empty instead/));
     await eventually(listNodesOfDb).toEqual(['n1']);
     expect(await readRows()).toBe('');
     await follow(await readCommands(joinAgain));

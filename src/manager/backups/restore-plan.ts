@@ -22,7 +22,6 @@ import {
   findPresentCopy,
   findUsableCopy,
   formatAge,
-  listAwaitedBackups,
   listBackupRecords,
   listRestoredOwners,
 } from '../../volumes/backups.ts';
@@ -30,6 +29,7 @@ import { isOutOfReach, listClaimedCopies, listOwners, type VolumeCopy } from '..
 import { mayLiveOn } from '../../volumes/consumers.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';
 import { findHomes } from '../../volumes/home.ts';
+import { listLostVolumes } from '../../volumes/lost.ts';
 import { usesAny } from '../../volumes/moves.ts';
 import { listBlockingOperations } from '../../volumes/operations.ts';
 import { listNewestBackups, type Run, type SavedVolume } from './catalogue.ts';
@@ -246,7 +246,7 @@ export function listMissingVolumes(view: ClusterView, service: Service): readonl
   return listOwningSlots(view, service)
     .flatMap((consumer) => [
       ...findHomes(view, consumer).filter((home) => isOutOfReach(view, home)),
-      ...listAwaitedBackups(view, consumer),
+      ...listLostVolumes(view, consumer),
     ])
     .map(({ volume }) => volume);
 }

@@ -17,7 +17,6 @@ import { listHeldNodeIds } from '../../model/volumes/volume-hold.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
 import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes/volumes.ts';
-import { listAwaitedBackups } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
   findDefect,
@@ -31,6 +30,7 @@ import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer, getFailoverDelayMs, mayLiveOn } from '../../volumes/consumers.ts';
 import { describeWait } from '../../volumes/data-notes.ts';
 import { findHome, findHomes, findPreferredCopy, mayPartFrom } from '../../volumes/home.ts';
+import { listLostVolumes } from '../../volumes/lost.ts';
 import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesAny } from '../../volumes/moves.ts';
 import { listHolds, listOperations, toHoldOperation } from '../../volumes/operations.ts';
 import type { FilterName } from '../filters.ts';
@@ -97,7 +97,7 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
   // The files are in doubt, lost, moving or being replaced, so no node is safe.
   const wait =
     waitForReports(request, all) ??
-    waitForRestore(request) ??
+    waitForLostVolume(request) ??
     homes.map((home) => waitForFiles(request, home)).find(Boolean) ??
     waitForHold(view, task, homes);
   if (wait !== undefined) return { wait };
@@ -251,13 +251,13 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
 }
 
 /**
- * Makes the task wait for a volume that only a backup has (rule 8), until a user's restore of the
- * volume has ended. `waitForHold` covers the restore of a volume that a node still has.
+ * Makes the task wait for a volume that no node has (rule 8), until its host is back or a user has
+ * decided. `waitForHold` covers the restore of a volume that a node still has.
  */
-function waitForRestore({ view, consumer }: PlacementRequest): VolumeWait | undefined {
-  const [backup] = listAwaitedBackups(view, consumer);
-  if (backup === undefined) return undefined;
-  const { volume } = backup;
+function waitForLostVolume({ view, consumer }: PlacementRequest): VolumeWait | undefined {
+  const [lost] = listLostVolumes(view, consumer);
+  if (lost === undefined) return undefined;
+  const { volume } = lost;
   const err = `waiting for its volume "${volume}", which no node has`;
   return { err, until: forever, waitsFor: { code: 'volume', volume }, cause: 'loss' };
 }

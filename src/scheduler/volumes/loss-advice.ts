@@ -13,19 +13,14 @@ import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { adviseAfterRemoval, adviseOnReturn, adviseOnSilentNodes } from '../../tasks/node-removal.ts';
-import {
-  findBackupRecord,
-  findUsableCopy,
-  listAwaitedBackups,
-  offerRestore,
-  predatesBackup,
-} from '../../volumes/backups.ts';
+import { findBackupRecord, findUsableCopy, offerRestore, predatesBackup } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findLostClaim, getCopy, getStamp, isOutOfReach, listCopies, listOwners } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { isWritingOwner, listSharers, mayLiveOn } from '../../volumes/consumers.ts';
 import { findDataWait, listOwningSlots } from '../../volumes/data-notes.ts';
 import { findHome, findHomes, listOtherWriters } from '../../volumes/home.ts';
+import { listLostVolumes } from '../../volumes/lost.ts';
 import { findWaitingTarget } from '../../volumes/moves.ts';
 import { listOperations } from '../../volumes/operations.ts';
 import { compareCopies, isWhole, listLatest } from '../../volumes/order.ts';
@@ -49,7 +44,7 @@ const copiesMax = 3;
 /** A volume that the slot cannot get to, and what is left of it. */
 interface Loss {
   readonly volume: string;
-  /** Absent: only a backup has the volume. */
+  /** Absent: no node has the volume. */
   readonly home: VolumeCopy | undefined;
   readonly backup: BackupRecord | undefined;
   /**
@@ -89,7 +84,7 @@ export function adviseOnLosses(context: MoveContext, consumer: VolumeConsumer): 
 }
 
 function listLosses(view: ClusterView, consumer: VolumeConsumer): readonly Loss[] {
-  const awaited = listAwaitedBackups(view, consumer);
+  const awaited = listLostVolumes(view, consumer);
   return consumer.own.flatMap((volume) => {
     const lost = awaited.find((one) => one.volume === volume);
     const home = lost === undefined ? findHome(view, consumer, volume) : undefined;
@@ -102,7 +97,7 @@ function listLosses(view: ClusterView, consumer: VolumeConsumer): readonly Loss[
         : getStamp(copy)?.lineage === lineage;
     const living = listCopies(view, volume).filter((copy) => copy.node.status.state !== 'down' && isWhole(copy));
     const survivors = listLatest(living.filter(isRelated));
-    return { volume, home, backup: home === undefined ? lost : findBackupRecord(view, home), survivors };
+    return { volume, home, backup: home === undefined ? lost?.backup : findBackupRecord(view, home), survivors };
   });
 }
 

@@ -424,7 +424,6 @@ describe('a task with its own volume', () => {
   });
 
   test.each([
-    ['its node is removed', (world: World) => world.removeNode('n1')],
     ['it is no longer sticky', (world: World) => world.spec('db', { Labels: { 'tscluster.sticky': 'false' } })],
     ['it gets a failover delay', (world: World) => world.spec('db', { Labels: { 'tscluster.failover-delay': '0s' } })],
   ])('stops waiting when %s', async (_, release) => {
@@ -432,6 +431,21 @@ describe('a task with its own volume', () => {
     await world.node('n1', { state: 'down' });
     await release(world);
     expect(nodesOf(world)).toContain('n2');
+  });
+
+  test.each([
+    ['a user gives it up', (world: World) => control(world).call('task.move', { task: 'db.1', withoutData: true })],
+    ['it is no longer sticky', (world: World) => world.spec('db', { Labels: { 'tscluster.sticky': 'false' } })],
+    ['it gets a failover delay', (world: World) => world.spec('db', { Labels: { 'tscluster.failover-delay': '1h' } })],
+  ])('waits for the volume of a removed node, which has no backup, until %s', async (_, release) => {
+    const world = await running();
+    await world.cluster(5);
+    await control(world).call('node.remove', { id: 'n1', force: true });
+    await world.advance(600_000);
+    expect([nodesOf(world), notes(world).waits]).toEqual([[], [expect.stringContaining('which no node has')]]);
+    await release(world);
+    await world.advance(1_000);
+    expect(nodesOf(world)).toEqual(['n2']);
   });
 
   test('gets no node when its service is removed while it waits', async () => {
@@ -729,11 +743,11 @@ describe('the preview of a node', () => {
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([
-      'db.1 loses its volume "data" with node n1, and starts empty on another node; if host n1 still exists, join it again to keep all data: on that host, run "tscluster leave --force" and then the command that "tscluster join-token worker" prints',
+      'db.1 loses its volume "data" with node n1, and waits; if host n1 still exists, join it again to keep all data: on that host, run "tscluster leave --force" and then the command that "tscluster join-token worker" prints; to give it the files of an archive: tscluster volume import data -i FILE; to start it empty instead: tscluster task move --without-data db.1',
       'The files of these volumes stay on the disk of n1: data.',
     ]);
     await keeps(world, 'n2');
-    expect((await preview(world)).Warnings[0]).toContain('starts with the other copy on node n2');
+    expect((await preview(world)).Warnings[0]).toMatch(/and waits; .*node n2 has another copy/);
     await keeps(world, 'n1', 'db.1', 2);
     await reports(world, 'n2', [{ name: 'data', usedBy: 'db.1', usedAt: 1, mark: { state: 'old', moveId: 'm' } }]);
     expect((await preview(world)).Warnings[0]).toContain('waits: only an old copy is left, on node n2');

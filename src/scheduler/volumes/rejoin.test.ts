@@ -74,6 +74,8 @@ test('a task that has started empty elsewhere is led back by the label', async (
   const { world, join } = await runLabelled();
   await world.node('n3', { Labels });
   await remove(world);
+  await moveTask(world, { task: 'db.1', withoutData: true });
+  await world.advance(10_000);
   await join();
   expect([listHosts(world), listCommands(world)[1]]).toEqual([['n3'], addLabel('n1')]);
   await world.node('n2', { Labels });

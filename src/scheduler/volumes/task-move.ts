@@ -13,13 +13,13 @@ import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { currentTask } from '../../tasks/slot.ts';
 import { isKept, isOnNode, isWanted } from '../../tasks/task.ts';
 import { ownsVolume, writesTo } from '../../tasks/volumes/volumes.ts';
-import { listAwaitedBackups } from '../../volumes/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findDefect, getCopy, hasFiles, isOutOfReach } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer, mayLiveOn } from '../../volumes/consumers.ts';
 import { findDataWait } from '../../volumes/data-notes.ts';
 import { findHomes, listOtherWriters, mayGiveUp, mayPartFrom } from '../../volumes/home.ts';
+import { listLostVolumes } from '../../volumes/lost.ts';
 import { findMarkedVolume } from '../../volumes/moves.ts';
 import { listBlockingOperations, refuseDuring } from '../../volumes/operations.ts';
 import { isReady } from '../node-info.ts';
@@ -34,7 +34,7 @@ export interface TaskMovePlan {
   readonly isRepeated: boolean;
   readonly leaving: readonly Task[];
   readonly switches: readonly CopySwitch[];
-  /** The volumes that only a backup has, and the states of their new claims. */
+  /** The volumes that no node has, and the states of their new claims. */
   readonly lost: readonly { readonly volume: string; readonly state: ClaimState }[];
 }
 
@@ -59,7 +59,7 @@ export function planTaskMove(context: MoveContext, request: ControlRequest<'task
   const homes = findHomes(view, consumer);
   refuseDuring(consumer.own.flatMap((volume) => listBlockingOperations(view, volume)));
   const node = request.node === undefined ? undefined : lookup(view, 'node', request.node);
-  const lost = listAwaitedBackups(view, consumer).map(({ volume }) => volume);
+  const lost = listLostVolumes(view, consumer).map(({ volume }) => volume);
   if (node !== undefined && !withoutData && lost.length === 0 && homes.every((home) => isAt(view, home, node)))
     return { consumer, target: node, isRepeated: true, leaving: [], switches: [], lost: [] };
   const nodes =
@@ -110,7 +110,7 @@ function findSlot(view: ClusterView, reference: string): VolumeConsumer {
   const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
   const current = currentTask(view.tasksOfSlot(service.id, task?.slot ?? Number(number)).filter(isKept));
   const consumer = current && ownsVolume(view, service.spec) ? getConsumer(view, current) : undefined;
-  if (consumer === undefined || findHomes(view, consumer).length + listAwaitedBackups(view, consumer).length === 0)
+  if (consumer === undefined || findHomes(view, consumer).length + listLostVolumes(view, consumer).length === 0)
     throw refused(
       `${reference} has no local volume of its own on any node, so there is no copy to choose: a constraint or a drain moves such a task`,
     );
@@ -119,7 +119,7 @@ function findSlot(view: ClusterView, reference: string): VolumeConsumer {
 
 /**
  * Lists the nodes on which a waiting task would start without the volumes that it waits for. `lost`
- * has those that only a backup has.
+ * has those that no node has.
  */
 function listEmptyNodes(
   view: ClusterView,
@@ -127,7 +127,7 @@ function listEmptyNodes(
   homes: readonly VolumeCopy[],
   lost: readonly string[],
 ): readonly Node[] {
-  // A leftover copy is no substitute for an awaited backup.
+  // A leftover copy is no substitute for a lost volume.
   const gone = homes.filter((home) => isOutOfReach(view, home) || (lost.includes(home.volume) && !home.claim));
   // A slot that has ended, or waits for its migration, will wait for its data next.
   const willWait = !isOnNode(consumer.task) && gone.length + lost.length > 0;

@@ -3,8 +3,6 @@ import { sleep } from '../../../src/lib/clock.ts';
 import type { Availability } from '../../../src/model/spec.ts';
 import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { fetchState } from '../../../src/node/recovery/offsite.ts';
-import { findBackupRecord } from '../../../src/volumes/backups.ts';
-import { listClaimedCopies, listOwners } from '../../../src/volumes/claims.ts';
 import type { AgentHost } from '../agent-host.ts';
 import { mountsOf } from '../files.ts';
 import { ProcessClock } from '../process-clock.ts';
@@ -118,27 +116,14 @@ export class HostCommands {
   async removeDeadHost(): Promise<void> {
     const dead = this.#dead.find(({ name }) => this.#terminal.view?.get('node', name) !== undefined);
     if (dead === undefined) return;
-    const { files } = this.#terminal.world;
-    const { name: id, volumes } = dead;
-    const unsaved = this.#lost(volumes).filter((volume) => this.#backups.newestOf(volume) === undefined);
-    const consents = unsaved.map((volume) => files.giveUp(volume, {}));
-    const outcome = await this.#terminal.call(`forget ${id}`, 'node.remove', { id, force: true });
-    if (outcome === 'refused') for (const consent of consents) consent.refused();
+    await this.#terminal.call(`forget ${dead.name}`, 'node.remove', { id: dead.name, force: true });
   }
 
-  /**
-   * Removes the living node of a database by mistake, which gives no data up. Its volumes all have a
-   * backup, so their tasks wait. False: no node is like that.
-   */
+  /** Removes the living node of a database by mistake, which gives no data up. False: there is none. */
   async removeLivingHost(spared: string): Promise<boolean> {
     const { world, view } = this.#terminal;
-    const isSuitable = ({ name, executor }: AgentHost) => {
-      const copies = listClaimedCopies(view, view.get('node', name)).filter(
-        (copy) => listOwners(view, copy).length > 0,
-      );
-      const tasks = executor.running().map((id) => view.get('task', id));
-      return tasks.some((task) => mountsOf(task).length > 0) && copies.every((copy) => findBackupRecord(view, copy));
-    };
+    const isSuitable = ({ executor }: AgentHost) =>
+      executor.running().some((id) => mountsOf(view.get('task', id)).length > 0);
     const host = world.agents.find((one) => one.name.startsWith('a') && one.name !== spared && isSuitable(one));
     if (host === undefined) return false;
     return (await this.#terminal.call(`remove ${host.name}`, 'node.remove', { id: host.name, force: true })) === 'done';
