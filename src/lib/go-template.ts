@@ -10,6 +10,8 @@ export type Expr =
   | { readonly kind: 'field'; readonly base: Expr; readonly name: string }
   | { readonly kind: 'dot' }
   | { readonly kind: 'variable'; readonly name: string }
+  /** `$name := value` declares a variable, and `$name = value` changes one. */
+  | { readonly kind: 'assign'; readonly name: string; readonly isNew: boolean; readonly value: Expr }
   | { readonly kind: 'call'; readonly name: string; readonly args: readonly Expr[] }
   | { readonly kind: 'method'; readonly target: Expr; readonly args: readonly Expr[] }
   /** `left | right`: the value of `left` becomes the last argument of `right`. */
@@ -19,7 +21,8 @@ export type Node =
   | { readonly kind: 'text'; readonly text: string }
   /** `source`: the action as it is written. */
   | { readonly kind: 'print'; readonly expr: Expr; readonly source: string }
-  | { readonly kind: 'assign'; readonly name: string; readonly expr: Expr }
+  | { readonly kind: 'assign'; readonly expr: Expr }
+  | { readonly kind: 'break' | 'continue' }
   | { readonly kind: 'if'; readonly expr: Expr; readonly then: readonly Node[]; readonly otherwise: readonly Node[] }
   | { readonly kind: 'with'; readonly expr: Expr; readonly then: readonly Node[]; readonly otherwise: readonly Node[] }
   | {
@@ -36,6 +39,9 @@ type Piece = { readonly text: string } | { readonly action: string };
 /** Nesting beyond this is refused, so that no input can exhaust the stack. */
 const depthMax = 100;
 
+/** The most fields and pipes of one action. Each makes its expression one level deeper. */
+const stepsMax = 1_000;
+
 function parseError(detail: string): ClusterError {
   return new ClusterError('invalid', detail);
 }
@@ -44,7 +50,7 @@ function parseError(detail: string): ClusterError {
 export function parseTemplate(source: string): readonly Node[] {
   const pieces = splitPieces(source);
   const cursor = { at: 0 };
-  const nodes = parseNodes(pieces, cursor, 0);
+  const nodes = parseNodes({ pieces, cursor, depth: 0, isInRange: false });
   if (cursor.at < pieces.length) throw parseError('unexpected {{end}} or {{else}}');
   return nodes;
 }
@@ -80,6 +86,8 @@ function splitPieces(source: string): Piece[] {
 }
 
 function actionEnd(source: string, from: number): number {
+  commentStart.lastIndex = from;
+  if (commentStart.test(source)) return commentEnd(source, commentStart.lastIndex);
   for (let at = from; at < source.length; at++) {
     const char = source[at];
     if (char === '"' || char === '`') {
@@ -87,6 +95,17 @@ function actionEnd(source: string, from: number): number {
     } else if (source.startsWith('}}', at)) return at;
   }
   throw parseError('unclosed action');
+}
+
+const commentStart = /(?:-\s)?\s*\/\*/y;
+
+/** Index of the braces that close a comment, in which quotes and braces mean nothing. */
+function commentEnd(source: string, from: number): number {
+  const end = source.indexOf('*/', from);
+  const close = end < 0 ? -1 : source.indexOf('}}', end);
+  if (close < 0) throw parseError('unclosed comment');
+  if (!/^(\s+-?)?$/.test(source.slice(end + 2, close))) throw parseError('comment ends before closing delimiter');
+  return close;
 }
 
 /** Index of the quote that ends the string starting at `from`. */
@@ -104,7 +123,8 @@ interface Cursor {
   at: number;
 }
 
-function parseNodes(pieces: readonly Piece[], cursor: Cursor, depth: number): Node[] {
+function parseNodes(state: BlockState): Node[] {
+  const { pieces, cursor, depth } = state;
   if (depth > depthMax) throw parseError('nested too deeply');
   const nodes: Node[] = [];
   for (;;) {
@@ -118,32 +138,42 @@ function parseNodes(pieces: readonly Piece[], cursor: Cursor, depth: number): No
     const keyword = /^(if|range|with|else|end)\b/.exec(piece.action)?.[1];
     if (keyword === 'else' || keyword === 'end') return nodes;
     cursor.at++;
-    if (keyword === undefined) nodes.push(parseAction(piece.action));
-    else nodes.push(parseBlock(keyword, piece.action.slice(keyword.length).trim(), { pieces, cursor, depth }));
+    if (keyword === undefined) nodes.push(parseAction(piece.action, state));
+    else nodes.push(parseBlock(keyword, piece.action.slice(keyword.length).trim(), state));
   }
 }
 
-function parseAction(action: string): Node {
-  const assign = /^\$(\w+)\s*:?=\s*(.*)$/s.exec(action);
-  if (assign !== null) return { kind: 'assign', name: assign[1] ?? '', expr: parseExpr(assign[2] ?? '') };
-  return { kind: 'print', expr: parseExpr(action), source: action };
+function parseAction(action: string, { isInRange }: BlockState): Node {
+  if (action === 'break' || action === 'continue') {
+    if (!isInRange) throw parseError(`{{${action}}} outside {{range}}`);
+    return { kind: action };
+  }
+  const expr = parseAssignment(action);
+  return expr.kind === 'assign' ? { kind: 'assign', expr } : { kind: 'print', expr, source: action };
+}
+
+/** Parses an expression that may give its value to a variable. */
+function parseAssignment(text: string): Expr {
+  const [, name, sign, value = ''] = /^\$(\w+)\s*(:?=)(.*)$/s.exec(text) ?? [];
+  return name === undefined ? parseExpr(text) : { kind: 'assign', name, isNew: sign === ':=', value: parseExpr(value) };
 }
 
 interface BlockState {
   readonly pieces: readonly Piece[];
   readonly cursor: Cursor;
   readonly depth: number;
+  readonly isInRange: boolean;
 }
 
 function parseBlock(keyword: string, head: string, state: BlockState): Node {
-  const then = parseNodes(state.pieces, state.cursor, state.depth + 1);
+  const then = parseNodes({ ...state, depth: state.depth + 1, isInRange: state.isInRange || keyword === 'range' });
   const otherwise = parseElse(state);
   if (keyword === 'range') {
     const names = /^(?:\$(\w+)\s*,\s*)?\$(\w+)\s*:=\s*(.*)$/s.exec(head);
     const expr = parseExpr(names?.[3] ?? head);
     return { kind: 'range', key: names?.[1] ?? '', value: names?.[2] ?? '', expr, then, otherwise };
   }
-  return { kind: keyword === 'with' ? 'with' : 'if', expr: parseExpr(head), then, otherwise };
+  return { kind: keyword === 'with' ? 'with' : 'if', expr: parseAssignment(head), then, otherwise };
 }
 
 function parseElse(state: BlockState): readonly Node[] {
@@ -156,7 +186,7 @@ function parseElse(state: BlockState): readonly Node[] {
   if (chained !== null)
     return [parseBlock(chained[1] ?? 'if', (chained[2] ?? '').trim(), { ...state, depth: depth + 1 })];
   if (piece.action !== 'else') throw parseError(`unexpected <${piece.action}>`);
-  const nodes = parseNodes(state.pieces, state.cursor, depth + 1);
+  const nodes = parseNodes({ ...state, depth: depth + 1 });
   const end = state.pieces[state.cursor.at++];
   if (end === undefined || 'text' in end || end.action !== 'end') throw parseError('expected {{end}}');
   return nodes;
@@ -191,10 +221,17 @@ function tokenize(text: string): Token[] {
 
 function parseExpr(text: string): Expr {
   const tokens = tokenize(text);
+  if (tokens.reduce((sum, token) => sum + countSteps(token), 0) > stepsMax)
+    throw parseError(`an action has more than ${stepsMax} fields and pipes`);
   const cursor = { at: 0 };
   const expr = parsePipe(tokens, cursor, 0);
   if (cursor.at < tokens.length) throw parseError(`unexpected "${tokens[cursor.at]?.text}" in {{${text}}}`);
   return expr;
+}
+
+function countSteps({ kind, text }: Token): number {
+  if (kind === 'fields') return text.split('.').length - 1;
+  return text === '|' ? 1 : 0;
 }
 
 function parsePipe(tokens: readonly Token[], cursor: Cursor, depth: number): Expr {
@@ -236,6 +273,7 @@ function parsePrimary(tokens: readonly Token[], cursor: Cursor, depth: number): 
     case 'string':
       return { kind: 'literal', value: unquote(token.text) };
     case 'number':
+      if (/^-?0\d+$/.test(token.text)) throw parseError(`octal numbers such as ${token.text} are not supported`);
       return { kind: 'literal', value: Number(token.text) };
     case 'variable':
       return { kind: 'variable', name: token.text.slice(1) };
@@ -268,9 +306,17 @@ function fieldChain(base: Expr, text: string): Expr {
 
 function unquote(text: string): string {
   if (text.startsWith('`')) return text.slice(1, -1);
-  try {
-    return String(JSON.parse(text));
-  } catch {
-    throw parseError(`invalid string ${text}`);
-  }
+  return text.slice(1, -1).replace(escapePattern, (_, hex?: string, octal?: string, letter?: string) => {
+    if (hex !== undefined) return String.fromCodePoint(Number.parseInt(hex.slice(1), 16));
+    if (octal !== undefined) return String.fromCodePoint(Number.parseInt(octal, 8));
+    const char = escapes.get(letter ?? '');
+    if (char === undefined) throw parseError(`invalid or unsupported escape in the string ${text}`);
+    return char;
+  });
 }
+
+/** Go's escapes, except for single bytes beyond ASCII, which are no text. */
+const escapePattern = /\\(?:(x[0-7][\da-fA-F]|u[\da-fA-F]{4}|U000[\da-fA-F]{5})|([01][0-7]{2})|(.))/gs;
+const escapes = new Map(
+  Object.entries({ a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v', '\\': '\\', '"': '"' }),
+);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { unescapeFormat } from './table.ts';
 import { compileTemplate } from './template.ts';
 
 const data = {
@@ -45,7 +46,54 @@ describe('templates', () => {
     else expect(JSON.parse(compileTemplate(template).render(data))).toMatchObject({ Name: 'web' });
   });
 
+  // Docker's client 28 gives these results.
   test.each([
+    ['{{printf "%.2s|%05s|%-05s|%5.2s|%.s" .Name "a" "a" "éèa" "abc"}}', 'we|0000a|a    |   éè|'],
+    ['{{printf "%03d|%03d|%-4d|%.3d|%06.3d|%.0d|%04v" 7 -7 7 7 -7 0 -1}}', '007|-07|7   |007|  -007||-001'],
+    ['{{printf "%.1f|%.1f|%.0f|%f|%07.2f" 1.25 1.15 2.5 1.5 -1.5}}', '1.2|1.1|2|1.500000|-001.50'],
+    ['{{printf "%x|%X|%04x|%x|%.1x|%x" 255 255 10 "aé" "ab" -255}}', 'ff|FF|000a|61c3a9|61|-ff'],
+    ['{{printf "%5t|%v|%%|%.1q" true .Ports "abc"}}', ' true|[80 443]|%|"a"'],
+    ['[{{index .Labels "absent"}}{{index .Spec.Labels "absent"}}]', '[]'],
+    ['[{{range index .Spec.Ports "80/tcp"}}x{{end}}{{join .Spec.Args ","}}{{upper .Spec.User}}]', '[]'],
+    ['{{$n := 0}}{{range .Ports}}{{$n = .}}{{end}}{{$n}}', '443'],
+    ['{{$n := 0}}{{range .Ports}}{{$n := .}}{{end}}{{$n}}', '0'],
+    ['{{print 1 2 "a" 3 true}}', '1 2a3 true'],
+    ['{{/* it"s }} */}}x {{- /* b */ -}} y', 'xy'],
+    ['{{slice .Name 1}} {{slice .Name 0 2}} {{slice .Ports 1 2}}', 'eb we [443]'],
+    ['{{range .Ports}}{{if eq . 80}}{{continue}}{{end}}{{.}}{{end}} {{range .Ports}}{{.}}{{break}}{{end}}', '443 80'],
+    ['{{if $p := .Name}}{{$p}}{{end}}{{with $p := .Name}}{{$p}}{{.}}{{end}}', 'webwebweb'],
+    ['{{if $q := ""}}{{else}}[{{$q}}]{{end}}', '[]'],
+    ['{{len "é"}} {{index "é" 0}}', '2 195'],
+    [String.raw`{{"\x41\101\u00e9\\"}}`, 'AAé\\'],
+    ['{{title "a-b c_d éa"}}', 'A-B C_d Éa'],
+    [String.raw`{{range .Ports}}{{printf "%d\n" .}}{{end}}\t`, '80\n443\n\t'],
+  ])('%s gives what Docker gives', (template, expected) => {
+    expect(compileTemplate(unescapeFormat(template)).render(data)).toBe(expected);
+  });
+
+  test('a heading outlasts a function that wants a number or a longer text', () => {
+    const template = compileTemplate('{{printf "%3d" .Count}} {{slice .Name 0 8}}');
+    expect(template.renderHeader({ Count: 'COUNT', Name: 'NAME' })).toBe('COUNT NAME');
+  });
+
+  test.each([
+    ['{{printf "%b" 1}}', '%b is not supported'],
+    ['{{printf "%+d" 1}}', '%+d is not supported'],
+    ['{{printf "100%"}}', '% is not supported'],
+    ['{{printf "%s %s" 1}}', '%s has no value'],
+    ['{{printf "%s" 1 2}}', 'takes 1 of its 2 values'],
+    ['{{printf "%d" .Name}}', '"web" is not a number'],
+    ['{{printf "%5s" .Ports}}', 'cannot print a list'],
+    ['{{printf "%1000s" 1}}', 'is wider than 999'],
+    ['{{lt .Name 3}}', '"web" is not a number'],
+    ['{{upper "a" "b"}}', 'want 1 got 2'],
+    ['{{len 3}}', 'is not a list or a text'],
+    ['{{slice .Name 9}}', 'index out of range'],
+    ['{{010}}', 'octal'],
+    [String.raw`{{"\xff"}}`, 'unsupported escape'],
+    ['{{/* a */ .Name}}', 'comment ends before closing delimiter'],
+    ['{{break}}', 'outside {{range}}'],
+    ['{{$n = 1}}', 'undefined variable'],
     ['{{.Nope}}', "can't evaluate field Nope"],
     ['{{nope .Name}}', 'function "nope" not defined'],
     ['{{.Name', 'unclosed action'],

@@ -1,22 +1,25 @@
 /** Evaluates `--format` templates over plain data. */
 import { messageOf } from '../../lib/errors.ts';
-import { dockerFunctions, goText, truthy } from '../../lib/go-functions.ts';
+import { dockerFunctions, truthy } from '../../lib/go-functions.ts';
+import { goText } from '../../lib/go-print.ts';
 import { type Expr, type Node, parseTemplate } from '../../lib/go-template.ts';
 import { isRecord } from '../../lib/record.ts';
 import { CliError, exitCodes } from '../failure.ts';
 
 export interface Template {
   render(data: unknown): string;
+  /** Renders a table's headings, which a function that wants a number or a longer text lets be. */
+  renderHeader(headings: unknown): string;
 }
 
 export function compileTemplate(source: string): Template {
   const nodes = parsed(source);
-  return {
-    render(data) {
-      const scope: Scope = { dot: data, root: data, variables: new Map() };
-      return renderNodes(nodes, scope);
-    },
+  const render = (data: unknown, isHeader: boolean): string => {
+    const scope: Scope = { dot: data, root: data, isHeader, variables: new Map(), output: [] };
+    renderNodes(nodes, scope);
+    return scope.output.join('');
   };
+  return { render: (data) => render(data, false), renderHeader: (headings) => render(headings, true) };
 }
 
 function parsed(source: string): readonly Node[] {
@@ -30,50 +33,69 @@ function parsed(source: string): readonly Node[] {
 interface Scope {
   readonly dot: unknown;
   readonly root: unknown;
-  readonly variables: ReadonlyMap<string, unknown> & Map<string, unknown>;
+  readonly isHeader: boolean;
+  /** An inner scope shares the variables of the outer one, and may hide them with its own. */
+  readonly variables: Map<string, { value: unknown }>;
+  readonly output: string[];
 }
 
-function renderNodes(nodes: readonly Node[], scope: Scope): string {
-  return nodes.map((node) => renderNode(node, scope)).join('');
+/** What ends a turn of the enclosing `range` early. */
+type Jump = 'break' | 'continue' | undefined;
+
+function renderNodes(nodes: readonly Node[], scope: Scope): Jump {
+  for (const node of nodes) {
+    const jump = renderNode(node, scope);
+    if (jump !== undefined) return jump;
+  }
+  return undefined;
 }
 
-function renderNode(node: Node, scope: Scope): string {
+function renderNode(node: Node, scope: Scope): Jump {
   switch (node.kind) {
     case 'text':
-      return node.text;
+      scope.output.push(node.text);
+      return undefined;
     case 'print':
-      return goText(evaluate(node.expr, scope));
+      scope.output.push(goText(evaluate(node.expr, scope)));
+      return undefined;
     case 'assign':
-      scope.variables.set(node.name, evaluate(node.expr, scope));
-      return '';
+      evaluate(node.expr, scope);
+      return undefined;
+    case 'break':
+    case 'continue':
+      return node.kind;
     case 'if':
-      return renderNodes(truthy(evaluate(node.expr, scope)) ? node.then : node.otherwise, inner(scope, scope.dot));
     case 'with': {
-      const value = evaluate(node.expr, scope);
-      return truthy(value)
-        ? renderNodes(node.then, inner(scope, value))
-        : renderNodes(node.otherwise, inner(scope, scope.dot));
+      const block = inner(scope, scope.dot);
+      const value = evaluate(node.expr, block);
+      if (!truthy(value)) return renderNodes(node.otherwise, block);
+      return renderNodes(node.then, node.kind === 'with' ? { ...block, dot: value } : block);
     }
     case 'range':
       return renderRange(node, scope);
   }
 }
 
-function renderRange(node: Extract<Node, { kind: 'range' }>, scope: Scope): string {
+function renderRange(node: Extract<Node, { kind: 'range' }>, scope: Scope): Jump {
   const entries = entriesOf(evaluate(node.expr, scope));
   if (entries.length === 0) return renderNodes(node.otherwise, inner(scope, scope.dot));
-  return entries
-    .map(([key, value]) => {
-      const body = inner(scope, value);
-      if (node.key !== '') body.variables.set(node.key, key);
-      if (node.value !== '') body.variables.set(node.value, value);
-      return renderNodes(node.then, body);
-    })
-    .join('');
+  for (const [key, value] of entries) {
+    const body = inner(scope, value);
+    if (node.key !== '') body.variables.set(node.key, { value: key });
+    if (node.value !== '') body.variables.set(node.value, { value });
+    if (renderNodes(node.then, body) === 'break') break;
+  }
+  return undefined;
 }
 
 function inner(scope: Scope, dot: unknown): Scope {
-  return { dot, root: scope.root, variables: new Map(scope.variables) };
+  return { ...scope, dot, variables: new Map(scope.variables) };
+}
+
+function findVariable(name: string, { variables }: Scope): { value: unknown } {
+  const variable = variables.get(name);
+  if (variable === undefined) throw failure(`undefined variable "$${name}"`);
+  return variable;
 }
 
 function entriesOf(value: unknown): [unknown, unknown][] {
@@ -82,7 +104,8 @@ function entriesOf(value: unknown): [unknown, unknown][] {
     return Object.keys(value)
       .sort()
       .map((key) => [key, value[key]]);
-  if (value === undefined || value === null) return [];
+  // `index` gives the empty text for any key of an empty map, whose type it cannot know.
+  if (value === undefined || value === null || value === '') return [];
   throw failure(`range can't iterate over ${goText(value)}`);
 }
 
@@ -93,9 +116,13 @@ function evaluate(expr: Expr, scope: Scope): unknown {
     case 'dot':
       return call(scope.dot, []);
     case 'variable':
-      if (expr.name === '') return scope.root;
-      if (!scope.variables.has(expr.name)) throw failure(`undefined variable "$${expr.name}"`);
-      return scope.variables.get(expr.name);
+      return expr.name === '' ? scope.root : findVariable(expr.name, scope).value;
+    case 'assign': {
+      const value = evaluate(expr.value, scope);
+      if (expr.isNew) scope.variables.set(expr.name, { value });
+      else findVariable(expr.name, scope).value = value;
+      return value;
+    }
     case 'field':
       return call(fieldOf(evaluate(expr.base, scope), expr, scope), []);
     case 'method': {
@@ -113,6 +140,7 @@ function evaluate(expr: Expr, scope: Scope): unknown {
       return callFunction(
         expr.name,
         expr.args.map((arg) => evaluate(arg, scope)),
+        scope,
       );
     case 'pipe':
       return evaluatePipe(expr, scope);
@@ -123,7 +151,7 @@ function evaluatePipe(expr: Extract<Expr, { kind: 'pipe' }>, scope: Scope): unkn
   const input = evaluate(expr.left, scope);
   const { right } = expr;
   if (right.kind !== 'call') throw failure('non executable command in pipeline');
-  return callFunction(right.name, [...right.args.map((arg) => evaluate(arg, scope)), input]);
+  return callFunction(right.name, [...right.args.map((arg) => evaluate(arg, scope)), input], scope);
 }
 
 function call(value: unknown, args: unknown[]): unknown {
@@ -142,12 +170,13 @@ function fieldOf(base: unknown, expr: Extract<Expr, { kind: 'field' }>, scope: S
   return undefined;
 }
 
-function callFunction(name: string, args: unknown[]): unknown {
+function callFunction(name: string, args: unknown[], { isHeader }: Scope): unknown {
   const run = Object.hasOwn(dockerFunctions, name) ? dockerFunctions[name] : undefined;
   if (run === undefined) throw parseError(`function "${name}" not defined`);
   try {
     return run(...args);
   } catch (error) {
+    if (isHeader) return args.findLast((arg) => typeof arg === 'string');
     throw error instanceof CliError ? error : failure(`error calling ${name}: ${messageOf(error)}`);
   }
 }

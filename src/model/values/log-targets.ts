@@ -6,7 +6,7 @@ import { invalid, unsupported } from '../../lib/errors.ts';
 import { dockerFunctions } from '../../lib/go-functions.ts';
 import { quote } from '../../lib/text.ts';
 import type { Labels, TaskSpec } from '../spec.ts';
-import { expandTemplate, type TemplateContext } from './template.ts';
+import { anyTask, expandTemplate, type TemplateContext } from './template.ts';
 import { TemplateBudget } from './template-budget.ts';
 
 export interface LogAddress {
@@ -86,6 +86,8 @@ const library: typeof dockerFunctions = {
   // A missing part of a `split` is empty, because the manager checks a tag without the real values.
   index: (value, ...keys) =>
     Array.isArray(value) ? (value[Number(keys[0])] ?? '') : dockerFunctions['index']?.(value, ...keys),
+  // For the same reason, a slice may reach beyond the end.
+  slice: (value, ...bounds) => (Array.isArray(value) ? value : String(value)).slice(...bounds.map(Number)),
 };
 
 export function expandTag(tag: string, facts: LogFacts, budget?: TemplateBudget): string {
@@ -136,20 +138,17 @@ function isSender(name: string): name is LogTarget['driver'] {
 }
 
 const anything: LogFacts = {
-  ID: '',
-  FullID: '',
-  Name: '',
-  Command: '',
-  ImageID: '',
-  ImageFullID: '',
-  ImageName: '',
-  Hostname: '',
-  DaemonName: '',
+  ...anyTask,
+  ID: 'x',
+  FullID: 'x',
+  Name: 'x',
+  Command: 'x',
+  ImageID: 'x',
+  ImageFullID: 'x',
+  ImageName: 'x',
+  Hostname: 'x',
+  DaemonName: 'x',
   ContainerLabels: {},
-  Service: { ID: '', Name: '', Labels: {} },
-  Node: { ID: '', Hostname: '', Platform: { Architecture: '', OS: '' } },
-  Task: { ID: '', Name: '', Slot: '' },
-  takesEveryBranch: true,
 };
 
 type Own<D extends LogTarget['driver']> = Omit<Extract<LogTarget, { driver: D }>, keyof LogExtras>;

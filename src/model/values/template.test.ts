@@ -28,7 +28,10 @@ describe('templates', () => {
     ['{{if eq .Task.Slot "1"}}first{{else if eq .Task.Slot "2"}}second{{else}}later{{end}}', 'first'],
     ['{{if and (ne .Task.Slot "1") .Service.Name}}a{{else}}b{{end}}', 'b'],
     ['{{if not (or .Service.Labels.none "")}}empty{{end}}', 'empty'],
-    ['{{printf "%s-%03s" .Service.Name .Task.Slot | printf "<%s>"}}', '<web-  1>'],
+    ['{{printf "%s-%03s" .Service.Name .Task.Slot | printf "<%s>"}}', '<web-001>'],
+    ['{{printf "%02d" .Task.Slot}}', '01'],
+    ['{{slice .Node.Hostname 0 2}}{{/* it"s }} */}}', 'ho'],
+    ['{{if lt .Task.Slot 10}}early{{end}}', 'early'],
     ['{{join "-" .Service.Name .Node.Hostname "x"}}', 'web-host-x'],
   ])('%j becomes %j', (text, expected) => {
     expect(expand(text)).toBe(expected);
@@ -37,6 +40,8 @@ describe('templates', () => {
   test.each([
     ['{{.Service.Nope}}', "can't evaluate field Nope"],
     ['{{.Service.constructor}}', "can't evaluate field constructor"],
+    ['{{printf "%b" 1}}', '%b is not supported'],
+    ['{{if $a := .Task.Slot}}x{{end}}', 'unsupported template syntax (assign)'],
     ['{{.Service}}', 'is not a text'],
     ['{{range .Service.Labels}}x{{end}}', 'unsupported template action "range"'],
     ['{{if eq .Task.Slot 1}}x{{end}}', 'incompatible types for comparison: "1" and 1'],
@@ -49,6 +54,11 @@ describe('templates', () => {
   ])('%j is refused', (text, reason) => {
     expect(() => expand(text)).toThrow('expanding env failed: ');
     expect(() => expand(text)).toThrow(reason);
+  });
+
+  test('are refused where only a name would make them fail, but not for the length of a name', () => {
+    expect(() => checkTemplate('{{printf "%d" .Node.Hostname}}', 'env')).toThrow('is not a number');
+    checkTemplate('{{slice .Task.ID 0 8}}', 'env');
   });
 
   test('are checked in every branch, because only the node knows which one a task takes', () => {
@@ -73,6 +83,7 @@ describe('the bound of templates', () => {
     ['one whose result is dropped', doubled(60).replace('}}', '|len}}')],
     ['a long separator', `{{join "${'a'.repeat(200_000)}"${' 1'.repeat(5_000)}}}`],
     ['many widths', `{{printf "${'%999s'.repeat(100_000)}"}}`],
+    ['many precisions', `{{printf "${'%.999d'.repeat(100_000)}"}}`],
     ['many small actions', doubled(14).repeat(1_000)],
   ])('refuses %s', (_, text) => {
     expect(() => expand(text)).toThrow(tooLarge);

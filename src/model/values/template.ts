@@ -3,7 +3,8 @@
  * Pure.
  */
 import { type ClusterError, invalid } from '../../lib/errors.ts';
-import { builtins, goText, truthy } from '../../lib/go-functions.ts';
+import { builtins, truthy } from '../../lib/go-functions.ts';
+import { goText, verbPattern, widthMax } from '../../lib/go-print.ts';
 import { type Expr, type Node, parseTemplate } from '../../lib/go-template.ts';
 import type { Labels, Mount, TaskSpec } from '../spec.ts';
 import { within } from './parse.ts';
@@ -71,18 +72,19 @@ export function expandMount(mount: Mount, expand: (text: string) => string): Mou
   };
 }
 
-const anything: TemplateContext = {
-  Service: { ID: '', Name: '', Labels: {} },
-  Node: { ID: '', Hostname: '', Platform: { Architecture: '', OS: '' } },
-  Task: { ID: '', Name: '', Slot: '' },
+/** Stands for any task, to check a template. Only the slot is a number. */
+export const anyTask: TemplateContext = {
+  Service: { ID: 'x', Name: 'x', Labels: {} },
+  Node: { ID: 'x', Hostname: 'x', Platform: { Architecture: 'x', OS: 'x' } },
+  Task: { ID: 'x', Name: 'x', Slot: '1' },
   takesEveryBranch: true,
 };
 
-const anyContent: TemplateContext = { ...anything, functions: { env: () => '', secret: () => '', config: () => '' } };
+const anyContent: TemplateContext = { ...anyTask, functions: { env: () => '', secret: () => '', config: () => '' } };
 
 /** Throws where `expandTemplate` would throw on any node. */
 export function checkTemplate(text: string, what: string, isContent = false): void {
-  expandTemplate(text, isContent ? anyContent : anything, what);
+  expandTemplate(text, isContent ? anyContent : anyTask, what);
 }
 
 /**
@@ -104,7 +106,7 @@ export function checkTemplateSizes(
   };
   for (const { Name = '', Labels = {}, TaskTemplate } of specs) {
     const { Env = [], Hostname = '', Mounts = [] } = TaskTemplate.ContainerSpec;
-    const context = { ...anything, Service: { ID: '', Name, Labels } };
+    const context = { ...anyTask, Service: { ID: '', Name, Labels } };
     expand(Hostname, context, 'hostname');
     for (const variable of Env) expand(variable, context, 'env');
     for (const mount of Mounts) expandMount(mount, (text) => expand(text, context, 'mounts'));
@@ -183,9 +185,6 @@ const functions: typeof builtins = {
   join: (separator, ...parts) => parts.map(String).join(String(separator)),
 };
 
-/** A verb of `printf` without an argument prints `<no value>`. */
-const verbCharsMin = 10;
-
 /** Calls a function of a template. The `piped` arguments come last, as in Go. */
 function call(
   { name, args: own }: Extract<Expr, { kind: 'call' }>,
@@ -209,9 +208,10 @@ function call(
   // `join` and `printf` multiply their input, so the budget is charged before they allocate.
   if (run === functions['join']) budget.spend(String(first).length * args.length);
   if (name === 'printf')
-    for (const [, width] of goText(first).matchAll(/%-?(\d{0,3})/g))
-      budget.spend(Math.max(Number(width), verbCharsMin));
-  return run(...args);
+    for (const [, , width, precision = ''] of goText(first).matchAll(verbPattern))
+      budget.spend(Math.min(Math.max(Number(width), Number(precision)), widthMax));
+  // A check has no real values, so it cannot know whether a text is long enough.
+  return name === 'slice' && context.takesEveryBranch ? first : run(...args);
 }
 
 function refused(reason: string): ClusterError {
