@@ -9,7 +9,7 @@ export function secondsOf(text: string, { flag, now }: { readonly flag: string; 
   if (/^\d+(\.\d+)?$/.test(text)) return text;
   // JavaScript reads a date as local, as Docker does, only if it has a time.
   const date = Date.parse(text.replace(/^(\d{4}-\d\d(?:-\d\d)?)(Z|[+-]\d\d:\d\d)?$/, '$1T00:00$2'));
-  if (/^\d{4}-/.test(text) && !Number.isNaN(date)) return String(Math.max(0, date) / 1000);
+  if (/^\d{4}-/.test(text) && !Number.isNaN(date) && isInMonth(text)) return String(Math.max(0, date) / 1000);
   try {
     // Go's durations have no days.
     const [, days = '0', rest = text] = /^(\d+)d(.*)$/.exec(text) ?? [];
@@ -18,6 +18,12 @@ export function secondsOf(text: string, { flag, now }: { readonly flag: string; 
   } catch {
     throw invalid(`failed to parse value for "${flag}": ${text}: use ${forms}`);
   }
+}
+
+/** Whether the month has the date's day. JavaScript reads 31 April as 1 May. */
+function isInMonth(date: string): boolean {
+  const [year = 0, month = 1, day = 1] = /^\d{4}(-\d\d?){0,2}/.exec(date)?.[0].split('-').map(Number) ?? [];
+  return new Date(Date.UTC(year, month - 1, day)).getUTCDate() === day;
 }
 
 interface Period {

@@ -54,9 +54,10 @@ export function familiarName(reference: ImageReference): string {
 
 /** The short form without tag and digest. */
 export function familiarRepository(reference: ImageReference): string {
-  if (reference.registry !== defaultRegistry) return `${reference.registry}/${reference.repository}`;
-  const official = reference.repository.startsWith(officialPrefix);
-  return official ? reference.repository.slice(officialPrefix.length) : reference.repository;
+  const { registry, repository } = reference;
+  if (registry !== defaultRegistry || beginsWithRegistry(repository)) return `${registry}/${repository}`;
+  const isOfficial = repository.startsWith(officialPrefix) && !repository.includes('/', officialPrefix.length);
+  return isOfficial ? repository.slice(officialPrefix.length) : repository;
 }
 
 /**
@@ -83,11 +84,15 @@ function suffix(reference: ImageReference): string {
   return reference.digest === undefined ? tag : `${tag}@${reference.digest}`;
 }
 
+function beginsWithRegistry(name: string): boolean {
+  const head = name.slice(0, Math.max(0, name.indexOf('/')));
+  return /[.:]/.test(head) || head === 'localhost' || head !== head.toLowerCase();
+}
+
 function splitName(name: string): { registry: string; repository: string } {
   const slash = name.indexOf('/');
-  const head = slash < 0 ? '' : name.slice(0, slash);
-  const hasRegistry = /[.:]/.test(head) || head === 'localhost' || head !== head.toLowerCase();
-  const given = hasRegistry ? head : defaultRegistry;
+  const hasRegistry = beginsWithRegistry(name);
+  const given = hasRegistry ? name.slice(0, slash) : defaultRegistry;
   const registry = given === 'index.docker.io' ? defaultRegistry : given;
   const rest = hasRegistry ? name.slice(slash + 1) : name;
   if (/[A-Z]/.test(rest)) {
