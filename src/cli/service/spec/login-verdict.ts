@@ -21,12 +21,13 @@ const loginCheckMs = 5_000;
 type NoLookupFlag = '--no-resolve-image' | '--resolve-image never';
 
 /**
- * Whether a command that pins no tag still needs a lookup, to protect a stored login. `mayAsk` is
- * false if the user wants no lookup. A fallback login is checked even then, because only a lookup
- * tells whether it works.
+ * Whether a command that pins no tag still needs a lookup, to protect a stored login or to choose
+ * between two given ones. `mayAsk` is false if the user wants no lookup. A fallback login is
+ * checked even then, because only a lookup tells whether it works.
  */
 export function needsLoginCheck({ service, login }: LookupRequest, mayAsk: boolean): boolean {
-  return service !== undefined && hasCredentials(login) && (mayAsk || login.isFallback);
+  if (!hasCredentials(login)) return false;
+  return service === undefined ? mayAsk && login.next !== undefined : mayAsk || login.isFallback;
 }
 
 /** Makes a lookup that only checks a login. A registry that is slow counts as not answering. */
