@@ -23,7 +23,14 @@ export { findBond } from './room/only-node.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { dependencyWaitOf } from './start-order.ts';
-export { explainDataWait, explainError, explainOtherCopy, explainSharedHost, prepareAdvice } from './volumes/advice.ts';
+export {
+  adviseOnError,
+  explainDataWait,
+  explainError,
+  explainOtherCopy,
+  explainSharedHost,
+  prepareAdvice,
+} from './volumes/advice.ts';
 export {
   decidePlacement,
   excludeMarkedNodes,
@@ -31,6 +38,7 @@ export {
   waitForHold,
   warnOfDataLeftBehind,
 } from './volumes/affinity.ts';
+export { planBindMove } from './volumes/bind-move.ts';
 export { adviseOnAbsentHosts } from './volumes/loss-advice.ts';
 export type { MoveContext } from './volumes/move-plan.ts';
 export {

@@ -34,7 +34,7 @@ export function shouldRestart(task: Task): boolean {
   if (policy.condition === 'none') return false;
   const onlyFailures = policy.condition === 'on-failure' || task.jobIteration !== undefined;
   if (onlyFailures && task.status.state === TaskState.complete) return false;
-  if (policy.maxAttempts === 0 || task.failedWithout === 'dependency') return true;
+  if (policy.maxAttempts === 0 || task.failedWithout === 'dependency' || task.status.lacksFiles) return true;
   // The leader recorded the end and the restarts, so no agent's clock matters, and no later write
   // changes the answer.
   const end = endOf(task);

@@ -124,7 +124,7 @@ test('its owner starts it empty, is warned of two copies, and returns to the old
   await ok(`node update --availability pause ${home.name}`);
   await ok('service update -d --force db');
   await eventually(warnings).toContain(`node update --availability active ${home.name}`);
-  expect(await ok('task move --without-data db.1')).toContain(`on node ${other.name}, with an empty volume`);
+  expect(await ok('task move --without-data db.1')).toContain(`on node ${other.name}, without its earlier files`);
   expect(await rowsOn(other)).toBe('');
   await write('second');
   await ok(`node update --availability active ${home.name}`);

@@ -89,6 +89,7 @@ export class AgentHost {
       program: (task, { ended }) => {
         this.programs.started(task);
         world.files.started(task, this, ended);
+        world.folders.started(task, this, ended);
       },
     });
     this.programs = new Programs(clock, this.executor);

@@ -109,6 +109,7 @@ export class Checkers {
     this.#oneWriter.step();
     this.#world.restores.step();
     this.#world.files.step();
+    this.#world.folders.step();
     this.#world.operator?.step();
     this.#world.dataPaths.step();
     this.failovers.step();

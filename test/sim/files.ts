@@ -85,7 +85,7 @@ interface Use {
 export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec' | 'slot' | 'serviceLabels'>) {
   if ('tscluster.failover-delay' in serviceLabels) return [];
   return (spec.ContainerSpec.Mounts ?? [])
-    .filter(({ Type }) => Type === 'volume')
+    .filter(({ Type, VolumeOptions }) => Type === 'volume' && VolumeOptions?.DriverConfig?.Options === undefined)
     .map(({ Source = '', Target, ReadOnly }) => ({
       volume: Source.replace('{{.Task.Slot}}', String(slot)),
       writes: ReadOnly !== true,

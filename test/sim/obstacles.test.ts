@@ -314,19 +314,6 @@ const rows: Readonly<Record<string, Row>> = {
       writeMount(p, text), expect((await p.attempt(/--leave-volume \S+/.exec(text)[0])).code).toBe(0)
     ),
   },
-  'loose-database': {
-    async provoke(p) {
-      for (const { volumes } of p.world.agents) volumes.paths.add('/srv/mysql');
-      p.set('a', {
-        volumes: ['/srv/mysql:/var/lib/mysql'],
-        deploy: { placement: { constraints: ['node.hostname==a3'] } },
-      });
-      await p.deployed();
-      p.set('a', { deploy: undefined });
-    },
-    says: /no constraint keeps a .*node.hostname==a3/,
-    remedy: writeKey('a', /write (deploy: .*)/),
-  },
   'stays-bound': {
     async provoke(p) {
       for (const { volumes } of p.world.agents) volumes.paths.add('/srv/app/d');

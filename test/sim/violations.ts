@@ -7,6 +7,7 @@ export const invariants = {
   breaks: 'a release that cannot be pulled stops the task before it',
   revives: 'a container starts on files that were given up',
   lingers: 'a container stays on files that were given up',
+  empties: 'a container starts on an empty folder, although its service has written files',
   hides: 'a command that fails has changed files, and does not say so',
   overwrites: 'a restore without --force replaces files that are in reach',
   drops: 'a node drops the packets of another',

@@ -3,6 +3,7 @@
  * and users, under one virtual clock. Everything that is left to chance comes from the seed, so a
  * run repeats exactly.
  */
+
 import { createHash } from 'node:crypto';
 import { MemoryBus, type Parcel } from 'raft-ts/sim';
 import { onBrokenInvariant } from '../../src/lib/assert.ts';
@@ -31,6 +32,7 @@ import { Owners } from './data.ts';
 import { DataPaths } from './data-path.ts';
 import { Faults, longMs } from './faults.ts';
 import { Files } from './files.ts';
+import { Folders } from './folders.ts';
 import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
@@ -100,6 +102,7 @@ export class World {
   readonly onPoorAdvice: WorldOptions['onPoorAdvice'];
   readonly contacts = new Contacts(this);
   readonly files = new Files(this);
+  readonly folders = new Folders(this);
   readonly restores = new Restores(this);
   readonly silence = new Silence(this);
   readonly operator: Operator | undefined;

@@ -29,6 +29,8 @@ const failuresMax = 30;
  * the earliest.
  */
 export function restartDueAt(task: Task, now: number): number {
+  // Placement paces the search for a node that has the files.
+  if (task.status.lacksFiles === true) return now;
   const delayMs = restartDelayMs(task, failuresAfter(task, task.specVersion));
   return delayMs === 0 ? now : Math.max(now, task.notBefore ?? 0) + delayMs;
 }
@@ -49,6 +51,7 @@ export function failuresAfter(task: Task, specVersion: number): number {
   if (task.status.state === TaskState.complete || task.specVersion !== specVersion) return 0;
   if (isDependencyBack(task, task.absentServiceIds)) return 1;
   const before = task.failures ?? 0;
+  if (task.status.lacksFiles === true) return before;
   const ranMs = measureRunMs(task, endOf(task));
   const healthy = ranMs >= Math.max(healthyRunMs, restartDelayMs(task, before));
   return healthy ? 1 : Math.min(failuresMax, before + 1);
@@ -61,6 +64,6 @@ export function restartsAfter(task: Task, specVersion: number, now: number): rea
   const isFirstCrash = task.renews !== undefined && task.status.state !== TaskState.complete && maxAttempts === 0;
   const past = task.specVersion === specVersion && !isFirstCrash ? task.restarts : [];
   // Under a limit, each entry uses up an attempt, so a failure for want of a dependency adds none.
-  if (maxAttempts > 0 && task.failedWithout === 'dependency') return past;
+  if ((maxAttempts > 0 && task.failedWithout === 'dependency') || task.status.lacksFiles) return past;
   return [...past, now].slice(-Math.max(maxAttempts, crashLoopRestarts));
 }

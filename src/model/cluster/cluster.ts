@@ -5,6 +5,7 @@ import type { DataPath } from '../networks/data-path.ts';
 import type { NodeNetwork } from '../node.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { StoreObject } from '../store-object.ts';
+import type { BindHome } from '../volumes/bind.ts';
 import type { LostClaim } from '../volumes/claim.ts';
 import type { VolumeHold } from '../volumes/volume-hold.ts';
 import { type Rebalancing } from './rebalancing.ts';
@@ -73,6 +74,8 @@ export interface Cluster extends StoreObject {
   readonly generation?: number;
   /** The claims of removed nodes, oldest first. Each stays until its slots have other claims. */
   readonly lostClaims?: readonly LostClaim[];
+  /** Where the services with one replica have the files of their binds, last changed last. */
+  readonly bindHomes?: readonly BindHome[];
   readonly volumeHolds?: readonly VolumeHold[];
 }
 

@@ -21,6 +21,7 @@ import { ClusterIndex } from '../cluster-index.ts';
 import { adviseOnShortage } from '../room/advice.ts';
 import { refusalAt } from '../schedule.ts';
 import { decidePlacement } from './affinity.ts';
+import { adviseOnBinds } from './binds.ts';
 import { adviseOnAbsentHosts, adviseOnLosses } from './loss-advice.ts';
 import { isTiedToOtherStack, type MoveContext, needsOtherNode } from './move-plan.ts';
 import {
@@ -59,12 +60,14 @@ export function prepareAdvice(view: ClusterView, now: number): MoveContext {
  * because the stored one may have advice in it.
  */
 export function explainError(context: MoveContext, task: Task): string {
-  return waitOf(task)?.code === 'volume' ? adviseOnError(context, task).text : task.status.err;
+  const wait = waitOf(task);
+  return wait?.code === 'volume' || wait?.isForBinds ? adviseOnError(context, task).text : task.status.err;
 }
 
 /** Returns the same as {@link explainError}, and its outline. */
 export function adviseOnError(context: MoveContext, task: Task): Advised {
   const { view } = context;
+  if (waitOf(task)?.isForBinds) return addAdvice(task.status.err, adviseOnBinds(view, task));
   if (waitOf(task)?.code !== 'volume') return addAdvice(task.status.err, []);
   const returns = adviseOnAbsentHosts(view, getConsumer(view, task));
   if (hasHiddenSharer(view, task)) return addAdvice(task.status.err, returns);

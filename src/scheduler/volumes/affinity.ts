@@ -10,12 +10,12 @@ import type { Node, Task } from '../../model/objects.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import { isOneOff } from '../../model/services/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { listUnmetConstraints, nameConstraints } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Move, MoveSpec } from '../../model/volumes/move.ts';
 import { listHeldNodeIds } from '../../model/volumes/volume-hold.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
+import { mayWriteToBind } from '../../tasks/volumes/binds.ts';
 import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
@@ -35,8 +35,9 @@ import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesA
 import { listHolds, listOperations, toHoldOperation } from '../../volumes/operations.ts';
 import type { FilterName } from '../filters.ts';
 import type { NodeInfo } from '../node-info.ts';
-import { reason } from '../refusal-text.ts';
+import { describeRefusal } from '../refusal-text.ts';
 import { type Placement, placeAt, refusalAt, scheduleGroup } from '../schedule.ts';
+import { placeByBinds } from './binds.ts';
 import { placeNewVolumes } from './first-home.ts';
 import { mustLeave, needsOtherNode, planLeaving } from './move-plan.ts';
 import type { PlacementContext, PlacementRequest, VolumePlacement, VolumeWait, WaitingTask } from './placement.ts';
@@ -51,7 +52,9 @@ export interface AffinityResult {
 
 /** Places the tasks that their volumes tie to a node. `tasks` share service and spec version. */
 export function placeByVolumes(tasks: readonly Task[], context: PlacementContext): AffinityResult {
-  if (tasks[0] === undefined || !hasNamedVolume(tasks[0].spec)) return { placed: [], waiting: [], free: tasks };
+  const template = tasks[0]?.spec;
+  if (template === undefined || !(hasNamedVolume(template) || mayWriteToBind(template)))
+    return { placed: [], waiting: [], free: tasks };
   const { view, index, now } = context;
   const placed: Placement[] = [];
   const waiting: WaitingTask[] = [];
@@ -79,13 +82,18 @@ export function placeByVolumes(tasks: readonly Task[], context: PlacementContext
   return { placed, waiting, free };
 }
 
-/** Decides where a pending task has to go for its volumes, or why it waits. */
+/** Decides where a pending task has to go for its volumes and binds, or why it waits. */
 export function decidePlacement(task: Task, context: PlacementContext): VolumePlacement {
   const { view } = context;
   const consumer = getConsumer(view, task, context.spec);
   // The task's service was removed, so there is no slot to look up.
   if (consumer === undefined) return {};
   const request = { ...context, task, consumer };
+  return placeByBinds(request, placeByClaims(request));
+}
+
+function placeByClaims(request: PlacementRequest): VolumePlacement {
+  const { view, task, consumer } = request;
   // The slot owns no volume, so it can do without its files.
   if (consumer.own.length === 0) {
     const wait = waitForHold(view, task);
@@ -103,7 +111,7 @@ export function decidePlacement(task: Task, context: PlacementContext): VolumePl
   if (wait !== undefined) return { wait };
 
   const [home] = homes;
-  const info = home && context.index.get(home.node.id);
+  const info = home && request.index.get(home.node.id);
   // No volume has a node yet, or the failover delay has given up every volume. They all begin
   // together on one node.
   if (home === undefined || info === undefined) return { leavesBehind, ...placeNewVolumes(request, all) };
@@ -393,15 +401,6 @@ function findDepartingWriter({ view, task, consumer, isFinal }: PlacementRequest
     }
     return isDeparting(view, other) && consumer.own.some((volume) => writesTo(other, volume));
   });
-}
-
-export function describeRefusal(task: Task, node: Node, refusal: FilterName): string {
-  const { spec, status } = node;
-  if (refusal === 'constraint')
-    return `it does not meet the ${nameConstraints(listUnmetConstraints(task.spec.Placement, [node]))}`;
-  if (refusal !== 'ready') return reason(refusal, 'it');
-  if (status.state !== 'ready') return `it is ${status.state}`;
-  return spec.Availability === 'drain' ? 'it is drained' : 'it is paused';
 }
 
 /** Filters whose refusal is usually temporary. */

@@ -65,17 +65,22 @@ export function planTaskMove(context: MoveContext, request: ControlRequest<'task
   const nodes =
     node === undefined ? listEmptyNodes(view, consumer, homes, lost) : [checkTarget(view, consumer, node, withoutData)];
   const target = chooseNode(context, nodes, consumer.task);
-  const leaving = view.tasksOfSlot(consumer.task.serviceId, consumer.task.slot).filter(isWanted).filter(isOnNode);
-  if (leaving.some(({ spec }) => effectiveRestartPolicy(spec.RestartPolicy).condition === 'none'))
-    throw refused(`${consumer.spec.Name} has the restart condition "none", so no task would follow: change it first`);
   return {
     consumer,
     target,
     isRepeated: false,
-    leaving,
+    leaving: listLeavingTasks(view, consumer),
     switches: homes.filter((home) => !isAt(view, home, target)).map((home) => planSwitch(view, consumer, home, target)),
     lost: lost.map((volume) => ({ volume, state: hasCopy(view, getCopy(view, target, volume)) ? 'bound' : 'chosen' })),
   };
+}
+
+/** Lists the slot's tasks that the move stops. Errors: `failed_precondition`. */
+export function listLeavingTasks(view: ClusterView, { task, spec: { Name } }: VolumeConsumer): readonly Task[] {
+  const leaving = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted).filter(isOnNode);
+  if (leaving.some(({ spec }) => effectiveRestartPolicy(spec.RestartPolicy).condition === 'none'))
+    throw refused(`${Name} has the restart condition "none", so no task would follow: change it first`);
+  return leaving;
 }
 
 function isAt(view: ClusterView, home: VolumeCopy, node: Node): boolean {
@@ -101,16 +106,27 @@ function hasCopy(view: ClusterView, copy: VolumeCopy): boolean {
   return hasFiles(view, copy) || copy.claim?.state === 'bound';
 }
 
-/** Finds the slot that `reference` names: `SERVICE.SLOT`, or the id of a task. */
-function findSlot(view: ClusterView, reference: string): VolumeConsumer {
+/**
+ * Finds the task of the slot that `reference` names: `SERVICE.SLOT`, or the id of a task. Errors:
+ * `not_found`.
+ */
+export function findCurrentTask(view: ClusterView, reference: string): Task | undefined {
   const [, name, number] = /^([^.]+)\.(\d+)$/.exec(reference) ?? [];
   const task = name === undefined ? find(view, 'task', reference) : undefined;
   if (name === undefined && task === undefined)
     throw new ClusterError('not_found', `task ${reference} not found: give its id, or a name such as db.1`);
   const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
-  const current = currentTask(view.tasksOfSlot(service.id, task?.slot ?? Number(number)).filter(isKept));
-  const consumer = current && ownsVolume(view, service.spec) ? getConsumer(view, current) : undefined;
-  if (consumer === undefined || findHomes(view, consumer).length + listLostVolumes(view, consumer).length === 0)
+  return currentTask(view.tasksOfSlot(service.id, task?.slot ?? Number(number)).filter(isKept));
+}
+
+function findSlot(view: ClusterView, reference: string): VolumeConsumer {
+  const current = findCurrentTask(view, reference);
+  const consumer = current && getConsumer(view, current);
+  if (
+    consumer === undefined ||
+    !ownsVolume(view, consumer.spec) ||
+    findHomes(view, consumer).length + listLostVolumes(view, consumer).length === 0
+  )
     throw refused(
       `${reference} has no local volume of its own on any node, so there is no copy to choose: a constraint or a drain moves such a task`,
     );
@@ -177,7 +193,7 @@ function checkTarget(view: ClusterView, { task, slot, own }: VolumeConsumer, nod
 }
 
 /** Chooses a node with room for the task's successor, before any task stops. */
-function chooseNode({ view, index, now }: MoveContext, nodes: readonly Node[], task: Task): Node {
+export function chooseNode({ view, index, now }: MoveContext, nodes: readonly Node[], task: Task): Node {
   const successor = imagineSuccessor(view, task, now);
   const { placed, refusals } = scheduleGroup(
     nodes.flatMap(({ id }) => index.get(id) ?? []),

@@ -129,6 +129,7 @@ export class ManagerSession {
     return {
       reads: readableKinds(),
       admitsOwnPorts: true,
+      checksBinds: true,
       ...host,
       ...forLastRelease.description,
       ...defined({ certificate }),

@@ -1,4 +1,5 @@
 /** This node's part in the move of a volume. Every step can be repeated. */
+
 import { channels } from '../../../lib/byte-stream.ts';
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, invalid, refused, toClusterError } from '../../../lib/errors.ts';
@@ -7,6 +8,7 @@ import type { ManagerStream, MoveStep, Pass, TaskTryout } from '../../../model/m
 import { isLocalVolume, type VolumeFacts } from '../../../model/volumes/volume.ts';
 import { displayName } from '../../../tasks/name.ts';
 import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from '../../executor/port.ts';
+import { checkBinds } from './bind-watch.ts';
 
 export class MoveSteps {
   /** The newest stream for each volume. */
@@ -69,7 +71,7 @@ export class MoveSteps {
 }
 
 interface TryoutOptions extends Pick<Dependencies, 'fromManagers'> {
-  readonly executor: Pick<Executor, 'tryOut'>;
+  readonly executor: Pick<Executor, 'tryOut' | 'volumes'>;
 }
 
 export async function serveTryout(
@@ -78,7 +80,10 @@ export async function serveTryout(
   { executor, fromManagers }: TryoutOptions,
 ): Promise<void> {
   const dependencies = { secret: () => undefined, config: () => undefined, registryAuth: () => auth, fromManagers };
-  await executor.tryOut?.(task, dependencies, stream.ended).catch((cause: unknown) => {
+  const tried = checkBinds(executor.volumes, task.binds).then(() =>
+    executor.tryOut?.(task, dependencies, stream.ended),
+  );
+  await tried.catch((cause: unknown) => {
     const { retryable, message } = toClusterError(cause);
     const text = `${displayName(task, undefined)} cannot run there: ${message}`;
     throw new ClusterError(retryable ? 'unavailable' : 'failed_precondition', text, { cause });

@@ -1,0 +1,114 @@
+/**
+ * The folders that the only replica of a service has bound. Its container writes a file there as it
+ * starts. The model knows the users' commands and the containers, and nothing of what the product
+ * records. It checks that no later container of the service starts on an empty folder, unless a
+ * command gave the files up.
+ *
+ * A first write counts once its host has heard the leader for a while, since no manager can know of
+ * it sooner. A recovery sets that knowledge back.
+ */
+import type { AssignedTask } from '../../src/model/messages/assignment.ts';
+import { isOneOff } from '../../src/model/services/one-off.ts';
+import { isWanted } from '../../src/tasks/task.ts';
+import type { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
+import type { AgentHost } from './agent-host.ts';
+import type { World } from './world.ts';
+
+/** The model follows the binds below these paths. Every host has the same files below the second. */
+export const [localRoot, sharedRoot] = ['/srv/own', '/mnt/share'];
+/** A node looks within two seconds, and its report may meet a slow link and a slow disk. */
+const reportMs = 6_000;
+/** A command that has had no effect after this long will have none. */
+const consentMs = 20_000;
+
+interface Writer {
+  readonly task: AssignedTask;
+  readonly host: AgentHost;
+  readonly startedAt: number;
+}
+
+export class Folders {
+  readonly #world: World;
+  /** The paths with files, by disk. */
+  readonly #local = new WeakMap<MemoryVolumes, Set<string>>();
+  readonly #shared = new Set<string>();
+  readonly #writers = new Set<Writer>();
+  /** By service: when the cluster last had the time to learn of its files. */
+  readonly #knownAt = new Map<string, number>();
+  /** By service: until when a command may let it start without its files. */
+  readonly #consentEnds = new Map<string, number>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Returns the set in which the disk records whether this path has files. */
+  at(disk: MemoryVolumes, path: string): Set<string> {
+    if (path.startsWith(sharedRoot)) return this.#shared;
+    if (!this.#local.has(disk)) this.#local.set(disk, new Set());
+    return this.#local.get(disk);
+  }
+
+  hasFiles(disk: MemoryVolumes, path: string): boolean {
+    return this.at(disk, path).has(path);
+  }
+
+  /** Lists the living hosts that have the service's files. */
+  hostsWith(service: string): readonly AgentHost[] {
+    const paths = [localRoot, sharedRoot].map((root) => `${root}/${service}`);
+    return this.#world.agents.filter(({ volumes }) => paths.some((path) => this.hasFiles(volumes.disk, path)));
+  }
+
+  /** Call before the command is sent. The result undoes it. */
+  giveUp(service: string): () => void {
+    const before = this.#consentEnds.get(service) ?? -1;
+    this.#consentEnds.set(service, this.#now + consentMs);
+    return () => void this.#consentEnds.set(service, before);
+  }
+
+  started(task: AssignedTask, host: AgentHost, ended: AbortSignal): void {
+    const path = findFolder(task);
+    if (path === undefined) return;
+    const name = `${task.serviceName}.${task.slot} (${task.id.slice(0, 6)} on ${host.name})`;
+    const hasFiles = this.hasFiles(host.volumes.disk, path);
+    this.#world.trace(`${name} starts on ${path}: ${hasFiles ? 'files' : 'nothing'}`);
+    if (!hasFiles && this.#isKnown(task.serviceName))
+      this.#world.violate({ invariant: 'empties', text: `${name} in ${path}` });
+    this.at(host.volumes.disk, path).add(path);
+    const writer = { task, host, startedAt: this.#now };
+    this.#writers.add(writer);
+    ended.addEventListener('abort', () => this.#writers.delete(writer));
+  }
+
+  /** After every step. */
+  step(): void {
+    for (const { task, host, startedAt } of this.#writers) {
+      const heardMs = Math.min(this.#world.contacts.getHeardMs(host.name), this.#now - startedAt);
+      const stored = heardMs < reportMs ? undefined : this.#world.leader()?.process?.store.view.get('task', task.id);
+      if (stored !== undefined && isWanted(stored) && stored.leave === undefined)
+        this.#knownAt.set(task.serviceName, this.#now);
+    }
+  }
+
+  #isKnown(service: string): boolean {
+    const forgottenAt = Math.max(
+      this.#consentEnds.get(service) ?? -1,
+      this.#now - this.#world.msSinceRecovery + reportMs,
+    );
+    return (this.#knownAt.get(service) ?? -1) > forgottenAt;
+  }
+
+  get #now(): number {
+    return this.#world.clock.monotonic();
+  }
+}
+
+/** Finds the path that the task binds for its service's files. */
+function findFolder({ spec, serviceName, serviceLabels }: AssignedTask): string | undefined {
+  if (isOneOff(serviceLabels)) return undefined;
+  const sources = (spec.ContainerSpec.Mounts ?? []).map(
+    ({ Source = '', VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.['device'] ?? Source,
+  );
+  const source = sources.find((one) => [localRoot, sharedRoot].some((root) => one.startsWith(`${root}/`)));
+  return source?.replace('{{.Service.Name}}', serviceName);
+}
