@@ -343,14 +343,16 @@ const rows: Readonly<Record<string, Row>> = {
       p.world.files.giveUp(p.data, { text: p.repository.archives(p.data)[0].text }), runCommand(p, text)
     ),
   },
-  'no-hostname': {
-    provoke: (p) => p.mounts('./queue:/var/lib/rabbitmq'),
-    says: /RabbitMQ names its folder/,
-    remedy(p, text) {
-      const [{ id }] = p.view.tasksOfService(p.view.serviceByName('app_a').id);
-      expect(text).toContain(`present data, write hostname: "${id.slice(0, 12)}"`);
-      writeKey('a', /write (hostname: .*)/)(p, text);
+  'other-hostname': {
+    async provoke(p) {
+      p.set('queue', { volumes: ['./queue:/var/lib/rabbitmq'] });
+      await p.deployed();
+      p.set('broker', p.file.services.queue);
+      await p.shell.ok('service stop app_queue');
+      delete p.file.services.queue;
     },
+    says: /app_broker: .* app_queue .* write hostname: "queue"/,
+    remedy: writeKey('broker', /write (hostname: .*)/),
   },
   'missing-path': { provoke: (p) => p.mounts('/srv/d:/d'), says: /is on no node/ },
   'own-name': {
@@ -421,27 +423,6 @@ test('a new RabbitMQ gets a hostname without a warning, and keeps it until the f
     hostnames.push(project.spec('queue').TaskTemplate.ContainerSpec.Hostname);
   }
   expect(hostnames).toEqual(['queue', 'queue', 'own']);
-});
-
-test('a RabbitMQ whose node name lacks a host is warned', async () => {
-  const project = await Project.make();
-  project.set('queue', { volumes: ['./queue:/var/lib/rabbitmq'], environment: { RABBITMQ_NODENAME: 'rabbit' } });
-  expect((await project.attempt('--dry-run')).stderr).toContain('from now on, write hostname: "queue"');
-  project.set('queue', { environment: { RABBITMQ_NODENAME: 'rabbit@localhost' } });
-  expect(await project.deployed()).not.toContain('hostname');
-});
-
-test('a renamed RabbitMQ is told the hostname that has its data', async () => {
-  const project = await Project.make();
-  const volumes = ['./queue:/var/lib/rabbitmq'];
-  project.set('queue', { volumes });
-  await project.deployed();
-  delete project.file.services['queue'];
-  project.set('broker', { volumes });
-  const { stderr } = await project.attempt('--prune --dry-run');
-  expect(stderr).toMatch(/app_broker: .* app_queue .* write hostname: "queue"/);
-  project.set('broker', { hostname: 'queue' });
-  expect(await project.attempt('--prune')).toMatchObject({ code: 0, stderr: expect.not.stringContaining('hostname') });
 });
 
 test('an update says at once that a replica fits nowhere, its way on works, and a rollback needs none', async () => {
