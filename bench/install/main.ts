@@ -61,7 +61,8 @@ async function install(): Promise<void> {
     await timed('  init', () => root.ok(`tscluster init --hostname first --registry-mirror ${hosts.mirrors[0]}`));
     await root.ok(`tscluster network create shop; echo hi | tscluster secret create word -
       tscluster service create -d --name web --replicas 3 --network shop -p 8080:80 --secret word --init \
-        --mount source=pages,target=/usr/share/nginx/html --health-cmd true --health-interval 1s nginx`);
+        --mount source=pages,target=/usr/share/nginx/html,volume-label=tscluster.one-node=false \
+        --health-cmd true --health-interval 1s nginx`);
     await until('3/3', () => root.ok('tscluster service ls | grep 3/3'));
   });
   console.log(`installed, with dependencies: ${(await megabytes('/usr')) - before} MB`);

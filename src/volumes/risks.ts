@@ -3,13 +3,10 @@
 import { listed } from '../lib/listed.ts';
 import type { Service } from '../model/objects.ts';
 import { scaleToMax } from '../model/schedules/autoscale.ts';
-import { isJobSpec } from '../model/services/job.ts';
 import { ownLabels } from '../model/services/labels.ts';
-import { findCommonVolume } from '../model/services/renamed.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
-import { databaseOf } from '../model/volumes/database-servers.ts';
-import { isNamedVolume, oneNodeLabel } from '../model/volumes/volume.ts';
+import { oneNodeLabel } from '../model/volumes/volume.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
 import {
@@ -23,19 +20,21 @@ import { resolveBackupMode } from './backups.ts';
 import { findRecordedCopy } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { imagineConsumer, isPinnedApart, isWritingOwner, listSharers } from './consumers.ts';
+import { warnOfSecondServer } from './database-risks.ts';
+import { acceptsSplit } from './split.ts';
 
 /** Lists the warnings of a deploy that hold for as long as the service keeps its spec. */
 export function listVolumeRisks(view: ClusterView, service: Service): readonly string[] {
   const { TaskTemplate } = service.spec;
-  if (!TaskTemplate.ContainerSpec.Mounts?.some(isNamedVolume)) return [];
+  if (!TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source)) return [];
   const consumer = imagineConsumer(view, service);
   return [
     // A database stops first whatever its spec says.
     ...(dataFolderOf(service.spec) === undefined ? warnOfOrder(consumer) : []),
-    ...listLastingVolumes(view, consumer.task).flatMap((volume) => [
-      ...(needsOneFolder(view, consumer, volume) ? warnOfSplit(view, consumer, volume) : []),
-      ...warnOfSecondServer(view, consumer, volume),
-    ]),
+    ...listLastingVolumes(view, consumer.task)
+      .filter((volume) => needsOneFolder(view, consumer, volume))
+      .flatMap((volume) => warnOfSplit(view, consumer, volume)),
+    ...warnOfSecondServer(view, service),
   ];
 }
 
@@ -67,10 +66,11 @@ export function warnOfOrder({ spec, task }: VolumeConsumer): readonly string[] {
   ];
 }
 
-/** Warns that each node has its own folder of the volume. */
+/** Warns that each node has its own folder of the volume, unless that is meant. */
 export function warnOfSplit(view: ClusterView, consumer: VolumeConsumer, volume: string): readonly string[] {
   const sharers = listSharers(view, consumer, volume);
   const consumers = [consumer, ...sharers];
+  if (consumers.some((one) => acceptsSplit(view, { id: one.task.serviceId, spec: one.spec }, volume))) return [];
   const why =
     consumers.map((one) => explainSplit(view, one, volume, sharers.length > 0)).find(Boolean) ??
     explainSeparation(view, consumer, sharers, volume);
@@ -113,25 +113,4 @@ function explainSeparation(
     .filter((other) => nodeOf(consumer) === undefined || nodeOf(other) !== nodeOf(consumer))
     .map(({ spec }) => spec.Name);
   return names.length === 0 ? undefined : `its constraints keep it apart from ${listed(names)}`;
-}
-
-/**
- * Warns of a second server on the same files. Docker's client and `service create` cannot say that
- * a service is renamed.
- */
-export function warnOfSecondServer(view: ClusterView, consumer: VolumeConsumer, volume: string): readonly string[] {
-  const isServer = ({ spec }: VolumeConsumer): boolean =>
-    !isJobSpec(spec) && databaseOf(spec) !== undefined && dataFolderOf(spec) !== undefined;
-  if (!isServer(consumer)) return [];
-  return listSharers(view, consumer, volume)
-    .filter(
-      (other) =>
-        isServer(other) &&
-        findCommonVolume(consumer.spec, other.spec) !== undefined &&
-        !isPinnedApart(view, consumer, [other]),
-    )
-    .map(
-      ({ spec: { Name } }) =>
-        `service ${Name} runs the same image on volume "${volume}", and two database servers on one folder destroy it: if ${consumer.spec.Name} replaces it, run "tscluster service rm ${Name}"`,
-    );
 }

@@ -153,7 +153,11 @@ function settings({ storage }: Setup) {
     test('what no backup covers is a problem, unless its volume says so', async () => {
       const mounts =
         '--mount source=shared,target=/a --mount source=cache,target=/b,volume-label=tscluster.backup=false';
-      await create('many', `-d --replicas 2 ${mounts} --mount type=bind,source=/srv,target=/c`, 'sleep 1d');
+      await create(
+        'many',
+        `-d --replicas 2 --replicas-max-per-node 1 ${mounts} --mount type=bind,source=/srv,target=/c`,
+        'sleep 1d',
+      );
       expect(await problems()).toEqual({
         'not-backed-up': expect.stringMatching(/many writes to the volume "shared" \(it is no task's own volume[^"]*$/),
         'mount-not-backed-up': expect.stringContaining("the host's /srv"),

@@ -77,7 +77,6 @@ test('a task whose volumes are on two nodes gets them onto one', async () => {
 
 test.each([
   ['pinned', { a: user('n1'), b: user('n2') }, 'apart from pinned_a', 2],
-  ['many', { a: user('', { replicas: 3 }) }, 'has several replicas', 3],
   ['global', { a: user('', { mode: 'global' }) }, 'is global', 3],
 ])('a name that is split (%s) is named with its remedy', async (stack, services, why, count) => {
   for (const flags of [' --dry-run', ''])
@@ -87,10 +86,17 @@ test.each([
   await eventually(() => folders(`${stack}_data`)).toHaveLength(count);
 });
 
-test('autoscaling says that it ends the protection', async () => {
-  const said = await create('auto', 'auto', '--autoscale min=1,max=3,cpu=70 --limit-cpu 0.1 ');
-  expect(said).toContain('do not wait for their data');
-  expect(said).not.toContain('has its own volume');
+test('x-one-node: false gives each node its folder, without a warning', async () => {
+  const stack = file({ a: user('', { replicas: 3 }) }, { data: { 'x-one-node': false } });
+  expect(await ok('stack deploy -d -c - many', stack)).not.toContain('separate folder');
+  await eventually(() => folders('many_data')).toHaveLength(3);
+});
+
+test('an autoscaled service counts by its maximum', async () => {
+  const flags = '--autoscale min=1,max=3,cpu=70 --limit-cpu 0.1 ';
+  const refused = await cli(`service create -d --name auto --mount source=auto,target=/d ${flags}redis`);
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('x-one-node') });
+  expect(await create('auto', 'auto,volume-label=tscluster.one-node=false', flags)).not.toContain('its own volume');
 });
 
 test('x-one-node gives replicas one folder, which moves with all of them', async () => {

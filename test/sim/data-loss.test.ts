@@ -50,7 +50,7 @@ async function makeScene() {
   const deploy = (services: object, flags = '--wait', more = {}) =>
     scene.shell.run(
       `stack deploy --resolve-image never ${flags} -c - app`,
-      JSON.stringify({ services, volumes: { data: {}, other: {}, cache: { 'x-backup': false } }, ...more }),
+      JSON.stringify({ services, volumes: { data: {}, other: {} }, ...more }),
     );
   const listLosses = () =>
     scene.listProblems().flatMap(({ code, level, text }) => (codes.includes(code) ? `${level} ${code}: ${text}` : []));
@@ -172,30 +172,13 @@ test.each<[string, object, RegExp | undefined]>([
     { a: { ...files, deploy: { update_config: { order: 'start-first' } } } },
     /write to volume "app_data" at once/,
   ],
-  ['replicas on one name', { a: { ...files, deploy: { replicas: 2 } } }, /is a separate folder on each node/],
   ['a database with start-first', { db: { ...db, deploy: { update_config: { order: 'start-first' } } } }, undefined],
   ['a global service', { a: { ...files, deploy: { mode: 'global' } } }, undefined],
-  ['replicas with a cache', { a: { image: 'web', volumes: ['cache:/files'], deploy: { replicas: 2 } } }, undefined],
 ])("a deploy's warning of %s stays as advice if it foretells a loss", async (_, services, warning) => {
   const { deploy, listLosses } = await makeScene();
   const { stderr } = await deploy(services, '-d');
   expect(stderr).toMatch(warning ?? /./);
   expect(listLosses()).toEqual(warning ? [expect.stringMatching(new RegExp(`^advice .*${warning.source}`))] : []);
-});
-
-test('a second server on one folder, and a queue without a hostname, get advice', async () => {
-  const { scene, listLosses } = await makeScene();
-  for (const name of ['one', 'two']) await scene.create(name, '--mount source=my,target=/var/lib/mysql mysql');
-  await scene.create('queue', '--mount source=queue,target=/var/lib/rabbitmq rabbitmq');
-  await scene.runs('queue');
-  expect(
-    listLosses()
-      .join('\n')
-      .match(/two database servers|give it (a|the) hostname/g),
-  ).toHaveLength(3);
-  await scene.sh('service rm two');
-  await scene.update('queue', '--hostname queue');
-  expect(listLosses()).toEqual([]);
 });
 
 test('a deploy notes that a database keeps its old password, unless the volume is new too', async () => {

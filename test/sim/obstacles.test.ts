@@ -352,7 +352,7 @@ const rows: Readonly<Record<string, Row>> = {
       delete p.file.services.queue;
     },
     says: /app_broker: .* app_queue .* write hostname: "queue"/,
-    remedy: writeKey('broker', /write (hostname: .*)/),
+    remedy: (p, text) => (writeKey('broker', /write (hostname: .*)/)(p, text), p.shell.ok('service rm app_queue')),
   },
   'missing-path': { provoke: (p) => p.mounts('/srv/d:/d'), says: /is on no node/ },
   'own-name': {

@@ -205,3 +205,16 @@ function addressMatches({ value, operator }: Constraint, addr: string): boolean 
 export function isTiedToNode(constraints: readonly string[] = []): boolean {
   return constraints.some((text) => /^\s*(node\.(id|hostname|ip)\s*==|(node|engine)\.labels\.[^=!]*==)/i.test(text));
 }
+
+/** Whether no node can meet both placements, whatever labels it gets. */
+export function contradict(one: Placement | undefined, other: Placement | undefined): boolean {
+  const read = (placement: Placement | undefined) =>
+    readConstraints(placement?.Constraints ?? []).filter(({ key }) => !/^node\.(services|ip)$/i.test(key));
+  return read(one).some((ours) =>
+    read(other).some(({ key, operator, value }) => {
+      if (key !== ours.key) return false;
+      const isSame = value.toLowerCase() === ours.value.toLowerCase();
+      return operator === ours.operator ? operator === '==' && !isSame : isSame;
+    }),
+  );
+}

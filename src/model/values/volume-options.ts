@@ -64,6 +64,11 @@ export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFile
   return fileSystem;
 }
 
+/** Whether a file system of this type is on a network or in FUSE, so that other hosts may have it too. */
+export function isNetworkFileSystem(type: string): boolean {
+  return /^(nfs|cifs|smb|ceph|9p|fuse|autofs|afs|lustre|ocfs2|gfs2|glusterfs|beegfs|orangefs|coda)/.test(type);
+}
+
 const isNfs = (type: string) => /^nfs4?$/.test(type);
 const isSmb = (type: string) => /^(cifs|smb3)$/.test(type);
 

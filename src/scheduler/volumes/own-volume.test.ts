@@ -692,14 +692,10 @@ test('a service gets one warning that its task waits for the volume', async () =
   expect(await control(world).call('service.update', { id, version, spec })).toEqual({ warnings: [] });
 });
 
-test('a service gets a warning that a second replica gets none of its data, and ends the tie', async () => {
+test('a second replica, which would get none of the data, is refused', async () => {
   const world = await running();
   const request = { id: 'db', version: world.get('db')?.meta.version ?? 0, spec: specOf(replicas(2)) };
-  const { warnings } = await control(world).call('service.update', request);
-  expect(warnings).toEqual([
-    expect.stringContaining('no longer wait for their data'),
-    expect.stringContaining('x-one-node'),
-  ]);
+  await expect(control(world).call('service.update', request)).rejects.toThrow('x-one-node');
 });
 
 describe('the preview of a node', () => {

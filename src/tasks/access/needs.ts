@@ -1,4 +1,5 @@
 /** What a spec needs beyond the stacks and grants of a limited access. Pure. */
+
 import { isRecord } from '../../lib/record.ts';
 import { printable } from '../../lib/text.ts';
 import {
@@ -25,6 +26,8 @@ import type { Labels, Mount, PortConfig, ServiceSpec } from '../../model/spec.ts
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { collide } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { deniesOneNode } from '../../model/volumes/accepted-split.ts';
+import { oneNodeLabel } from '../../model/volumes/volume.ts';
 import { followedBy } from '../neighbours.ts';
 import {
   fileVerdicts,
@@ -240,7 +243,10 @@ function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptio
   // A source with a colon would pass for the read-only grant of another path.
   if (Source.includes(':')) return [{ what: `the mount of ${Source}`, key: 'volumes' }];
   // Even on a single mount, these labels decide on the backups and the node of the whole volume.
-  const settings = Object.keys(pickSettings(Labels));
+  // `x-one-node: false` decides nothing: it only accepts the default.
+  const settings = Object.keys(pickSettings(Labels)).filter(
+    (name) => name !== oneNodeLabel.name || !deniesOneNode(Labels),
+  );
   if (settings.length > 0) return settings.map((name) => ({ what: `the label ${name} on ${Source}`, key: 'volumes' }));
   // A read-only mount can still change a volume: the image's files fill an empty volume, and the
   // first mount gives the volume its labels.

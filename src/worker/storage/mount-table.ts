@@ -1,5 +1,6 @@
 /** The host's mount table. Reading it never accesses the mounted file systems. */
 import { readFile } from 'node:fs/promises';
+import { isNetworkFileSystem } from '../../model/values/volume-options.ts';
 
 export interface MountEntry {
   readonly path: string;
@@ -34,7 +35,7 @@ function unescaped(text: string): string {
 
 /** Whether this is a network or FUSE file system, where calls may block indefinitely. */
 export function isRemote({ type }: MountEntry): boolean {
-  return /^(nfs|cifs|smb|ceph|9p|fuse|autofs|afs|lustre|ocfs2|gfs2|glusterfs|beegfs|orangefs|coda)/.test(type);
+  return isNetworkFileSystem(type);
 }
 
 /** Lists the mount points at or below `folder`, newest first. */

@@ -1,7 +1,9 @@
 /** Refuses a write of a service that newly puts stored data at risk, whichever client sends it. */
 
 import { invalid } from '../../../lib/errors.ts';
+import { judgeSecondServer, judgeSharedStorage } from '../../../volumes/database-risks.ts';
 import type { Judge, ServiceWrite } from '../../../volumes/service-write.ts';
+import { judgeSplit } from '../../../volumes/split.ts';
 
 /**
  * `change`: somebody asks for a spec. `return`: a rollback or a start brings back a spec that has
@@ -10,8 +12,8 @@ import type { Judge, ServiceWrite } from '../../../volumes/service-write.ts';
 export type WriteKind = 'change' | 'return';
 
 const judges: Readonly<Record<WriteKind, readonly Judge[]>> = {
-  change: [],
-  return: [],
+  change: [judgeSecondServer, judgeSharedStorage, judgeSplit],
+  return: [judgeSecondServer],
 };
 
 /** Errors: `invalid`, with the first refusal. */
