@@ -27,6 +27,15 @@ const listTables = (stack: string) =>
 const listStates = (stack: string) => ok(`service ps --format {{.CurrentState}} ${stack}_db`);
 const askDoctor = async () => (await cli('doctor')).stdout;
 
+/** Waits until a task is refused, and returns the two lists of commands in its error. */
+async function readRefusal(stack: string) {
+  const readErrors = () => ok(`service ps --no-trunc --format {{.Error}} ${stack}_db`);
+  await eventually(readErrors).toContain('PostgreSQL is not started');
+  const [error] = /PostgreSQL is not started[^\n]*[^"\n]/.exec(await readErrors()) ?? [''];
+  const [anew, keep] = error.split('. To start it').map((way) => way.match(/(?<=tscluster )[^>;]*[^>; ]/g) ?? []);
+  return { anew, keep };
+}
+
 /** It gives up after one second. The server of the init scripts does not listen on TCP. */
 const healthcheck = {
   test: 'psql -h 127.0.0.1 -U postgres -c "select 1"',
@@ -101,9 +110,8 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     const { code, stdout, stderr } = await deploy('bad', 'create table a (); create tabel b ();');
     expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('syntax error')]);
     expect(stderr).toContain('its init scripts may not have finished, and will not run again');
-    await eventually(() => listTables('bad').catch(String)).toBe('a\n');
+    const commands = (await readRefusal('bad')).anew;
     expect(await askDoctor()).toContain('the first start of bad_db was cut short');
-    const commands = stderr.match(/(?<=^ {6}tscluster )[^>\n]*[^> \n]/gm) ?? [];
     const outputs: string[] = [];
     for (const command of commands) outputs.push(await ok(command));
     expect(outputs[commands.indexOf('volume export --node n2 bad_data')]).toContain('PG_VERSION');
@@ -114,18 +122,42 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
   });
 
   if (isAll)
-    test('fails its deploy for a script that fails after a check over the socket has passed', async () => {
+    test('is not healthy while its scripts run, although a check over the socket passes', async () => {
       const pause = "do $$ begin while pg_stat_file('go', true) is null loop perform pg_sleep(0.2); end loop; end $$;";
-      const deployed = deploy('sock', `${pause} create tabel a ();`, {
+      const deployed = deploy('sock', `create table a (); commit; ${pause} create tabel b ();`, {
         healthcheck: { ...healthcheck, test: 'psql -U postgres -c "select 1"' },
-        deploy: { update_config: { monitor: '5m' } },
       });
-      await eventually(() => listStates('sock').catch(String)).toMatch(/^Running/);
+      await eventually(askDoctor).toContain('the database still runs its init scripts');
+      await eventually(() => listTables('sock').catch(String)).toBe('a\n');
+      expect(await listStates('sock')).toMatch(/^Starting/);
       // The script's failure may end the container before this command has returned.
       await cli('exec sock_db touch /var/lib/postgresql/data/go');
       const { code, stderr } = await deployed;
       expect([code, stderr]).toEqual([1, expect.stringContaining('its init scripts may not have finished')]);
+    });
+
+  if (isAll)
+    test('starts on its half-made files after the printed commands', async () => {
+      for (const command of (await readRefusal('sock')).keep) await cli(command);
+      await eventually(() => listTables('sock').catch(String)).toBe('a\n');
       await ok('stack rm sock');
+    });
+
+  if (isAll)
+    test('is not started after a power cut in its scripts, and starts after an import', async () => {
+      await deploy('cut', 'create table a (); select pg_sleep(9999);', {}, '-d');
+      await eventually(() => listTables('cut').catch(String)).toBe('a\n');
+      await hosts.host(2).powerOff();
+      await hosts.host(2).powerOn();
+      await readRefusal('cut');
+      expect(await askDoctor()).toContain('the first start of cut_db was cut short');
+      const tar = join(hosts.dir, 'whole.tar');
+      await ok(`volume export -o ${tar} bad_data`);
+      await ok('service stop cut_db');
+      await ok(`volume import --replace -i ${tar} cut_data`);
+      await ok('service start cut_db');
+      await eventually(() => listTables('cut').catch(String)).toBe('a\nb\n');
+      await ok('stack rm cut');
     });
 
   if (isAll)

@@ -27,10 +27,9 @@ export interface ContainerRecord {
   /** The names of the container's volumes. */
   readonly volumes?: readonly string[];
   readonly anonymousVolumes?: readonly AnonymousVolume[];
-  /**
-   * Set if the container is a database, and nothing had been written to its volume when it was
-   * prepared.
-   */
+  /** The host's paths of the volumes and binds to which the container may write. */
+  readonly writable?: readonly string[];
+  /** Set if the container is a database whose first start had not ended when it was prepared. */
   readonly firstStart?: FirstStartPlan;
   /**
    * The container was told to stop because the host shuts down, so its exit does not end the task.
@@ -49,6 +48,15 @@ export interface FirstStartPlan extends Omit<FirstStart, 'state'> {
   /** The files that the image puts into an empty volume. */
   readonly imageFiles: readonly string[];
   readonly isAnonymous: boolean;
+  /** The name of the task's service. Absent: 0.8.0 has made the plan. */
+  readonly service?: string;
+  readonly isInStack?: boolean;
+  /** The path of a PostgreSQL's data folder, from `folder`. */
+  readonly pgData?: string;
+  /** Another task had written to the folder, so this one makes no first start. */
+  readonly hasFiles?: true;
+  /** The image runs its init scripts at each start until they have succeeded, as Bitnami's do. */
+  readonly resumes?: true;
 }
 
 export interface FirstStartRecord {
@@ -56,6 +64,8 @@ export interface FirstStartRecord {
   readonly state: FirstStart['state'] | 'forestalled';
   /** When the first start reached this state, in ms since the epoch. */
   readonly at: number;
+  /** The server that was last seen running while the start was open. */
+  readonly server?: 'temporary' | 'final';
 }
 
 /** The container has got its stop signal. */

@@ -48,7 +48,11 @@ export class ContainerHealth {
     return this.#healthy;
   }
 
-  async #probe({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<number> {
+  async #probe(
+    { args, timeoutMs }: HealthPlan,
+    firstStart: FirstStartWatch | undefined,
+    signal: AbortSignal,
+  ): Promise<number> {
     const { clock, states, pauses } = this.#context;
     const { id } = this.#container;
     const outputPipe = join(states.home(id), 'probe');
@@ -58,7 +62,12 @@ export class ContainerHealth {
     let failure: string | undefined;
     this.#isUnstarted = false;
     const limit = { timeoutMs, signal, ...(finish && { outputPipe }) };
-    const run = () => execute(this.#context, id, args, limit);
+    const run = async (): Promise<number> => {
+      const code = await execute(this.#context, id, args, limit);
+      if (code !== 0 || firstStart?.runsTemporaryServer !== true) return code;
+      failure = 'the check passes, but the database still runs its init scripts';
+      return 1;
+    };
     const exitCode = await pauses.probe(id, run).catch(async (error: unknown) => {
       if (isKind(error, 'unavailable')) {
         await finish?.();
@@ -132,7 +141,7 @@ export class ContainerHealth {
         hasPassed = true;
         resolve(firstStart?.notePassedCheck());
       };
-      const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, signal);
+      const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, firstStart, signal);
       const count = (failures: number) => {
         this.#log.failingStreak = failures;
       };

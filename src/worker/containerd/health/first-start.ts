@@ -1,34 +1,38 @@
-/** Follows a database's start on a volume in which nothing has been written yet. */
+/**
+ * Follows a database's start on a volume in which nothing has been written yet. It only reads the
+ * database's files: what becomes of them is for their owner to decide.
+ */
 
+import { posix } from 'node:path';
 import { defined } from '../../../lib/defined.ts';
-import { messageOf } from '../../../lib/errors.ts';
+import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import { pollUntil } from '../../../lib/poll.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
 import type { Mount } from '../../../model/spec.ts';
-import { identifyDatabase, isWithin } from '../../../model/volumes/database-servers.ts';
-import { initScriptsFolder } from '../../../model/volumes/databases.ts';
-import type { FirstStart } from '../../../model/volumes/first-start.ts';
+import type { Listener } from '../../../model/task.ts';
+import { identifyDatabase, isBitnami, isTemporaryServer, isWithin } from '../../../model/volumes/database-servers.ts';
+import { databases, initScriptsFolder } from '../../../model/volumes/databases.ts';
+import { describeCutStart, type FirstStart } from '../../../model/volumes/first-start.ts';
 import { isLocalVolume, isNamedVolume } from '../../../model/volumes/volume.ts';
+import { readListeners } from '../../network/listeners.ts';
 import type { ImageConfig } from '../../registry/manifest.ts';
 import { resolveInRoot } from '../../storage/rootfs.ts';
-import { runUnqueued } from '../../system/run.ts';
 import type { ExecutorContext } from '../context.ts';
+import { Status } from '../gen/containerd/task.ts';
 import type { OciMount } from '../spec/spec.ts';
-import type { FirstStartPlan, FirstStartRecord } from '../task-state.ts';
+import type { ContainerRecord, FirstStartPlan, FirstStartRecord } from '../task-state.ts';
+import { processesOf } from '../usage.ts';
+import { filesMax, type LastServer, listFiles, readLastServer } from './database-files.ts';
 
-/** A volume with this many files has a database, whatever its image brings. */
-const filesMax = 200;
 /**
- * How long a first start lasts without a health check. Nothing shows its end then, so a later crash
- * does not count as a cut start.
+ * How long a first start lasts without a health check. A server that does not listen on the network
+ * shows no end then, so a later crash does not count as a cut start.
  */
 const uncheckedStartMs = 600_000;
-/**
- * The end of `postmaster.opts`, PostgreSQL's record of its last command line, after the official
- * entry point has started the temporary server for the init scripts. The final server replaces it.
- */
-const temporaryServerOptions = / "-D" .* "-c" "listen_addresses=" "-p" "\d+"$/;
+const lookEveryMs = 1_000;
 
-type Context = Pick<ExecutorContext, 'clock' | 'log' | 'states' | 'volumes'>;
+type Context = Pick<ExecutorContext, 'clock' | 'host' | 'log' | 'runtime' | 'states' | 'volumes'>;
 
 export interface PreparedDatabase {
   readonly task: AssignedTask;
@@ -40,41 +44,74 @@ export interface PreparedDatabase {
 }
 
 /**
- * Plans to follow the task's first start. Returns undefined if the task is no database, or if its
- * volume already has files.
+ * Plans to follow the task's first start. Returns undefined if the task is no database's server, or
+ * if its volume already has files. A PostgreSQL gets a plan until its files show a final server,
+ * because its predecessor's first start may yet be cut short.
  */
 export async function planFirstStart(
-  context: Context,
+  { clock, states, volumes }: Context,
   prepared: PreparedDatabase,
 ): Promise<FirstStartPlan | undefined> {
   const { task, image, wanted, mounts, withImage } = prepared;
-  const server = identifyDatabase({ ...task.spec.ContainerSpec, Mounts: wanted }, task.serviceLabels, image);
+  const { ContainerSpec: container } = task.spec;
+  const server = identifyDatabase({ ...container, Mounts: wanted }, task.serviceLabels, image);
   const mount = server?.database.initializesOnce && server.mount;
-  const isAt = ({ destination }: OciMount, path: string) => isWithin(destination, path) && isWithin(path, destination);
   const bound = mount && mounts.find((one) => isAt(one, mount.Target));
-  if (mount === undefined || bound === undefined) return undefined;
-  const files = await listFiles(context, bound.source);
-  if (files.length >= filesMax) return undefined;
-  const [imageFiles, imageScripts] = await withImage(async (root) => [
-    await listFiles(context, await resolveInRoot(root, mount.Target)),
-    await listFiles(context, await resolveInRoot(root, initScriptsFolder)),
-  ]);
-  if (files.some((file) => !imageFiles.includes(file))) return undefined;
-  const scripts = mounts.some((one) => isAt(one, initScriptsFolder)) ? [] : [...imageScripts];
-  for (const { type, source, destination } of mounts)
-    if (type === 'bind' && isWithin(destination, initScriptsFolder))
-      scripts.push(...(await listFiles(context, source)));
+  if (server === undefined || mount === undefined || bound === undefined) return undefined;
+  // An earlier plan is kept: after a boot, the volume has the files of this task's own start, and
+  // the record of that start continues.
+  const earlier = (await states.container(task.id))?.firstStart;
+  if (earlier !== undefined) return earlier;
+  const below = posix.relative(mount.Target, server.folder);
+  const resumes = isBitnami(container.Image, image);
+  const pgData = server.database === databases.postgres && !resumes && !below.startsWith('..') ? below : undefined;
+  if (pgData !== undefined && (await readLastServer(clock, posix.join(bound.source, pgData))) === 'final')
+    return undefined;
+  const files = await listFiles(clock, bound.source);
+  if (files.length >= filesMax && pgData === undefined) return undefined;
+  const imageFiles = await withImage(async (root) => listFiles(clock, await resolveInRoot(root, mount.Target)));
+  const hasFiles = files.length >= filesMax || files.some((file) => !imageFiles.includes(file));
+  if (hasFiles && pgData === undefined) return undefined;
   const isWhole = isNamedVolume(mount) && !mount.VolumeOptions?.Subpath;
-  const [facts] = isWhole ? await context.volumes.list(false, mount.Source) : [];
+  const [facts] = isWhole ? await volumes.list(false, mount.Source) : [];
   return {
     folder: bound.source,
     imageFiles,
     isAnonymous: !mount.Source,
     isCertain: true,
+    service: task.serviceName,
+    isInStack: task.serviceLabels[stackLabel] !== undefined,
     // The managers refuse a status with a text of more than 1,024 characters.
     target: bound.destination.slice(0, 1024),
-    ...defined({ volume: facts !== undefined && isLocalVolume(facts) ? facts.name : undefined }),
-    ...(scripts.length > 0 && { hasScripts: true }),
+    ...defined({ pgData, volume: facts !== undefined && isLocalVolume(facts) ? facts.name : undefined }),
+    ...(hasFiles && { hasFiles }),
+    ...(resumes && { resumes }),
+    ...((await hasInitScripts(clock, prepared)) && { hasScripts: true }),
+  };
+}
+
+async function hasInitScripts(clock: Context['clock'], { mounts, withImage }: PreparedDatabase): Promise<boolean> {
+  for (const { type, source, destination } of mounts)
+    if (type === 'bind' && isWithin(destination, initScriptsFolder) && (await listFiles(clock, source)).length > 0)
+      return true;
+  if (mounts.some((one) => isAt(one, initScriptsFolder))) return false;
+  return withImage(async (root) => (await listFiles(clock, await resolveInRoot(root, initScriptsFolder))).length > 0);
+}
+
+function isAt({ destination }: OciMount, path: string): boolean {
+  return isWithin(destination, path) && isWithin(path, destination);
+}
+
+/** What the host sees of a running container. Under gVisor it sees nothing. */
+export interface ContainerView {
+  listCommands(): readonly string[];
+  listListeners(): Promise<readonly Listener[]>;
+}
+
+export function viewContainer(record: ContainerRecord | undefined, pid: number): ContainerView {
+  return {
+    listCommands: () => (record === undefined ? [] : processesOf(record.cgroupsPath).map(({ command }) => command)),
+    listListeners: () => readListeners(pid),
   };
 }
 
@@ -84,8 +121,11 @@ export class FirstStartWatch {
   readonly #taskId: string;
   readonly #plan: FirstStartPlan;
   readonly #isChecked: boolean;
+  readonly #ended = new AbortController();
   /** Undefined: the container has not started yet. */
   #record: FirstStartRecord | undefined;
+  #view: ContainerView | undefined;
+  #saving: Promise<void> = Promise.resolve();
 
   constructor(context: Context, taskId: string, plan: FirstStartPlan, isChecked: boolean) {
     this.#context = context;
@@ -99,9 +139,14 @@ export class FirstStartWatch {
     return this.describe()?.state === 'open';
   }
 
+  /** Whether the server of the init scripts runs, which passes many health checks. */
+  get runsTemporaryServer(): boolean {
+    return this.isOpen && this.#view?.listCommands().some(isTemporaryServer) === true;
+  }
+
   describe(): FirstStart | undefined {
-    const { target, volume, hasScripts, isCertain } = this.#plan;
-    const state = this.#record?.state ?? 'open';
+    const { target, volume, hasScripts, isCertain, hasFiles } = this.#plan;
+    const state = this.#record?.state ?? (hasFiles ? 'forestalled' : 'open');
     return state === 'forestalled' ? undefined : { state, target, ...defined({ volume, hasScripts, isCertain }) };
   }
 
@@ -112,14 +157,41 @@ export class FirstStartWatch {
 
   /**
    * Looks at the volume again just before the container starts. The task's predecessor may have
-   * written to it since, or the task's own container before its host went off.
+   * written to it since, or the task's own container before its host went off. Errors:
+   * `failed_precondition` if a PostgreSQL would serve a half-made database.
    */
   async begin(): Promise<void> {
-    if (await this.#hasPassedTooEarly()) return this.#save('cut');
+    if ((await this.#readLastServer()) === 'interrupted') {
+      await this.#save('cut');
+      throw this.#refuse();
+    }
+    if (this.#record?.state === 'over') return this.#judgeEnd(false);
     if (!this.isOpen) return;
     if (!(await this.#hasNewFiles())) return this.#save('open');
     if (this.#record === undefined) return this.#save('forestalled');
-    return this.#save(this.#isChecked && !this.#plan.isAnonymous ? 'cut' : 'over');
+    await this.#judgeEnd(this.#isChecked);
+    if (this.isOpen) await this.#save('over');
+  }
+
+  /** Records which server the container runs, until its first start has ended or `stopped` aborts. */
+  async follow(view: ContainerView, stopped: AbortSignal): Promise<void> {
+    this.#view = view;
+    const signal = AbortSignal.any([stopped, this.#ended.signal]);
+    const look = async (): Promise<boolean> => {
+      const isServing = (await view.listListeners()).some(({ address }) => !/^127\.|^::1$/.test(address));
+      const record = this.#record;
+      if (signal.aborted || record?.state !== 'open') return true;
+      // A server that shuts down has stopped listening, and on the host's network others listen.
+      const isFinal = isServing || record.server === 'final';
+      const server: FirstStartRecord['server'] = this.runsTemporaryServer ? 'temporary' : isFinal ? 'final' : undefined;
+      if (server !== record.server) await this.#write({ state: 'open', at: record.at, ...defined({ server }) });
+      return server !== 'temporary' && !this.#isEarly(record);
+    };
+    if (!this.isOpen) return;
+    const poll = { limitMs: Number.POSITIVE_INFINITY, everyMs: lookEveryMs, signal };
+    await pollUntil(this.#context.clock, poll, look).catch((error: unknown) => {
+      if (!signal.aborted) this.#warn(error);
+    });
   }
 
   async notePassedCheck(): Promise<void> {
@@ -131,56 +203,84 @@ export class FirstStartWatch {
    * still mounted. `wasStopped`: the container got our stop signal.
    */
   async noteExit(exitCode: number, wasStopped: boolean): Promise<void> {
-    if (await this.#hasPassedTooEarly()) return this.#save('cut');
-    // The next task gets a new anonymous volume, and so begins anew.
-    if (this.#record?.state !== 'open' || this.#plan.isAnonymous) return;
-    const isEarly = this.#isChecked || this.#context.clock.now() - this.#record.at < uncheckedStartMs;
-    const isBroken = wasStopped ? this.#isChecked : exitCode !== 0 && isEarly;
-    if (isBroken && (await this.#hasNewFiles())) await this.#save('cut');
+    this.#ended.abort();
+    if (this.#record === undefined) return;
+    await this.#judgeEnd(wasStopped ? this.#isChecked : exitCode !== 0 && this.#isEarly(this.#record));
   }
 
   /**
-   * Whether the container that has ended got no further than PostgreSQL's temporary server, which
-   * passes a health check over the Unix socket while the init scripts still run.
+   * Judges a container that has ended. `isBroken`: the way in which it ended suggests a cut start,
+   * which counts only if neither its files nor its processes have shown more.
    */
-  async #hasPassedTooEarly(): Promise<boolean> {
-    if (this.#record?.state !== 'over' || this.#plan.isAnonymous) return false;
-    const script = 'find -H "$1" -maxdepth 3 -type f -name postmaster.opts -size -64k -exec cat {} + | head -n 8';
-    const lines = await readLines(this.#context, script, this.#plan.folder);
-    return lines.length > 0 && lines.every((line) => temporaryServerOptions.test(line));
+  async #judgeEnd(isBroken: boolean): Promise<void> {
+    const record = this.#record;
+    const { isAnonymous, resumes } = this.#plan;
+    // The next task gets a new anonymous volume, and so begins anew.
+    if ((record?.state !== 'open' && record?.state !== 'over') || isAnonymous || resumes) return;
+    const server = (await this.#readLastServer()) ?? record.server;
+    if (server === 'final') return this.#save('over');
+    if (server !== undefined) return this.#save('cut');
+    if (record.state === 'open' && isBroken && (await this.#hasNewFiles()) && !(await this.#hasOtherWriter(record.at)))
+      await this.#save('cut');
+  }
+
+  #isEarly({ at }: FirstStartRecord): boolean {
+    return this.#isChecked || this.#context.clock.now() - at < uncheckedStartMs;
+  }
+
+  async #readLastServer(): Promise<LastServer | undefined> {
+    const { folder, pgData } = this.#plan;
+    return pgData === undefined ? undefined : readLastServer(this.#context.clock, posix.join(folder, pgData));
   }
 
   async #hasNewFiles(): Promise<boolean> {
     const { folder, imageFiles } = this.#plan;
-    return (await listFiles(this.#context, folder)).some((file) => !imageFiles.includes(file));
+    return (await listFiles(this.#context.clock, folder)).some((file) => !imageFiles.includes(file));
+  }
+
+  /** Whether another task of this node has run since then, and could write to the folder. */
+  async #hasOtherWriter(since: number): Promise<boolean> {
+    const { states, runtime } = this.#context;
+    for (const id of await states.list()) {
+      const { writable = [] } = (id !== this.#taskId && (await states.container(id))) || {};
+      if (!writable.some((path) => isWithin(path, this.#plan.folder))) continue;
+      const exit = await states.exit(id);
+      // A successor is created while its predecessor runs, but does not start.
+      if (exit === undefined ? (await runtime.process(id))?.status === Status.RUNNING : exit.at > since) return true;
+    }
+    return false;
+  }
+
+  #refuse(): ClusterError {
+    const { service = '', isInStack = false, target, pgData = '' } = this.#plan;
+    const node = this.#context.host.hostname;
+    const { summary, way, commands } = describeCutStart({ service, isInStack, node, firstStart: this.#plan });
+    const keep = [
+      `tscluster service run ${service} -- rm ${posix.join(target, pgData, 'postmaster.opts')}`,
+      `tscluster service restart ${service}`,
+    ];
+    return new ClusterError(
+      'failed_precondition',
+      `PostgreSQL is not started, because ${summary}; ${way}: ${commands.join('; ')}. To start it on those files all the same, run: ${keep.join('; ')}`,
+    );
+  }
+
+  #save(state: FirstStartRecord['state']): Promise<void> {
+    return this.#write({ state, at: this.#context.clock.now() });
   }
 
   /**
-   * Records the state, and only logs an error: a full disk must neither keep the container from
-   * starting nor hide its exit.
+   * Stores the record after the earlier ones, and only logs an error: a full disk must neither keep
+   * the container from starting nor hide its exit.
    */
-  async #save(state: FirstStartRecord['state']): Promise<void> {
-    const { clock, log, states } = this.#context;
-    this.#record = { state, at: clock.now() };
-    await states.saveFirstStart(this.#taskId, this.#record).catch((error: unknown) => {
-      log.warn("recording a database's first start", { task: this.#taskId, error: messageOf(error) });
-    });
+  #write(record: FirstStartRecord): Promise<void> {
+    this.#record = record;
+    const save = () => this.#context.states.saveFirstStart(this.#taskId, record);
+    this.#saving = this.#saving.then(save).catch((error: unknown) => this.#warn(error));
+    return this.#saving;
   }
-}
 
-/**
- * Lists the first files at or below a path. Folders do not count, since an entry point makes some
- * before it checks its settings. An error counts as a file, so that nothing is taken for empty
- * which could not be read. A child process reads, because a file server may hang.
- */
-async function listFiles(context: Context, path: string | undefined): Promise<readonly string[]> {
-  if (path === undefined) return [];
-  const script = `find -H "$1" -name lost+found -prune -o ! -type d -printf '/%P\\n' 2>&1 | head -n ${filesMax}`;
-  return readLines(context, script, path);
-}
-
-/** Runs a shell script on a path. Returns the lines of its output, or those of its error. */
-async function readLines({ clock }: Context, script: string, path: string): Promise<readonly string[]> {
-  const output = await runUnqueued('sh', ['-c', script, 'sh', path], { clock }).catch(messageOf);
-  return output.split('\n').filter((line) => line !== '');
+  #warn(error: unknown): void {
+    this.#context.log.warn("recording a database's first start", { task: this.#taskId, error: messageOf(error) });
+  }
 }
