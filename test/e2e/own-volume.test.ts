@@ -1,5 +1,5 @@
 /** A database on real hosts keeps its data through a stall and a drain, and leaves it only when told. */
-import { existsSync, mkdirSync, renameSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { isAll } from '../support/tier.ts';
@@ -34,6 +34,26 @@ beforeAll(async () => {
   await ok('node update --availability drain n1');
 });
 afterAll(() => hosts?.down());
+
+test('a task with a bind is rejected where its folder is missing, creates none, and comes home', async () => {
+  const root = mkdtempSync('/var/tmp/tsc-binds-');
+  onTestFinished(async () => (await ok('service rm web'), rmSync(root, { recursive: true })));
+  // The hosts share one disk, so the template stands for separate ones.
+  const mount = `type=bind,source=${root}/{{.Node.Hostname}},target=/data,bind-create-src`;
+  const create = `service create -d --name web --stop-grace-period 0s --mount ${mount} busybox sh -c`;
+  await manager.ok([...create.split(' '), 'mkdir -p /data/a; echo row >> /data/a/rows; sleep 1d']);
+  const { node } = await until('web runs', async () => (await running(manager, 'web'))[0]);
+  await eventually(() => warnings(`node update --dry-run --availability drain ${node}`)).toContain(
+    'tscluster task move --without-data web.1',
+  );
+  await ok(`node update --availability drain ${node}`);
+  await eventually(() => ok('service ps --no-trunc web')).toMatch(/Rejected.*has no files on this node/);
+  expect(readdirSync(root)).toEqual([node]);
+  await ok('service scale -d web=0');
+  await ok(`node update --availability active ${node}`);
+  await ok('service scale -d web=1');
+  await eventually(async () => readFileSync(join(root, node, 'a/rows'), 'utf8')).toBe('row\nrow\n');
+});
 
 test('a service with a volume says that its task waits for it', async () => {
   const create =

@@ -170,6 +170,14 @@ test('an update that sends it to an empty folder fails, and leaves the old task 
   expect(run.hosts).toEqual(['a1']);
 });
 
+test('service run does not start on an empty folder either', async () => {
+  const run = await BindRun.make();
+  await run.shell.ok('service stop web');
+  await run.set('a1', 'drain');
+  const { code, stdout, stderr } = await run.shell.run('service run web -- true');
+  expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining('has no files on this node')]);
+});
+
 test('its volume does not move to a node that lacks the files of its bind', async () => {
   const run = await BindRun.make([bind(), { Type: 'volume', Source: 'data', Target: '/d' }]);
   await run.move('a2');

@@ -22,7 +22,7 @@ const retryMs = 60_000;
 export function placeByBinds(request: PlacementRequest, placement: VolumePlacement): VolumePlacement {
   const { view, index, now, task, consumer } = request;
   if (placement.wait !== undefined || listDataBinds(view, task, consumer.spec).length === 0) return placement;
-  const home = findBindHome(view, { id: task.serviceId, spec: consumer.spec });
+  const home = findBindHome(view, { id: consumer.task.serviceId, spec: consumer.spec });
   if (home === undefined) return placement;
   const needed = listNeededSources(view, task);
   const returnsTo = placement.returning?.returnsTo;
