@@ -147,6 +147,19 @@ describe('a second database server', () => {
     await scene.sh(removal, 'service rollback -d two');
   });
 
+  test('does not come from a failed update either, which pauses instead of rolling back', async () => {
+    const scene = await Scene.make();
+    await scene.create('one', `--update-failure-action rollback --update-monitor 1m ${flags}`);
+    await scene.runs('one');
+    await scene.update('one', `--mount-add source=other,target=${folder}`);
+    await scene.world.pass(10_000);
+    await scene.create('two', flags);
+    scene.exits.set('postgres:16', 1);
+    const status = () => scene.view.serviceByName('one').updateStatus;
+    await scene.until('the update has failed', () => status().state !== 'updating');
+    expect(status()).toMatchObject({ state: 'paused', message: expect.stringMatching(rivals) });
+  });
+
   test('that runs already can be changed, has advice, and starts again with the printed flag', async () => {
     const scene = await Scene.make();
     await scene.create('one', flags);
