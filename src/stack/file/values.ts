@@ -23,7 +23,9 @@ export function parseCpus(text: string): number {
     throw invalid(`failed to parse ${text} as a rational number`);
   }
   if (fraction.replace(/0+$/, '').length > 9) throw invalid('value is too precise');
-  return Number(whole || '0') * 1e9 + Number(fraction.slice(0, 9).padEnd(9, '0'));
+  const billionths = Number(whole || '0') * 1e9 + Number(fraction.slice(0, 9).padEnd(9, '0'));
+  if (!Number.isSafeInteger(billionths)) throw invalid(`${text} CPUs are too many`);
+  return billionths;
 }
 
 /**
@@ -49,7 +51,7 @@ export function splitWords(line: string, { hasComments } = { hasComments: true }
     } else if (char === '"' || char === "'") {
       quote = char;
       word ??= '';
-    } else if (/\s/.test(char)) {
+    } else if (' \t\r\n'.includes(char)) {
       if (word !== undefined) words.push(word);
       word = undefined;
     } else if (hasComments && char === '#' && word === undefined) {
