@@ -48,10 +48,10 @@ async function makeCluster(path = '') {
   };
   const deployWith =
     (run: typeof docker) =>
-    (a: object, networks = {}) => {
+    (a: object, networks = {}, secrets = {}) => {
       writeFileSync(
         join(cwd, 'app.yml'),
-        JSON.stringify({ version: '3.8', networks, services: { a: { image: 'x', ...a } } }),
+        JSON.stringify({ version: '3.8', networks, secrets, services: { a: { image: 'x', ...a } } }),
       );
       return run(`stack deploy ${run === ours ? '-d ' : ''}--resolve-image never -c ${cwd}/app.yml app`);
     };
@@ -228,6 +228,25 @@ describe.for(clients)('$name', ({ path }) => {
     const service = { networks: ['back', 'default'] };
     await deployWithDocker(service, { back });
     expect(await deploy(service, { back })).not.toContain('WARNING');
+  });
+
+  withDocker("keeps a secret's variable, until the file drops the secret or sets the name", async () => {
+    const { api, deploy, deployWithDocker, docker, read } = await makeCluster(path);
+    await api.post('/secrets/create', { Name: 'url', Data: btoa('x') });
+    const [a, secrets] = [{ secrets: [{ source: 'url', 'x-env': 'URL' }] }, { url: { external: true } }];
+    const readUses = () => read().spec.TaskTemplate.ContainerSpec.Secrets ?? [];
+    await deploy(a, {}, secrets);
+    const uses = readUses();
+    expect(uses).toHaveLength(2);
+    await docker('service update -d --env-add A=1 app_a');
+    expect(readUses()).toEqual(uses);
+    expect(await deployWithDocker(a, {}, secrets)).toContain('keeps its x-env');
+    expect(readUses()).toEqual(uses);
+    await deployWithDocker({ ...a, environment: { URL: 'y' } }, {}, secrets);
+    expect(readUses()).toEqual(uses.slice(0, 1));
+    await deploy(a, {}, secrets);
+    await deployWithDocker({});
+    expect(readUses()).toEqual([]);
   });
 
   const route = 'a.test:80,tls=off';

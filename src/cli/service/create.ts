@@ -21,6 +21,7 @@ import {
   parseHost,
   parseNetwork,
   parsePreference,
+  parseSecretReference,
   parseUlimit,
 } from './spec/parse-values.ts';
 import { resolveConfigs, resolveNetworks, resolveSecrets } from './spec/references.ts';
@@ -53,7 +54,11 @@ export function define(command: Command, ctx: Context): void {
     .option('--placement-pref <preference>', 'Add a placement preference', collectAs(parsePreference))
     .option('-p, --publish <port>', 'Publish a port as a node port', collectAs(parsePublish))
     .option('--route <route>', ownLabels.routes.help, collectAs(parseRoute))
-    .option('--secret <secret>', 'Specify secrets to expose to the service', collectAs(parseFileReference))
+    .option(
+      '--secret <secret>',
+      'Specify secrets to expose to the service (source=NAME,env=VARIABLE also sets a variable)',
+      collectAs(parseSecretReference),
+    )
     .option('--sysctl <option>', 'Sysctl options', collect)
     .option('--ulimit <limit>', 'Ulimit options', collectAs(parseUlimit))
     .action((image: string, args: string[], flags: CreateFlags) => createService(ctx, { image, args, flags }));

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
 import { capitalize } from '../../lib/text.ts';
+import { listSecretVariables, variableOf } from '../../model/services/secret-variables.ts';
 import type { ContainerSpec, PortConfig, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { hostText } from '../../presentation/ports.ts';
@@ -83,9 +84,10 @@ function updateLines(config: UpdateConfig | undefined): string {
 }
 
 function container(spec: ContainerSpec): string {
-  const files = [
-    ...(spec.Secrets ?? []).map((secret) => ({ kind: 'secret', name: secret.SecretName, file: secret.File })),
-  ];
+  const files = (spec.Secrets ?? [])
+    .filter((secret) => variableOf(secret.File) === undefined)
+    .map((secret) => ({ kind: 'secret', name: secret.SecretName, file: secret.File }));
+  const variables = [...listSecretVariables(spec)].map(([name, { SecretName }]) => `${name}=<secret ${SecretName}>`);
   const configs = (spec.Configs ?? []).map((config) => ({
     kind: 'config',
     name: config.ConfigName,
@@ -100,7 +102,7 @@ function container(spec: ContainerSpec): string {
     line('Image', spec.Image, 1) +
       line('Command', words(spec.Command), 1) +
       line('Args', words(spec.Args), 1) +
-      line('Env', words(spec.Env), 1) +
+      line('Env', words([...(spec.Env ?? []), ...variables]), 1) +
       line('Dir', spec.Dir, 1) +
       line('User', spec.User, 1) +
       line('Init', spec.Init, 1),

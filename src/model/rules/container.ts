@@ -5,6 +5,7 @@
 import { invalid, isKind, unsupported } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
 import { defaultStopGrace } from '../defaults.ts';
+import { checkSecretVariables, variableOf } from '../services/secret-variables.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -114,20 +115,21 @@ const accountId = option(string, {
 });
 
 /** Where the file of a secret or config is in the container. */
-const fileTarget = object<FileTarget>(
-  {
-    Name: option(string, {
-      check(name) {
-        if (name.split('/').includes('..'))
-          throw invalid(`the target '${name}' of a secret or config leaves its directory`);
-      },
-    }),
-    UID: accountId,
-    GID: accountId,
-    Mode: unsigned,
-  },
-  { zero: { Name: '', UID: '0', GID: '0', Mode: 0 } },
-);
+const fileTarget = (kind: 'secret' | 'config') =>
+  object<FileTarget>(
+    {
+      Name: option(string, {
+        check(name) {
+          if (name.split('/').includes('..') && !(kind === 'secret' && variableOf({ Name: name }) !== undefined))
+            throw invalid(`the target '${name}' of a secret or config leaves its directory`);
+        },
+      }),
+      UID: accountId,
+      GID: accountId,
+      Mode: unsigned,
+    },
+    { zero: { Name: '', UID: '0', GID: '0', Mode: 0 } },
+  );
 
 export const containerRules = object<ContainerSpec>(
   {
@@ -155,14 +157,14 @@ export const containerRules = object<ContainerSpec>(
     DNSConfig: dns,
     Secrets: list(
       object<SecretReference>(
-        { File: fileTarget, SecretID: string, SecretName: string },
+        { File: fileTarget('secret'), SecretID: string, SecretName: string },
         { zero: { SecretID: '', SecretName: '' } },
       ),
     ),
     Configs: list(
       object<ConfigReference>(
         {
-          File: fileTarget,
+          File: fileTarget('config'),
           Runtime: refused('configs of the runtime (credential specs) are'),
           ConfigID: string,
           ConfigName: string,
@@ -190,6 +192,7 @@ export const containerRules = object<ContainerSpec>(
     check(spec) {
       checkImage(spec.Image);
       withoutNull(spec);
+      checkSecretVariables(spec);
     },
   },
 );

@@ -5,6 +5,7 @@
 
 import { listed } from '../../lib/listed.ts';
 import { printable } from '../../lib/text.ts';
+import { listSecretVariables } from '../../model/services/secret-variables.ts';
 import type { ContainerSpec } from '../../model/spec.ts';
 import { databaseOf, isWithin, readVariable } from '../../model/volumes/database-servers.ts';
 import type { StackPlan } from '../convert.ts';
@@ -43,6 +44,8 @@ export function noteChangedPasswords({ services }: StackPlan, operations: readon
  * Returns a text that changes with the password: its value, or the id of the secret that has it.
  */
 function identifyPassword(container: ContainerSpec, variable: string): string | undefined {
+  const secret = listSecretVariables(container).get(variable);
+  if (secret !== undefined) return `${secret.SecretName} ${secret.SecretID}`;
   const path = readVariable(container, `${variable}_FILE`);
   if (!path) return readVariable(container, variable) || undefined;
   const { Secrets = [], Configs = [] } = container;

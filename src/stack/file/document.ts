@@ -125,6 +125,8 @@ export interface FileUse {
   readonly uid?: string;
   readonly gid?: string;
   readonly mode?: number;
+  /** The variable that a secret sets. */
+  readonly 'x-env'?: string;
 }
 
 export interface Deploy {

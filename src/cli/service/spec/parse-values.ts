@@ -1,6 +1,7 @@
 /** Flag values with inner structure, besides mounts and ports. */
 
 import { isIP } from 'node:net';
+import { defined } from '../../../lib/defined.ts';
 import { invalid } from '../../../lib/errors.ts';
 import { setOwn } from '../../../lib/record.ts';
 import type { FileTarget, GenericResource, NetworkAttachmentConfig, Ulimit } from '../../../model/spec.ts';
@@ -11,10 +12,21 @@ import { splitOnce } from '../../../stack/ports.ts';
 export interface FileReference {
   readonly source: string;
   readonly file: FileTarget;
+  /** The variable that a secret sets. */
+  readonly variable?: string;
 }
 
-/** Parses `--secret` and `--config`: `source[,target=…][,uid=…][,gid=…][,mode=…]`. */
+/** Parses `--config`: `source[,target=…][,uid=…][,gid=…][,mode=…]`. */
 export function parseFileReference(text: string): FileReference {
+  return parseReference(text, []);
+}
+
+/** Parses `--secret`, which also has `env=…`. */
+export function parseSecretReference(text: string): FileReference {
+  return parseReference(text, ['env']);
+}
+
+function parseReference(text: string, moreKeys: readonly string[]): FileReference {
   const fields = splitCsv(text);
   if (fields.length === 1 && !(fields[0] ?? '').includes('=')) return reference({ source: fields[0] ?? '' });
   const given: Record<string, string> = {};
@@ -22,7 +34,7 @@ export function parseFileReference(text: string): FileReference {
     const [key, value] = splitOnce(field, '=');
     if (value === undefined) throw invalid(`invalid field '${field}' must be a key=value pair`);
     const name = key.toLowerCase() === 'src' ? 'source' : key.toLowerCase();
-    if (!['source', 'target', 'uid', 'gid', 'mode'].includes(name)) {
+    if (!['source', 'target', 'uid', 'gid', 'mode', ...moreKeys].includes(name)) {
       throw invalid(`invalid field key: ${key.toLowerCase()}`);
     }
     given[name] = value;
@@ -43,6 +55,7 @@ function reference(given: Readonly<Record<string, string>>): FileReference {
       GID: given['gid'] ?? '0',
       Mode: Number.parseInt(mode, 8),
     },
+    ...defined({ variable: given['env'] }),
   };
 }
 

@@ -1,13 +1,25 @@
 /** Looks up what a spec names: secrets, configs and networks. */
+
 import type { Client } from '../../../client/index.ts';
 import { ClusterError, invalid } from '../../../lib/errors.ts';
+import { toReferences } from '../../../model/services/secret-variables.ts';
 import type { ConfigReference, NetworkAttachmentConfig, SecretReference } from '../../../model/spec.ts';
 import type { FileReference } from './parse-values.ts';
 
 export async function resolveSecrets(client: Client, references: readonly FileReference[]): Promise<SecretReference[]> {
-  checkTargets('secret', references);
+  checkTargets(
+    'secret',
+    references.filter(({ variable }) => variable === undefined),
+  );
   const ids = await idsByName('secret', references, (name) => client.secrets.list({ name }));
-  return references.map(({ source, file }) => ({ File: file, SecretID: ids.get(source) ?? '', SecretName: source }));
+  return toReferences(
+    references.map(({ source, file, variable }) => ({
+      File: file,
+      SecretID: ids.get(source) ?? '',
+      SecretName: source,
+      variable,
+    })),
+  );
 }
 
 export async function resolveConfigs(client: Client, references: readonly FileReference[]): Promise<ConfigReference[]> {

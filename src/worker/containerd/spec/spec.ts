@@ -63,6 +63,8 @@ export interface SpecInput {
   /** Absent: no extra host access. */
   readonly access?: HostAccess;
   readonly parts?: HostParts;
+  /** What the task's secrets set, as `NAME=VALUE`. */
+  readonly secretVariables?: readonly string[];
 }
 
 const defaultPath = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -166,7 +168,7 @@ export function workingDirectoryOf(container: ContainerSpec, image: ImageConfig)
 }
 
 export function environmentOf(
-  input: Pick<SpecInput, 'task' | 'image' | 'hostname' | 'templates' | 'parts'>,
+  input: Pick<SpecInput, 'task' | 'image' | 'hostname' | 'templates' | 'parts' | 'secretVariables'>,
 ): readonly string[] {
   const container = input.task.spec.ContainerSpec;
   const budget = new TemplateBudget();
@@ -178,6 +180,7 @@ export function environmentOf(
     ...genericEnvironment(input.task.genericResources ?? []),
     ...(input.parts?.env ?? []),
     ...(container.Env ?? []).map((entry) => expandTemplate(entry, input.templates, 'env', budget)),
+    ...(input.secretVariables ?? []),
   ]);
 }
 

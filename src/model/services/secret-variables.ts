@@ -1,0 +1,88 @@
+/**
+ * A secret that also sets a variable. The spec has a second reference to the secret, whose target
+ * names the variable. A field of our own would be lost when Docker's client updates the service.
+ * Pure.
+ */
+
+import { invalid } from '../../lib/errors.ts';
+import { quote } from '../../lib/text.ts';
+import type { ContainerSpec, FileTarget, SecretReference } from '../spec.ts';
+
+/** No file has such a target, so a node that knows no variables refuses the task. */
+const targetPrefix = '../env/';
+
+/** Linux starts no program with a longer `NAME=VALUE`. */
+const variableBytesMax = 128 * 1024 - 1;
+
+/** The name of this feature among the kinds that a node reads (`model/kinds.ts`). */
+export const secretVariablesKind = 'secrets as variables';
+
+/** Returns the variable that the target stands for, or undefined for a file. */
+export function variableOf(file: Pick<FileTarget, 'Name'> | undefined): string | undefined {
+  return file?.Name.startsWith(targetPrefix) ? file.Name.slice(targetPrefix.length) : undefined;
+}
+
+/** Returns the container's references that set variables, by the variable's name. */
+export function listSecretVariables({ Secrets = [] }: Pick<ContainerSpec, 'Secrets'>): Map<string, SecretReference> {
+  return new Map(
+    Secrets.flatMap((use) => {
+      const name = variableOf(use.File);
+      return name === undefined ? [] : [[name, use] as const];
+    }),
+  );
+}
+
+/** A secret as a user names it: a file, and perhaps a variable. */
+export interface SecretUse extends SecretReference {
+  readonly variable?: string | undefined;
+}
+
+/**
+ * Converts uses to references. Equal references count once, so two variables of a secret share its
+ * file.
+ */
+export function toReferences(uses: readonly SecretUse[]): SecretReference[] {
+  const all = uses.flatMap(({ variable, ...use }) => {
+    const File = { Name: `${targetPrefix}${variable}`, UID: '0', GID: '0', Mode: 0 };
+    return variable === undefined ? [use] : [use, { ...use, File }];
+  });
+  return [...new Map(all.map((use) => [JSON.stringify(use), use])).values()];
+}
+
+/** Checks that each variable has a valid name and one source. Errors: `invalid`. */
+export function checkSecretVariables({ Secrets = [], Env = [] }: Pick<ContainerSpec, 'Secrets' | 'Env'>): void {
+  const sources = new Map<string, string>();
+  for (const { File, SecretName } of Secrets) {
+    const name = variableOf(File);
+    if (name === undefined) continue;
+    if (!/^[A-Za-z_][\w.-]*$/.test(name))
+      throw invalid(`secret ${SecretName} cannot set ${quote(name)}: give a variable's name, such as DATABASE_URL`);
+    if (sources.has(name))
+      throw invalid(`the secrets ${sources.get(name)} and ${SecretName} both set ${name}: let only one set it`);
+    if (Env.some((entry) => entry === name || entry.startsWith(`${name}=`)))
+      throw invalid(
+        `secret ${SecretName} sets ${name}, and so does the service's environment: remove ${name} from "environment" and the env files, or with --env-rm`,
+      );
+    sources.set(name, SecretName);
+  }
+}
+
+/**
+ * Returns `NAME=VALUE` for a secret's content in base64, without one final newline. Errors:
+ * `invalid`, which never quotes the content.
+ */
+export function toVariable(name: string, secret: string, data: string): string {
+  const refusal = (fault: string): Error =>
+    invalid(`secret ${secret} cannot set the variable ${name}, because ${fault}, or let the program read its file`);
+  const bytes = Buffer.from(data, 'base64');
+  if (bytes.includes(0)) throw refusal('it has a null byte: save it as UTF-8 text');
+  let value: string;
+  try {
+    value = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+  } catch {
+    throw refusal('it is not UTF-8: save it as UTF-8 text');
+  }
+  const variable = `${name}=${value.replace(/\r?\n$/, '')}`;
+  if (Buffer.byteLength(variable) <= variableBytesMax) return variable;
+  throw refusal(`Linux allows ${variableBytesMax} bytes for the name and the value: shorten it`);
+}
