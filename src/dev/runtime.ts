@@ -81,7 +81,7 @@ export class EmbeddedRuntime implements Executor {
 
   async discard(taskId: string): Promise<void> {
     await this.#containers.discard(taskId);
-    this.volumes.release(taskId);
+    this.volumes.removeOf(taskId);
     this.#releasePorts(taskId);
   }
 
@@ -114,6 +114,7 @@ export class EmbeddedRuntime implements Executor {
     const [test = 'NONE'] = task.spec.ContainerSpec.Healthcheck?.Test ?? [];
     return {
       ...container,
+      ...this.volumes.report(task, container),
       prepare: async (signal) => {
         this.#factsOf(task); // a template that cannot be expanded refuses the task
         await container.prepare(signal);
@@ -159,6 +160,9 @@ export class EmbeddedRuntime implements Executor {
       this.volumes.release(task.id);
       this.#releasePorts(task.id);
     });
+    // No image runs here, but a database is known to write as it starts.
+    for (const { name: volume, isDatabase } of this.volumes.listDataVolumes(task))
+      if (isDatabase) this.volumes.contents.set(volume, name);
     void runProgram(task, process, clock);
   }
 

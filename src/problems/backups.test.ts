@@ -90,7 +90,7 @@ test.each([
   ['a shared name that says so', volume('data', unsaved), 2, undefined],
   ['NFS', volume('nas', { VolumeOptions: nfs }), 1, /^not-backed-up: .*not a local volume/],
   ['NFS that it only reads', volume('nas', { VolumeOptions: nfs, ReadOnly: true }), 1, undefined],
-  ['an anonymous volume', volume(''), 1, /^mount-not-backed-up: .*anonymous volume at \/x/],
+  ['an anonymous volume', volume(''), 1, undefined],
   ["a host's folder", { Type: 'bind', Source: '/runs', Target: '/d' }, 1, /^mount-not-backed-up: .*\/runs/],
   ['a socket', { Type: 'bind', Source: '/var/run/api', Target: '/d' }, 1, undefined],
 ])('whether backups cover a service with %s', async (_, mount, replicas, problem) => {

@@ -6,6 +6,7 @@ import { scaleToMax } from '../model/schedules/autoscale.ts';
 import { ownLabels } from '../model/services/labels.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
+import { listKeptNames } from '../model/volumes/kept.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
@@ -59,6 +60,10 @@ export function warnOfOrder({ spec, task }: VolumeConsumer): readonly string[] {
       `service ${spec.Name} stops first in spite of start-first: ${folder.target} is the data folder of ${folder.database.title}, and two servers on it would destroy the data`,
     ];
   }
+  if (listKeptNames(task.spec).length > 0)
+    return [
+      `service ${spec.Name} stops first in spite of start-first, because it keeps an anonymous volume: if those files may go, write x-sticky: false`,
+    ];
   const written = listTaskVolumes(task, undefined).find(({ mount }) => mount.ReadOnly !== true);
   if (written === undefined) return [];
   return [

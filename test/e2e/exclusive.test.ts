@@ -1,12 +1,12 @@
-/** What a node prevents and shows by itself: second writers, privileges, hidden data. */
+/** What a node prevents and shows by itself: second writers, privileges, anonymous volumes. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { leaseMs } from '../../src/model/lease.ts';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
 import { beCalm, beQuick, containers, formCluster, running, taskTable } from './cluster.ts';
-import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
+import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -47,12 +47,12 @@ test('a node applies --allow to exec, and to tasks that ran before its daemon st
   await manager.ok(['service', 'rm', 'spy', 'plain']);
 });
 
-test('anonymous volumes are listed and inspected, and one that hides part of a named one is reported', async () => {
+test('anonymous volumes are listed and inspected, and go with their task unless they are written', async () => {
   const config = { Volumes: { '/var/lib/pg/data': {} } };
   await pushImage(hosts.mirrors[0] ?? '', 'library/pg:latest', buildImage({ files: busyboxFiles(), config }));
   const mounts = ['--mount', 'source=pg,target=/var/lib/pg', '--mount', 'target=/cache'];
-  await create('pg', [...mounts, '--stop-grace-period', '1s', 'pg', 'sleep', '1000']);
-  const { id } = await untilError('pg', /data in \/var\/lib\/pg\/data is lost with the task.*volume .?"pg.?"/);
+  await create('pg', [...mounts, '--stop-grace-period', '0s', '--update-monitor', '100ms', 'pg', 'sleep', '1000']);
+  const { id } = await until('it runs', async () => (await running(manager, 'pg'))[0]);
   const format = '{{range .Mounts}}{{.Name}}:{{.Destination}} {{end}}';
   expect((await manager.ok(['inspect', '--format', format, 'pg.1'])).trim()).toBe(
     `pg:/var/lib/pg ${id}-1:/cache ${id}-2:/var/lib/pg/data`,
@@ -61,32 +61,11 @@ test('anonymous volumes are listed and inspected, and one that hides part of a n
   await manager.ok(['volume', 'prune', '--force']);
   expect((await manager.cli(['volume', 'rm', `${id}-2`])).stderr).toContain('volume is in use');
   expect(await listed()).toEqual([`${id}-1`, `${id}-2`, 'pg'].sort());
+  await manager.ok(['exec', 'pg', 'sh', '-c', 'echo row | tee /cache/note > /var/lib/pg/data/note']);
+  await manager.ok(['service', 'restart', 'pg']);
+  expect(await manager.ok(['exec', 'pg', 'sh', '-c', 'ls /cache; cat /var/lib/pg/data/note'])).toBe('row\n');
   await manager.ok(['service', 'rm', 'pg']);
-  await until('they go with the task', async () => (await listed()).join() === 'pg' || undefined);
-});
-
-test("a deploy warns of an image's volume once its task runs, and the next one's command saves the files", async () => {
-  const config = { Volumes: { '/data': {} } };
-  await pushImage(hosts.mirrors[0] ?? '', 'library/notes:latest', buildImage({ files: busyboxFiles(), config }));
-  const deploy = async (keys: object, volumes = {}) => {
-    const deploy = { update_config: { monitor: '100ms' } };
-    const app = { image: 'notes', command: 'sleep 1000', stop_grace_period: '1s', deploy, ...keys };
-    const file = JSON.stringify({ services: { app }, volumes });
-    const { code, stderr } = await manager.cli(['stack', 'deploy', '--detach=false', '-c', '-', 'notes'], file);
-    expect(code, stderr).toBe(0);
-    return stderr.match(/^WARNING.*/gm) ?? [];
-  };
-  const warning = expect.stringContaining('/data is an anonymous volume');
-  expect(await deploy({})).toEqual([warning]);
-  await manager.ok(['exec', 'notes_app', 'sh', '-c', 'echo kept > /data/note']);
-  const warnings = await deploy({ environment: { RELEASE: '2' } });
-  expect(warnings).toEqual([warning]);
-  const command = /tscluster volume export.*/.exec(warnings[0])[0];
-  const env = { PATH: `${dirname(tscluster)}:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${manager.socket}` };
-  expect(await execute('bash', ['-o', 'pipefail', '-c', command], { env })).toMatchObject({ code: 0 });
-  expect(await deploy({ volumes: ['app-data:/data'] }, { 'app-data': {} })).toEqual([]);
-  expect(await manager.ok(['exec', 'notes_app', 'cat', '/data/note'])).toBe('kept\n');
-  await manager.ok(['stack', 'rm', 'notes']);
+  await expect.poll(listed).toEqual([`${id}-2`, 'pg'].sort());
 });
 
 test('an exclusive task outlives a restart of its daemon, and ends before its successor if its node is cut off or its daemon frozen', async () => {

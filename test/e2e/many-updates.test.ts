@@ -17,7 +17,7 @@ const early = 4;
 const updates = early + (isAll ? 200 : 6);
 const script = [
   'test -S /api.sock',
-  'touch /anonymous/file',
+  'touch /cache/file',
   'echo $RELEASE >>/local/starts',
   'echo $RELEASE $(cat /run/secrets/key /settings /mounted/file /plugged/sub/file) | tee /tmp/index.html',
   'exec httpd -f -h /tmp',
@@ -49,7 +49,7 @@ describe.skipIf(lacks('rclone', 'fusermount'))('a service with secrets, mounts, 
     const flags = [
       '--name web --stop-grace-period 0s --update-monitor 100ms --secret key --config settings',
       '-p 8080:80 --route site.test:80,tls=internal --limit-memory 64m',
-      `--mount src=local,dst=/local --mount dst=/anonymous --mount type=bind,src=${host.socket},dst=/api.sock`,
+      `--mount src=local,dst=/local --mount dst=/cache --mount type=bind,src=${host.socket},dst=/api.sock`,
       `--mount src=mounted,dst=/mounted,volume-subpath=sub,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=${far}`,
       `--mount src=plugged,dst=/plugged,volume-driver=tsmu,volume-opt=remote=${far}`,
     ];

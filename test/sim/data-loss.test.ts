@@ -5,11 +5,10 @@ import { Screen } from '../support/screen.ts';
 import { Scene } from './scene.ts';
 
 const data = '/var/lib/postgresql/data';
-const declared = { wordpress: '/var/www/html', redis: '/data', postgres: data, moved: data };
-const codes = ['first-start-cut', 'volume-hidden', 'volume-anonymous', 'data-at-risk'];
+const codes = ['first-start-cut', 'volume-anonymous', 'data-at-risk'];
 
 /**
- * Makes a cluster whose images have the volumes of `declared`. While `cuts` has an entry, the next
+ * Makes a cluster in which the images of WordPress and Redis have a `VOLUME`. While `cuts` has an entry, the next
  * container of that image fails in its first start.
  */
 async function makeScene() {
@@ -17,11 +16,8 @@ async function makeScene() {
   const { controller } = MemoryExecutor.prototype;
   const spy = vi.spyOn(MemoryExecutor.prototype, 'controller').mockImplementation(function (task, dependencies) {
     const real = controller.call(this, task, dependencies);
-    const { Image, Mounts = [] } = task.spec.ContainerSpec;
-    const name = Image.replace(/:.*/, '');
-    const target = Mounts.some(({ Target }) => Target === declared[name]) ? undefined : declared[name];
-    const moved = name === 'moved' && { movedTo: '/var/lib/postgresql/16' };
-    const facts = { ...(target && { anonymousVolumes: [{ name: `${task.id}-0`, target, ...moved }] }) };
+    const name = task.spec.ContainerSpec.Image.replace(/:.*/, '');
+    const facts = {};
     return {
       ...real,
       start: async (signal) => {
@@ -36,17 +32,8 @@ async function makeScene() {
   });
   onTestFinished(() => spy.mockRestore());
   const scene = await Scene.make();
-  for (const { volumes, name } of scene.world.agents) {
-    const list = volumes.disk.list.bind(volumes.disk);
-    const listAnonymous = () =>
-      [...scene.view.tasksOfNode(name)].flatMap(({ id: taskId, status, meta: { createdAt } }) =>
-        (status.container?.anonymousVolumes ?? []).map(({ name }) => {
-          const labels = { 'com.docker.volume.anonymous': '' };
-          return { name, taskId, createdAt, labels, options: {}, usedBy: '', usedAt: createdAt };
-        }),
-      );
-    volumes.disk.list = async (...query) => [...(await list(...query)), ...listAnonymous()];
-  }
+  for (const { volumes } of scene.world.agents)
+    volumes.disk.imageVolumes.set('wordpress:latest', { '/var/www/html': '' }).set('redis:latest', { '/data': '' });
   const deploy = (services: object, flags = '--wait', more = {}) =>
     scene.shell.run(
       `stack deploy --resolve-image never ${flags} -c - app`,
@@ -110,13 +97,18 @@ test.each(['rollback', 'continue'])('a cut first start fails an update whose fai
   expect(stderr.includes('rolled back')).toBe(action === 'rollback');
 });
 
-test("a drain, the backups and the list of problems name an image's volume, and not a cache's", async () => {
+test("a drain, the backups and the list of problems name a volume that is not kept, and not a cache's", async () => {
   const { scene, deploy, listLosses, getVolume } = await makeScene();
-  await deploy({ wp: { image: 'wordpress' }, cache: { image: 'redis' } }, '-d');
-  await scene.runs('app_wp');
+  const wp = { image: 'wordpress', deploy: { update_config: { order: 'start-first' } } };
+  await deploy({ wp, cache: { image: 'redis' } });
+  for (const name of ['app_wp', 'app_cache'])
+    scene.host(scene.nodesOf(name)[0]).volumes.disk.contents.set(getVolume(name), 'text');
   await scene.world.pass(2_000);
   const [[node], first] = [scene.nodesOf('app_wp'), getVolume('app_wp')];
   expect(listLosses()).toEqual([expect.stringMatching(/^advice volume-anonymous: app_wp .* \/var\/www\/html /)]);
+  expect((await deploy({ wp: { ...wp, user: '1' } }, '--dry-run')).stderr).toMatch(
+    new RegExp(`^WARNING: .*volume export ${first} `, 'm'),
+  );
   await scene.setUpBackups();
   expect((await scene.sh('backups ls')).match(/no backup covers.*/g)).toEqual([
     expect.stringContaining('app_wp writes to the anonymous volume at /var/www/html'),
@@ -130,9 +122,8 @@ test("a drain, the backups and the list of problems name an image's volume, and 
     new RegExp(`app_wp.1 has left its files in /var/www/html behind.*volume export ${first} `),
   );
 
-  const earlier = new RegExp(`files of the previous task are in volume ${first}.*volume export ${first} `, 's');
+  const earlier = new RegExp(`files of an earlier task.*volume export ${first} `, 's');
   expect(listLosses()).toEqual([expect.stringMatching(earlier)]);
-  expect((await deploy({ wp: { image: 'wordpress' } }, '-d')).stderr).toMatch(earlier);
   const screen = new Screen(200, 24);
   await scene.shell.run('volume ls', undefined, { stdout: screen });
   expect((await screen.read()).find((line) => line.includes(first))).toContain('app_wp.1 (ended) at /var/www/html');
@@ -141,32 +132,9 @@ test("a drain, the backups and the list of problems name an image's volume, and 
   expect(await scene.sh('volume prune -f --all')).not.toContain('kept');
 });
 
-test("an image's volume that hides a database is a warning from the first deploy on, until the file is right", async () => {
-  const { scene, deploy, listLosses } = await makeScene();
-  const outer = { ...db, volumes: ['data:/var/lib/postgresql'] };
-  for (const quiet of [{ image: 'postgres:18' }, { environment: { PGDATA: '/var/lib/postgresql/16' } }])
-    expect((await deploy({ db: { ...outer, ...quiet } }, '--dry-run')).stderr).not.toContain('anonymous');
-  expect((await deploy({ db: outer }, '-d')).stderr).toMatch(/^WARNING: .*hides this part of the volume "app_data"/m);
-  await scene.waitFor('it is found', () => scene.found('volume-hidden'));
-  expect(await scene.sh('service ls')).toContain(`WARNING: app_db loses its files in ${data}`);
-  await scene.sh('service stop app_db');
-  expect(listLosses()).toEqual([expect.stringMatching(/^warning volume-hidden/)]);
-  await deploy({ db: { ...db, volumes: [`other:${data}`] } }, '-d --leave-volume app_data');
-  expect(listLosses()).toEqual([]);
-});
-
-test("no view warns of an image's volume if the image's own PGDATA is in the named volume", async () => {
-  const { scene, deploy, listLosses } = await makeScene();
-  const { code, stderr } = await deploy({ db: { image: 'moved', volumes: ['data:/var/lib/postgresql'] } });
-  expect([code, listLosses()]).toEqual([0, []]);
-  expect(stderr + (await scene.sh('service ps --no-trunc app_db'))).not.toContain('anonymous');
-});
-
 const files = { image: 'web', volumes: ['data:/files'] };
 
 test.each<[string, object, RegExp | undefined]>([
-  ['a database without a volume', { db: { image: 'postgres:16' } }, /has no named volume/],
-  ['an anonymous volume', { a: { image: 'web', volumes: ['/files'] } }, /is an anonymous volume/],
   [
     'two writers',
     { a: { ...files, deploy: { update_config: { order: 'start-first' } } } },

@@ -72,6 +72,7 @@ export class HostVolumes {
         has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
         hasBindSource: async (path) => this.paths.has(path),
         hasBindFiles: (path) => process.outside(async () => this.#world.folders.hasFiles(disk, path)),
+        keep: (name) => disk.keep(name),
         stamp: (name, stamp) => process.outside(() => disk.stamp(name, stamp)),
         onChange: (handle) => (disk.onChange(handle), archives.onChange(handle)),
         archives,
@@ -82,7 +83,7 @@ export class HostVolumes {
           transfer: (transfer) => this.#transfer(transfer, process),
         },
       },
-      discard: (taskId) => executor.discard(taskId).then(() => disk.release(taskId)),
+      discard: (taskId) => executor.discard(taskId).then(() => disk.removeOf(taskId)),
       controller(task, dependencies) {
         const controller = executor.controller(task, dependencies);
         users.set(
@@ -92,6 +93,7 @@ export class HostVolumes {
         const release = <T>(result: T) => (disk.release(task.id), result);
         return {
           ...controller,
+          ...disk.report(task, controller),
           prepare: (signal) =>
             archives.whenImported(users.get(task.id) ?? [], async () => {
               disk.use(task);
@@ -104,7 +106,7 @@ export class HostVolumes {
           wait: (signal) => controller.wait(signal).then(release),
           shutdown: () => controller.shutdown().then(release),
           halt: () => controller.halt().then(release),
-          remove: () => controller.remove().then(release),
+          remove: () => controller.remove().then(() => disk.removeOf(task.id)),
         };
       },
     };

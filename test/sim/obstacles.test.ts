@@ -277,21 +277,10 @@ const rows: Readonly<Record<string, Row>> = {
     says: /could not be found/,
     remedy: runCommand,
   },
-  'no-volume': {
-    provoke: (p) => p.set('a', { image: 'mariadb' }),
-    says: /no named volume/,
-    remedy(p, text) {
-      writeKey('a', /write (volumes: \S+\])/)(p, text);
-      Object.assign(p.file.volumes, parse(/and "(.*?)" under/.exec(text)[1]));
-    },
-  },
   'anonymous-volume': {
-    provoke: (p) => p.mounts('/d'),
-    says: /is an anonymous volume/,
-    remedy(p, text) {
-      p.mounts(/write "(.*?)"/.exec(text)[1]);
-      Object.assign(p.file.volumes, parse(/and "(.*?)" under/.exec(text)[1]));
-    },
+    provoke: (p) => p.set('a', { volumes: ['/d'], deploy: { replicas: 2 } }),
+    says: /keeps no anonymous volume/,
+    remedy: writeKey('a', /or write (x-sticky: false)/),
   },
   'left-behind': {
     provoke(p) {

@@ -38,7 +38,7 @@ export function limitNode(node: NodeBackend, accessId: string): NodeBackend {
 }
 
 function limitManager(whole: ManagerBackend, accessId: string): ManagerBackend {
-  const sees = (volume: string) => seesVolume(readLimit(whole.view, accessId), volume);
+  const sees = (volume: string) => seesVolume(whole.view, readLimit(whole.view, accessId), volume);
   return {
     view: limitView(whole.view, accessId),
     async call(method, request) {

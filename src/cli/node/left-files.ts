@@ -2,7 +2,7 @@
 import { groupBy } from '../../lib/group-by.ts';
 import { printable } from '../../lib/text.ts';
 import type { ApiVolumeOwner } from '../../model/messages/api-types.ts';
-import { formatCopyCommand, suggestVolumeName } from '../../model/volumes/lost-folders.ts';
+import { formatCopyCommand, suggestVolumeName } from '../../model/volumes/copy-advice.ts';
 import { parseSlot } from '../../tasks/name.ts';
 
 export interface LeftVolume {

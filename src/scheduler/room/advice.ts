@@ -17,7 +17,7 @@ import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { rank } from '../../tasks/rank.ts';
 import { slotsOf } from '../../tasks/slot.ts';
 import { isWanted } from '../../tasks/task.ts';
-import { hasNamedVolume } from '../../tasks/volumes/volumes.ts';
+import { usesVolume } from '../../tasks/volumes/volumes.ts';
 import { filtersFor, findLastingRefusal } from '../filters.ts';
 import type { FitContext } from '../node-fit.ts';
 import { hostPortNames } from '../node-info.ts';
@@ -68,7 +68,7 @@ function listWays(context: FitContext, task: Task, shortage: Shortage): readonly
   // The services that can best spare a task come first.
   const services = [...groupBy(shortage.holders, ({ serviceId }) => serviceId).keys()]
     .flatMap((id) => (id === task.serviceId ? [] : (view.get('service', id) ?? [])))
-    .filter(({ spec }) => spec.Mode.Replicated && !hasNamedVolume(spec.TaskTemplate) && !isOneOff(spec.Labels))
+    .filter((one) => one.spec.Mode.Replicated && !usesVolume(one) && !isOneOff(one.spec.Labels))
     .sort((one, other) => replicasOf(other.spec) - replicasOf(one.spec));
   const movable = services.find((service) => mayMoveAway(context, service, shortage));
   if (movable !== undefined) {

@@ -24,10 +24,12 @@ import { TaskState } from '../../model/task-state.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { omitKeptMounts } from '../../model/volumes/kept.ts';
 import { isNamedVolume } from '../../model/volumes/volume.ts';
 import { getFollowed, judgeTrial } from '../releases/trial.ts';
 import { isLive } from '../task.ts';
 import { listFiles, listServiceNeeds, type Need, nameNeeds, ownImageAdvice } from './needs.ts';
+import { isOwnVolume } from './view.ts';
 
 export interface Cause {
   readonly text: string;
@@ -105,7 +107,7 @@ export function listWaysBack(
  * default.
  */
 export function toServiceSpec({ serviceName, serviceLabels, spec, endpoint }: Task): ServiceSpec {
-  const { LogDriver: _, ...TaskTemplate } = spec;
+  const { LogDriver: _, ...TaskTemplate } = omitKeptMounts(spec);
   const kept = Object.entries(serviceLabels).filter(([name]) => name !== ownLabels.routes.name);
   const Ports = (endpoint.Ports ?? []).filter((port) => publishMode(port) === 'host');
   return { Name: serviceName, Labels: Object.fromEntries(kept), TaskTemplate, Mode: {}, EndpointSpec: { Ports } };
@@ -131,7 +133,7 @@ function listBorrowed(view: ClusterView, limit: Limit, spec: ServiceSpec): reado
     ...(ownsName(limit, spec.Name) ? [{ what: 'the prefix of their names', key: '' }] : []),
     ...(ownsRepository(limit, repository) ? [{ what: `the image ${repository}`, key: 'image' }] : []),
     ...Mounts.filter(isNamedVolume).flatMap(({ Source }) =>
-      ownsName(limit, Source) ? { what: `the volume ${Source}`, key: 'volumes' } : [],
+      isOwnVolume(view, limit, Source) ? { what: `the volume ${Source}`, key: 'volumes' } : [],
     ),
     ...listFiles(view, spec).flatMap(({ kind, file, key }) =>
       owns(limit, file) ? { what: `the ${kind} ${file.Name}`, key } : [],

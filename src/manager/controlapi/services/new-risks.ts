@@ -2,6 +2,7 @@
 
 import { invalid } from '../../../lib/errors.ts';
 import { judgeSecondServer, judgeSharedStorage } from '../../../volumes/database-risks.ts';
+import { judgeKeptVolumes } from '../../../volumes/kept-changes.ts';
 import type { Judge, ServiceWrite } from '../../../volumes/service-write.ts';
 import { judgeSplit } from '../../../volumes/split.ts';
 
@@ -12,7 +13,7 @@ import { judgeSplit } from '../../../volumes/split.ts';
 export type WriteKind = 'change' | 'return';
 
 const judges: Readonly<Record<WriteKind, readonly Judge[]>> = {
-  change: [judgeSecondServer, judgeSharedStorage, judgeSplit],
+  change: [judgeKeptVolumes, judgeSecondServer, judgeSharedStorage, judgeSplit],
   return: [judgeSecondServer],
 };
 
