@@ -11,8 +11,8 @@ import { hasContainer, isLive } from '../../tasks/task.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
 /**
- * Gives each service whose data depends on its hostname that of its last task. Every new leader does
- * this, since a leader of the last release may have stored such a service meanwhile.
+ * Gives each service whose data depends on its hostname that of its last task. Every new leader
+ * does this, since a leader of the last release may have stored such a service meanwhile.
  */
 export async function adoptHostnames(store: Store): Promise<void> {
   const services = [...store.view.list('service')].filter(({ spec }) => describeHostnameRisk(spec) !== undefined);
@@ -30,14 +30,14 @@ function adopt(tx: Transaction, service: Service | undefined): void {
       ? addStableHostname(spec, undefined)
       : { ...spec, TaskTemplate: withHostname(spec.TaskTemplate, hostname) };
   const spec = named(service.spec);
-  // On another stack's network a hostname needs a grant, without which an access can change nothing.
+  // On another stack's network a hostname needs a grant, or the access could change nothing.
   if (warnOfClosingSpec(tx, spec, tx.now).length > warnOfClosingSpec(tx, service.spec, tx.now).length) return;
   // A rollback must not take the name away again.
   const previousSpec = service.previousSpec && named(service.previousSpec);
   tx.update('service', { ...service, spec, ...defined({ previousSpec }) });
   for (const revision of revisionsOf(tx, service.id))
     tx.update('revision', { ...revision, spec: named(revision.spec) });
-  // The last task has this name already. Its spec says so now, so that no update replaces it for that.
+  // The last task has this name already. Once its spec says so, no update replaces it for that.
   const { Hostname = '' } = spec.TaskTemplate.ContainerSpec;
   for (const task of tasks.filter((one) => one === last || (isLive(one) && one.nodeId === '')))
     tx.update('task', { ...task, spec: withHostname(task.spec, Hostname) });

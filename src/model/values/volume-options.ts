@@ -64,7 +64,7 @@ export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFile
   return fileSystem;
 }
 
-/** Whether a file system of this type is on a network or in FUSE, so that other hosts may have it too. */
+/** Whether this is a type of network or FUSE file system, which other hosts may mount too. */
 export function isNetworkFileSystem(type: string): boolean {
   return /^(nfs|cifs|smb|ceph|9p|fuse|autofs|afs|lustre|ocfs2|gfs2|glusterfs|beegfs|orangefs|coda)/.test(type);
 }
