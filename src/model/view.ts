@@ -32,6 +32,8 @@ export interface ClusterView {
   tasksOfNode(nodeId: string): Iterable<Task>;
   /** All tasks of a numbered slot, oldest first. */
   tasksOfSlot(serviceId: string, slot: number): readonly Task[];
+  /** Services with this stack label. */
+  servicesOfStack(name: string): Iterable<Service>;
   servicesUsingSecret(secretId: string): Iterable<Service>;
   servicesUsingConfig(configId: string): Iterable<Service>;
   /** Services with a mount of this source. Templates are not expanded. */

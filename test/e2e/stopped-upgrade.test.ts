@@ -82,8 +82,8 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.6.0']))('a worker that was stoppe
 
   test("stays held if that deploy's migration has failed, and returns by the advised rollback", async () => {
     const { code, stderr } = await host.cli(['service', 'start', 'failed_worker']);
-    expect([code, stderr]).toEqual([1, expect.stringContaining('tscluster stack rollback failed')]);
-    await runToday('stack rollback failed');
+    expect([code, stderr]).toEqual([1, expect.stringContaining('tscluster service rollback failed_worker')]);
+    await runToday('service rollback failed_worker');
     expect(await readRelease('failed_worker')).toBe('1');
   });
 });

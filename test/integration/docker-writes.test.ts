@@ -272,7 +272,7 @@ describe.for(clients)('$name', ({ path }) => {
     const { deploy, deployWithDocker, ours, read } = await makeCluster(path);
     await deploy({ 'x-routes': ['old.test:80,tls=off'] });
     await deploy({});
-    await ours('stack rollback -d app');
+    await ours('stack rollback -d --to 1 app');
     await deployWithDocker({});
     expect(read().spec.Labels[ownLabels.routes.name]).toContain('old.test');
     await deployWithDocker(withLabel);

@@ -19,7 +19,11 @@ const filesByProgram: Readonly<Record<string, readonly string[]>> = {
     tutorials,
     'apps/*',
   ],
-  buildah: ['e2e/{ci,compose,demo,own-images,planned-stops,release-order,releases,yesterday}', tutorials, 'apps/*'],
+  buildah: [
+    'e2e/{ci,compose,demo,own-images,planned-stops,release-order,releases,stack-history,yesterday}',
+    tutorials,
+    'apps/*',
+  ],
   faketime: ['e2e/wrong-clock'],
   pebble: ['contract/acme', 'e2e/https', tutorials, 'apps/limited-access'],
   tcpdump: ['e2e/{addresses,data-path,upgrade}', 'apps/changes'],

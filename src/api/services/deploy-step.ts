@@ -1,8 +1,9 @@
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import type { DeployRecords } from '../../model/messages/control.ts';
+import type { SecretChange } from '../../model/releases/deploy-record.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';
-import { type DeployStep, removedNamesMax, type SecretChange, secretChangesMax } from '../../model/services/service.ts';
+import { type DeployStep, removedNamesMax, secretChangesMax } from '../../model/services/service.ts';
 import { fitVariables } from '../../model/services/variable-record.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';

@@ -213,6 +213,10 @@ export class OpenTransaction implements Transaction {
     return this.#merge('task', base, over);
   }
 
+  servicesOfStack(name: string): Iterable<Service> {
+    return this.#merge('service', this.#base.servicesOfStack(name), this.#over.servicesOfStack(name));
+  }
+
   servicesUsingSecret(secretId: string): Iterable<Service> {
     return this.#merge('service', this.#base.servicesUsingSecret(secretId), this.#over.servicesUsingSecret(secretId));
   }

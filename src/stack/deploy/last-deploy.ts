@@ -2,7 +2,6 @@
 
 import { sameService } from '../../model/equal.ts';
 import type { ApiRevision, ApiService } from '../../model/messages/api-types.ts';
-import { isScaled } from '../../model/releases/update.ts';
 import { keepingReplicas } from '../../model/schedules/autoscale.ts';
 import { hasSchedule, isJobSpec } from '../../model/services/job.ts';
 import { ownLabels } from '../../model/services/labels.ts';
@@ -37,12 +36,6 @@ export function madeByHand(
   // Scaling makes no revision, so the mode is compared with the deploy's record.
   const { Mode } = (since.some(({ IsRollback }) => IsRollback) && Before) || After;
   return [...edits, ...diffSpecs(keepingReplicas({ ...Spec, Mode }, Spec), Spec)];
-}
-
-/** Whether the specs differ at most by scaling and restarts. */
-export function isSameRelease(one: ServiceSpec, other: ServiceSpec): boolean {
-  const { ForceUpdate = 0 } = other.TaskTemplate;
-  return isScaled({ ...one, TaskTemplate: { ...one.TaskTemplate, ForceUpdate } }, other);
 }
 
 /**

@@ -18,15 +18,13 @@ test('the deploy says that the service runs beside the old dependency, and how t
   expect(rig.listRunning()).toEqual(['api:3', 'web:2']);
 });
 
-test('a service that awaits a failed migration keeps that running through a rollback, until it is removed', async () => {
+test('a service that awaits a failed migration is named by the rollback, and gets it no further attempt', async () => {
   const rig = await Rig.open({ migrate: describeMigration(), api: describeServer('api:1', afterMigration) });
   rig.services.web = describeServer('web:2', afterMigration);
   rig.refuse('once:2', 'migrate');
   expect((await rig.deploy({ migrate: 'once:2', api: 'api:2' })).text).not.toContain('runs although');
   const { text } = await rig.run('stack rollback shop');
-  for (const line of ['service rm shop_web', 'service stop shop_migrate'])
-    expect(text).toContain(`"tscluster ${line}"`);
-  await rig.run('service rm shop_web');
+  expect(text).toContain('"tscluster service rm shop_web"');
   const completions = recordCompletions(rig);
   rig.refused.clear();
   await rig.world.pass(100_000);

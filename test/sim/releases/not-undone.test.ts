@@ -15,21 +15,56 @@ async function failAndRollBack(rig: Rig, images: Record<string, string>, how: st
   return isFlag ? deploy.text : (await rig.run(how)).text;
 }
 
-describe('a rollback that leaves a failed migration running', () => {
-  const web = () => describeServer('web:1', afterMigration);
-  const cron = () => describeScheduledJob({ ...afterMigration, 'x-schedule': '*/5 * * * *' });
+const web = () => describeServer('web:1', afterMigration);
+const cron = () => describeScheduledJob({ ...afterMigration, 'x-schedule': '*/5 * * * *' });
 
+describe("a stack's rollback gives a failed migration no further attempt", () => {
   test.each([
     ['its only dependant has never run', 'stack rollback shop', { cron: cron() }, { cron: 'once:102' }],
     ['its only dependant has never run', '--rollback-on-failure', { cron: cron() }, { cron: 'once:102' }],
+    ['the deploy has changed nothing else', 'stack rollback shop', { web: web() }, {}],
+    ['the deploy has changed nothing else', '--rollback-on-failure', { web: web() }, {}],
+  ])('if %s (%s)', async (_, how, dependants, images) => {
+    const rig = await Rig.open({ migrate: describeMigration(), ...dependants });
+    rig.refuse('once:2', 'migrate');
+    expect(await failAndRollBack(rig, { migrate: 'once:2', ...images }, how)).not.toMatch(keepsTrying);
+    const completions = recordCompletions(rig);
+    rig.refused.clear();
+    await rig.world.pass(310_000);
+    expect(completions).toEqual('cron' in dependants ? ['once:101'] : []);
+  });
+
+  test('after two failed deploys, whose idle dependants return with the others', async () => {
+    const tool = describeServer('tool:1', { ...afterMigration, deploy: { replicas: 0 } });
+    const rig = await Rig.open({ migrate: describeMigration(), web: web(), tool, cron: cron() });
+    await rig.deploy({ migrate: 'bad:2', web: 'web:2', tool: 'tool:2', cron: 'once:102' });
+    const third = { migrate: 'bad:3', web: 'web:3', tool: 'tool:3', cron: 'once:103' };
+    expect(await failAndRollBack(rig, third, 'stack rollback shop')).not.toMatch(keepsTrying);
+    expect((await rig.run('service scale shop_tool=1')).code).toBe(0);
+    const completions = recordCompletions(rig);
+    await rig.world.pass(310_000);
+    expect([completions, rig.listRunning()]).toEqual([['once:101'], ['tool:1', 'web:1']]);
+  });
+
+  test('although a new service awaits it, which starts after a working migration', async () => {
+    const rig = await Rig.open({ migrate: describeMigration(), web: web() });
+    rig.services.added = describeServer('added:2', afterMigration);
+    const text = await failAndRollBack(rig, { migrate: 'bad:2', web: 'web:2' }, 'stack rollback shop');
+    expect([text.includes('shop_added is new, and stays'), keepsTrying.test(text)]).toEqual([true, false]);
+    expect((await rig.deploy({ migrate: 'once:3' })).code).toBe(0);
+    expect(rig.listRunning()).toEqual(['added:2', 'web:2']);
+  });
+});
+
+describe('a rollback that leaves a failed migration running', () => {
+  test.each([
+    ['its only dependant has never run', 'service rollback shop_cron', { cron: cron() }, { cron: 'once:102' }],
     [
       'another dependant keeps the release',
       'service rollback shop_web',
       { web: web(), cron: cron() },
       { web: 'web:2', cron: 'once:102' },
     ],
-    ['the deploy has changed nothing else', 'stack rollback shop', { web: web() }, {}],
-    ['the deploy has changed nothing else', '--rollback-on-failure', { web: web() }, {}],
   ])('names the command that stops it if %s (%s)', async (_, how, dependants, images) => {
     const rig = await Rig.open({ migrate: describeMigration(), ...dependants });
     rig.refuse('once:2', 'migrate');
@@ -43,7 +78,7 @@ describe('a rollback that leaves a failed migration running', () => {
 
   test('lets a waiting job run again once the stopped migration is fixed and started', async () => {
     const rig = await Rig.open({ migrate: describeMigration(), cron: cron() });
-    const text = await failAndRollBack(rig, { migrate: 'bad:2', cron: 'once:102' }, 'stack rollback shop');
+    const text = await failAndRollBack(rig, { migrate: 'bad:2', cron: 'once:102' }, 'service rollback shop_cron');
     expect(text).toContain('The code of shop_cron waits for it');
     await rig.run(stopMigration);
     const completions = recordCompletions(rig);
@@ -51,24 +86,6 @@ describe('a rollback that leaves a failed migration running', () => {
     expect((await rig.run('service start shop_migrate')).code).toBe(0);
     await rig.world.pass(310_000);
     expect(completions).toEqual(['once:3', 'once:102']);
-  });
-
-  test('advises a way further back for the idle dependants of two failed deploys, which ends the migration', async () => {
-    const tool = describeServer('tool:1', { ...afterMigration, deploy: { replicas: 0 } });
-    const rig = await Rig.open({ migrate: describeMigration(), web: web(), tool, cron: cron() });
-    await rig.deploy({ migrate: 'bad:2', web: 'web:2', tool: 'tool:2', cron: 'once:102' });
-    const third = { migrate: 'bad:3', web: 'web:3', tool: 'tool:3', cron: 'once:103' };
-    const text = await failAndRollBack(rig, third, 'stack rollback shop');
-    expect(text).toMatch(keepsTrying);
-    expect(text).toMatch(/The code of shop_cron and shop_tool waits for it: .* --to REVISION SERVICE"/);
-    expect((await rig.run('service scale shop_tool=1')).text).toContain(
-      '"tscluster service rollback --to REVISION shop_tool"',
-    );
-    expect((await rig.run('service rollback --to 1 shop_tool')).text).toContain('The code of shop_cron waits for it');
-    expect((await rig.run('service rollback --to 1 shop_cron')).text).not.toMatch(keepsTrying);
-    const completions = recordCompletions(rig);
-    await rig.world.pass(310_000);
-    expect([completions, rig.listRunning()]).toEqual([['once:101'], ['tool:1', 'web:1']]);
   });
 
   test.each([
@@ -134,13 +151,13 @@ describe('the advice on a migration that a rollback leaves unfinished', () => {
   test.each(['service start shop_migrate', 'stack start shop', 'stack restart shop'])(
     'names %s, which starts the stopped migration again',
     async (line) => {
-      const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration) });
+      const rig = await Rig.open({ migrate: describeMigration(), cron: cron() });
       rig.refuse('once:2', 'migrate');
-      const text = await failAndRollBack(rig, { migrate: 'once:2' }, 'stack rollback shop');
+      const text = await failAndRollBack(rig, { migrate: 'once:2', cron: 'once:102' }, 'service rollback shop_cron');
       expect(text).toContain(line.replace(/ shop$/, ''));
       await rig.run(stopMigration);
       rig.refused.clear();
-      expect((await rig.deploy()).started).toEqual([]);
+      expect((await rig.deploy()).started).not.toContain('once:2');
       expect((await rig.run(line)).started).toContain('once:2');
     },
   );
@@ -153,7 +170,7 @@ describe('the advice on a migration that a rollback leaves unfinished', () => {
     const rig = await Rig.open({ migrate: describeMigration({ restart: 'no' }), cron });
     await rig.deploy({ migrate: 'bad:2', cron: 'once:102' });
     if (isStopped) await rig.run(stopMigration);
-    const { text } = await rig.run('stack rollback shop');
+    const { text } = await rig.run('service rollback shop_cron');
     expect(text).toContain(
       `Not undone: the migration shop_migrate ${state}, and the code of shop_cron cannot start without it: deploy a working migration`,
     );
@@ -165,28 +182,13 @@ describe('the advice on a migration that a rollback leaves unfinished', () => {
     await rig.world.pass(125_000);
     expect(completions).toEqual(['once:1', 'once:101']);
   });
-
-  test('names no earlier revision of a new service, which starts after a working migration', async () => {
-    const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration) });
-    rig.services.added = describeServer('added:2', afterMigration);
-    const text = await failAndRollBack(rig, { migrate: 'bad:2', web: 'web:2' }, 'stack rollback shop');
-    expect(text).toContain('The code of shop_added waits for it: deploy a working migration\n');
-    expect((await rig.deploy({ migrate: 'once:3' })).code).toBe(0);
-    expect(rig.listRunning()).toEqual(['added:2', 'web:2']);
-  });
 });
 
-test('a rollback that takes a scheduled job back by two releases advises a deploy that levels the stack', async () => {
-  const cron = describeScheduledJob({ ...afterMigration, 'x-schedule': '*/5 * * * *' });
-  const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration), cron });
+test('a scheduled job returns to the last deploy that has worked, although it has not run that one', async () => {
+  const rig = await Rig.open({ migrate: describeMigration(), web: web(), cron: cron() });
   await rig.world.pass(301_000);
-  const second = { migrate: 'once:2', web: 'web:2', cron: 'once:102' };
-  await rig.deploy(second);
-  const text = await failAndRollBack(rig, { migrate: 'bad:3', web: 'web:3', cron: 'once:103' }, 'stack rollback shop');
-  expect(text).toMatch(
-    /shop_cron will run an earlier release than shop_web, .* deploy that release's stack file again/,
-  );
-  expect((await rig.deploy(second)).code).toBe(0);
+  await rig.deploy({ migrate: 'once:2', web: 'web:2', cron: 'once:102' });
+  await failAndRollBack(rig, { migrate: 'bad:3', web: 'web:3', cron: 'once:103' }, 'stack rollback shop');
   const completions = recordCompletions(rig);
   await rig.world.pass(300_000);
   expect([completions, rig.listRunning()]).toEqual([['once:102'], ['web:2']]);
@@ -295,14 +297,12 @@ describe('a name that still means the content that was taken back', () => {
 test.each([
   ['a variable from before', true],
   ['nothing else', false],
-])('the rollback of a stopped stack that has %s warns if its start would migrate', async (_, hasVariable) => {
+])('the rollback of a stopped stack that has %s runs no migration at its start', async (_, hasVariable) => {
   const rig = await Rig.open({ migrate: describeMigration(), web: describeServer('web:1', afterMigration) });
   await rig.run('stack stop shop');
   if (hasVariable) await rig.update('web', '--env-add A=1');
   await rig.deploy({ migrate: 'once:2', web: 'web:2' });
-  const { text } = await rig.run('stack rollback shop');
-  expect(/"stack start" would run it.* deploy the earlier stack file/.test(text), text).toBe(hasVariable);
-  if (hasVariable) await rig.deploy({ migrate: 'once:1', web: 'web:1' });
+  expect((await rig.run('stack rollback shop')).code).toBe(0);
   const completions = recordCompletions(rig);
   expect((await rig.run('stack start shop')).code).toBe(0);
   expect(completions).not.toContain('once:2');

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { completed, describeServer, describeShop, healthy, Rig } from './rig.ts';
 
 const rollback = 'stack rollback shop';
-const mixed = 'will run an earlier release than';
 const firstRelease = ['api:1', 'pg:1', 'web:1'];
 const cleanup = () => ({
   image: 'once:1',
@@ -30,7 +29,7 @@ describe('after two failed tries', () => {
       expect([code, ...new Set(text.match(/\w+ rollback shop\w*/g))], text).toEqual([1, rollback]);
       expect(rig.listAdvised()).toEqual([`tscluster ${rollback}`]);
     }
-    expect(await rig.run(rollback)).toEqual({ code: 0, started: [], text: expect.not.stringContaining(mixed) });
+    expect(await rig.run(rollback)).toMatchObject({ code: 0, started: [] });
     expect(await rig.run('stack restart shop')).toMatchObject({ code: 0, started: firstRelease });
   });
 
@@ -47,14 +46,19 @@ describe('after two failed tries', () => {
     ['both', 'worker:2', 'worker:3', true],
     ['the first', 'worker:2', 'worker:2', true],
     ['the second', 'worker:1', 'worker:3', false],
-  ])('the warning of two releases is right for a worker that took %s', async (_, second, third, isMixed) => {
+  ])('a worker that took %s returns by a choice if it has served before', async (_, second, third, mustChoose) => {
     const web = describeServer('web:1', {}, { failure_action: 'rollback' });
     const rig = await Rig.open({ web, worker: describeServer('worker:1') });
     await rig.deploy({ web: 'bad:2', worker: second });
     await rig.deploy({ web: 'bad:3', worker: third });
-    const { text } = await rig.run(rollback);
-    expect(rig.listRunning()).toEqual(['web:1', second]);
-    expect(text.includes(`shop_web ${mixed} shop_worker`), text).toBe(isMixed);
+    const { code, text } = await rig.run(rollback);
+    const choices = Array.from(text.matchAll(/"tscluster (stack rollback --to \d shop)"/g), ([, line]) => line);
+    expect([code, choices.length], text).toEqual(mustChoose ? [1, 2] : [0, 0]);
+    if (mustChoose) {
+      expect(rig.listRunning()).toEqual(['web:1', third]);
+      expect((await rig.run(choices[1])).code).toBe(0);
+    }
+    expect(rig.listRunning()).toEqual(['web:1', 'worker:1']);
   });
 });
 
@@ -133,7 +137,7 @@ test.each([
   expect(text).toContain('shop_api keeps the updated content of secret shop_pw');
   await rig.settle(3_000);
   expect(listPasswords(rig), rig.transcript.join('\n')).toEqual(['second', 'second', 'second']);
-  expect(await rig.run(rollback)).toMatchObject({ code: 0, started: [] });
+  expect(await rig.run('stack rollback --to 1 shop')).toMatchObject({ code: 0, started: [] });
 });
 
 test('a wrong password that has failed in a dependency reaches no dependant', async () => {

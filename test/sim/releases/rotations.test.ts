@@ -52,11 +52,16 @@ describe("the manual's table of secrets in a rollback", () => {
     expect([code, rig.listServing('web'), said], text).toEqual([0, [serving], told ? [told] : []]);
   });
 
-  test('the content that a deploy has changed returns with its rollback', async () => {
+  test('the content with which a deploy has worked stays, and returns with --with-secrets', async () => {
     const rig = await openWeb({ secrets: ['pw'] });
     rig.writeFile('pw', 'second');
     await rig.deploy({ web: 'web:2' });
-    await rig.run('stack rollback shop');
+    const { text } = await rig.run('stack rollback shop');
+    expect([rig.listServing('web'), text]).toEqual([
+      ['web:1 second'],
+      expect.stringContaining(`${kept} secret shop_pw`),
+    ]);
+    await rig.run(/"tscluster (stack rollback .*--with-secrets shop)"/.exec(text)[1]);
     expect(rig.listServing('web')).toEqual(['web:1 first']);
   });
 

@@ -118,16 +118,14 @@ test('stack rollback takes back a release that was deployed twice, and whose pau
   expect(rig.listRunning()).toEqual(['api:1', 'pg:1', 'web:1']);
 });
 
-test('a rollback to code that has never run, and that a later migration holds, advises one that works', async () => {
+test('a rollback to code that has never run starts it, since its own migration has succeeded', async () => {
   const rig = await Rig.open(describeShop());
   await rig.run('service stop shop_api');
   await rig.deploy({ migrate: 'once:2', api: 'api:2' });
   await rig.deploy({ migrate: 'bad:3', api: 'api:3' });
   await rig.run('service start shop_api');
-  const { code, text } = await rig.run('stack rollback shop');
-  expect([code, text]).toEqual([1, expect.stringContaining('"tscluster service rollback --to 1 shop_api"')]);
-  expect((await rig.run('service rollback --to 1 shop_api')).code).toBe(0);
-  expect(rig.listServing('api')).toEqual(['api:1 first']);
+  expect(await rig.run('stack rollback shop')).toMatchObject({ code: 0, started: ['api:2'] });
+  expect(rig.listServing('api')).toEqual(['api:2 first']);
 });
 
 test('a start goes on as soon as the task of its dependency is back from a reboot', async () => {

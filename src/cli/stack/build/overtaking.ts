@@ -2,11 +2,11 @@
 import type { ApiRevision } from '../../../client/index.ts';
 import { isKind } from '../../../lib/errors.ts';
 import { printable } from '../../../lib/text.ts';
+import { isSameRelease } from '../../../model/releases/update.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import { diffSpecs } from '../../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { getOriginalSpec, shortenCommit } from '../../../presentation/update-text.ts';
-import { isSameRelease } from '../../../stack/deploy/last-deploy.ts';
 import type { Context } from '../../context.ts';
 import { CliError } from '../../failure.ts';
 import { ago } from '../../output/time.ts';

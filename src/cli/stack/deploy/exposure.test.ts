@@ -142,7 +142,7 @@ describe('an open port', () => {
     const ports = listPorts();
     expect(await apply(after)).toMatch(closing);
     expect(listPorts()).toEqual([expect.stringMatching(/^127\.0\.0\.1:/)]);
-    expect((await run('stack rollback -d app')).code).toBe(0);
+    expect((await run('stack rollback -d --to 1 app')).code).toBe(0);
     expect(listPorts()).toEqual(ports);
   });
 

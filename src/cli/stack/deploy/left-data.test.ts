@@ -125,7 +125,7 @@ test('a dry run stops too, stack diff warns beside its plan, and a rollback goes
   await app.deploy('--leave-volume app_one app');
   app.disk.use(assignedTask('new', { serviceName: 'app_a', spec: app.task() }));
   app.disk.contents.set('app_two', 'rows');
-  expect([(await app.run('stack rollback -d app')).code, app.mount().Source]).toEqual([0, 'app_one']);
+  expect([(await app.run('stack rollback -d --to 1 app')).code, app.mount().Source]).toEqual([0, 'app_one']);
 });
 
 test('a volume on no node passes, and one on a node that does not answer stops', async () => {

@@ -49,7 +49,7 @@ describe('a variable that was set at the last deploy', () => {
       ...says(1, /^WARNING: a deploy would stop: .*KEY was set/m),
       stdout: expect.stringContaining('~ service app_a'),
     });
-    expect((await app.run('stack rollback -d app')).code).toBe(0);
+    expect((await app.run('stack rollback -d --to 1 app')).code).toBe(0);
     expect(app.task().ContainerSpec.Env).toEqual(['K=plum']);
     app.write({ '.env': 'KEY=' });
     expect([(await app.next()).code, app.task().ContainerSpec.Env]).toEqual([0, ['K=']]);
@@ -59,7 +59,7 @@ describe('a variable that was set at the last deploy', () => {
     const app = await deployed(key, { KEY: 'plum' });
     app.write(one({ environment: { K: 'none' } }));
     expect((await app.next()).code).toBe(0);
-    expect((await app.run('stack rollback -d app')).code).toBe(0);
+    expect((await app.run('stack rollback -d --to 1 app')).code).toBe(0);
     app.write(key);
     expect(await app.next()).toMatchObject(says(1, /^Error: .*KEY was set/m));
   });

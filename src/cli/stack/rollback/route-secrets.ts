@@ -1,10 +1,12 @@
 /**
  * Routes follow their secrets by name, so the rollback of a service does not return their content.
  */
+
 import type { Client } from '../../../client/index.ts';
 import { isKind } from '../../../lib/errors.ts';
+import type { SecretChange } from '../../../model/releases/deploy-record.ts';
 import { routesOf } from '../../../model/routes/routing.ts';
-import { type SecretChange, secretChangesMax } from '../../../model/services/service.ts';
+import { secretChangesMax } from '../../../model/services/service.ts';
 import type { Operation, Referenced } from '../../../stack/deploy/operations.ts';
 import { causeText } from '../../describe-error.ts';
 

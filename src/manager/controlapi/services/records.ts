@@ -3,12 +3,13 @@ import { defined } from '../../../lib/defined.ts';
 import { sameSpec } from '../../../model/equal.ts';
 import type { DeployRecords } from '../../../model/messages/control.ts';
 import { findBuild, noteScaling, revisionsOf } from '../../../model/releases/revisions.ts';
-import type { BuildRecord, DeployStep, Service } from '../../../model/services/service.ts';
+import type { BuildRecord, DeployStep, NumberedStep, Service } from '../../../model/services/service.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
 type Draft = Omit<Service, 'meta'>;
 
 interface Change extends DeployRecords {
+  readonly step?: NumberedStep;
   readonly by?: string | undefined;
 }
 

@@ -1,0 +1,66 @@
+/** The documents of `/tscluster/stacks/{name}/history` and `/tscluster/stacks/{name}/return`. */
+
+import type { DeployOutcome, SecretChange } from '../releases/deploy-record.ts';
+import type { FileVersion } from '../services/service.ts';
+import type { ServiceSpec } from '../spec.ts';
+
+/** One deploy of a stack. The history lists the newest first. */
+export interface ApiDeploy {
+  readonly Number: number;
+  readonly At: string;
+  readonly By?: string;
+  readonly Commit?: string;
+  /** The deploy that was the present one when this one began. */
+  readonly Follows?: number;
+  /** It stands for changes by hand or by another client, or for the time before the history. */
+  readonly IsByHand?: true;
+  readonly Outcome: DeployOutcome['state'];
+  /** The first few services that have failed or are unfinished. */
+  readonly Causes?: readonly string[];
+  /** Why the first of them cannot start. */
+  readonly Message?: string;
+  /** It has not worked, but a service that it changed has served. */
+  readonly IsInPart?: true;
+  /** It was made or returned to last. */
+  readonly IsPresent?: true;
+  /** The running tasks have its code: all of them, or a part. */
+  readonly Runs?: 'all' | 'part';
+  /** A rollback that names no deploy goes here. */
+  readonly IsWayBack?: true;
+  /** A rollback that names no deploy passes over it. */
+  readonly IsPassed?: true;
+}
+
+/** What a return to one deploy would do. */
+export interface ApiStackReturn {
+  /** All services that the stack has now. */
+  readonly Services: readonly ApiServiceReturn[];
+  /** The names of the deploy's services that were removed since. */
+  readonly Removed: readonly string[];
+  /** Each secret would return from `After` to `Before`. */
+  readonly RouteSecrets: readonly SecretChange[];
+  /** One of the deploy's migrations or one-time jobs has not succeeded. */
+  readonly LacksRun?: true;
+}
+
+/** All its specs have their passwords masked. */
+export interface ApiServiceReturn {
+  readonly Name: string;
+  readonly Present: ServiceSpec;
+  /** What the return gives the service. Absent: the deploy did not have it, or see `IsForgotten`. */
+  readonly Spec?: ServiceSpec;
+  /** Its spec in the deploy that the stack leaves, if the two deploys differ in it. */
+  readonly Undone?: ServiceSpec;
+  /** The deploy had the service, but that revision is gone. */
+  readonly IsForgotten?: true;
+  /** It is a migration or a one-time job, and keeps its spec. */
+  readonly IsOneTime?: true;
+  /** No deploy has recorded its present spec. */
+  readonly IsChangedByHand?: true;
+  /** The present versions of secrets and configs that stay. */
+  readonly Keeps?: readonly FileVersion[];
+  /** The other images that may have run on its volumes since. */
+  readonly LaterWriters?: readonly string[];
+  /** With `LaterWriters`: the return undoes more than the last deploy. */
+  readonly NeedsChoice?: true;
+}

@@ -1,0 +1,76 @@
+/**
+ * The history of a stack. One of its services stores the list of deploys, and each service stores
+ * what it had in them. So a step of a deploy writes little, and the history ends with the stack's
+ * last service.
+ */
+import type { ServiceMode } from '../spec.ts';
+
+/** The ids of two versions of a secret. */
+export interface SecretChange {
+  readonly Before: string;
+  readonly After: string;
+}
+
+export interface StackHistory {
+  /** Oldest first. */
+  readonly deploys: readonly DeployRecord[];
+  /** The number of the deploy that was made or returned to last. */
+  readonly present: number;
+  /** The deploy that a rollback has left for the present one. Absent: no rollback has led here. */
+  readonly left?: number;
+  /** The target of a rollback that has begun, and has not ended. */
+  readonly returningTo?: number;
+  /** The last services that were removed, oldest first. Up to `removedNamesMax`. */
+  readonly removed?: readonly RemovedService[];
+}
+
+/** `first` and `last` are the numbers of the deploys that had the service. */
+interface RemovedService {
+  readonly name: string;
+  readonly first: number;
+  readonly last: number;
+}
+
+export interface DeployRecord {
+  readonly number: number;
+  /** The deploy that was the present one when this one began, or the last kept one before it. */
+  readonly follows?: number;
+  /**
+   * The `Number` that its client sends with each step. Absent: the record stands for changes by
+   * hand or by another client.
+   */
+  readonly asked?: number;
+  /** Ms since the epoch. */
+  readonly at: number;
+  readonly by?: string;
+  readonly commit?: string;
+  /** What has happened to secrets of routes since `follows`. Up to `secretChangesMax`. */
+  readonly routeSecrets?: readonly SecretChange[];
+  /** Its client has yet to send a step. */
+  readonly hasStepsLeft?: true;
+  /** Absent: the deploy has neither worked nor failed so far. */
+  readonly outcome?: DeployOutcome;
+}
+
+export interface DeployOutcome {
+  /** `worked` is final. */
+  readonly state: 'worked' | 'failed' | 'unfinished';
+  /** The first few services that are the cause of any other state. */
+  readonly services: readonly string[];
+  /** Why the first of them cannot start, if the leader knows. */
+  readonly message?: string;
+  /** It has not worked, but a service that it changed has served. */
+  readonly isInPart?: true;
+  /** One of its migrations or one-time jobs has not succeeded. */
+  readonly lacksRun?: true;
+}
+
+/** What a service had in one deploy, and in all later ones up to its next point. */
+export interface DeployPoint {
+  readonly deploy: number;
+  readonly revision: number;
+  /** Recorded too, because scaling makes no revision. */
+  readonly mode: ServiceMode;
+  /** That one deploy has to show that the service works. */
+  readonly isChanged?: true;
+}
