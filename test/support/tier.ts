@@ -24,6 +24,7 @@ export const e2eOutsideCi = [
   'ci',
   'demo',
   'backups-upgrade',
+  'kept-volumes',
   'restore-upgrade',
   'stopped-upgrade',
 ].map((name) => `test/e2e/${name}.test.ts`);
