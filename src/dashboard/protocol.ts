@@ -7,6 +7,7 @@ import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
 import type { BackupRun } from '../model/messages/backups.ts';
 import type { ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import type { ApiLoggedRequest, ApiRoute } from '../model/messages/routes.ts';
+import type { ApiDeploy } from '../model/messages/stack-history.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
 import type { Problem } from '../model/problem.ts';
 import type { FieldChange } from '../model/services/spec-diff.ts';
@@ -149,6 +150,8 @@ export interface Calls {
   /** The moves of tasks or volumes that are under way or have failed. */
   moves: { params: { of: 'tasks' | 'volumes' }; result: readonly Status[] };
   service: { params: { id: string; values: Values }; result: ServiceDetails };
+  /** The history of a stack, newest first. */
+  deploys: { params: { stack: string }; result: readonly ApiDeploy[] };
   task: { params: { id: string }; result: TaskDetails };
   /** What the node reports as wrong, such as a full disk. */
   problems: { params: { id: string }; result: readonly string[] };

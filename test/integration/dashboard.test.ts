@@ -130,6 +130,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'update');
     await confirm('Update');
     await sees(region(page, 'Rollout'), '4 of 10 up to date');
+    await sees(page, 'Updating 4/10');
     await sees(page, '10/10');
     await page.locator('canvas').first().waitFor();
     await screenshot(page, 'service');
@@ -148,6 +149,21 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await visit(page, 'shop');
     await sees(region(page, 'Undo the last deploy'), 'tscluster stack rollback shop');
     await screenshot(page, 'stack');
+    await visit(page, 'shop_web');
+  });
+
+  test("a stack's page shows its history, and follows a rollback", async () => {
+    const deploy = (image: string) =>
+      host.ok(
+        ['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'blog'],
+        JSON.stringify({ services: { web: { image, deploy: { update_config: { monitor: '10ms' } } } } }),
+      );
+    for (const image of ['nginx:1.27', 'nginx:1.28']) await deploy(image);
+    await visit(page, 'blog');
+    await sees(region(page, 'History'), /2\s*current, runs\s*worked.*1\s*rollback target\s*worked/s);
+    await ok('stack rollback -d blog');
+    await sees(region(page, 'History'), /2\s*worked.*1\s*current, runs\s*worked/s);
+    await ok('stack rm blog');
     await visit(page, 'shop_web');
   });
 
