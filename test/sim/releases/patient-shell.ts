@@ -2,6 +2,7 @@
  * The real command line and API before a simulated cluster, at a fraction of the cost of `Shell`.
  * One API serves all commands, reads take no time, and a command that waits looks once a second.
  */
+import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -13,16 +14,29 @@ import { FakeNode } from '../../../src/api/testing/fake-node.ts';
 import { type CommandResult, runCommand } from '../../../src/cli/testing/fake-daemon.ts';
 import { createClient } from '../../../src/client/index.ts';
 import type { Clock } from '../../../src/lib/clock.ts';
+import { ClusterError } from '../../../src/lib/errors.ts';
 import { silentLog } from '../../../src/lib/log.ts';
 import type { World } from '../world.ts';
 
 const pauseMinMs = 1_000;
 /** Longer timers are the limits of answers, and no wait of the command. */
 const pauseMaxMs = 10_000;
-/** Beyond the two minutes for which old code waits. */
-const commandMaxMs = 200_000;
+
+/** Returns the digest that the registry has for an image. No tag moves. */
+export function digestOf(image: string): string {
+  return `sha256:${createHash('sha256').update(image).digest('hex')}`;
+}
+
+/** Answers for a registry that has every image but `absent`. */
+async function resolveImage(reference: string) {
+  if (reference.startsWith('absent:')) throw new ClusterError('not_found', `No such image: ${reference}`);
+  const platforms = [{ architecture: 'amd64', os: 'linux' }];
+  return { mediaType: 'application/vnd.oci.image.index.v1+json', digest: digestOf(reference), size: 10, platforms };
+}
 
 export class PatientShell {
+  /** After how long a command hangs. This is beyond the two minutes for which old code waits. */
+  commandMaxMs = 200_000;
   /** The working directory, for stack files. */
   readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
   readonly #path = join(this.dir, 'api.sock');
@@ -55,7 +69,7 @@ export class PatientShell {
         return Object.assign(client, { events: () => [] });
       },
     }).then((ended) => (result = ended));
-    const cancel = this.#world.clock.timer(commandMaxMs, () => this.#world.fail(`the command hangs: ${line}`));
+    const cancel = this.#world.clock.timer(this.commandMaxMs, () => this.#world.fail(`the command hangs: ${line}`));
     while (result === undefined) await this.#step();
     cancel();
     return result;
@@ -74,7 +88,7 @@ export class PatientShell {
     if (this.#api?.process === process) return;
     await this.#api?.app.close();
     const info = { ...new FakeNode().info(), nodeId: name, hostname: name };
-    const node = { manager: () => process.manager.backend, info: () => info };
+    const node = { manager: () => process.manager.backend, info: () => info, resolveImage };
     const app = createApi({ node, clock: process.clock, log: silentLog, version: '0.0.0' });
     app.server.on('request', (_, response) => {
       this.#responses.add(response);
