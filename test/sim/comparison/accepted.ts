@@ -3,7 +3,9 @@
  * Empty this list after a release, which then has them itself.
  */
 import type { Difference } from './differences.ts';
-import type { Ending, List } from './list.ts';
+import { findRightTarget, lacksEarlierDeploy } from './lineage.ts';
+import { down, type Ending, type List, type Outcome } from './list.ts';
+import { asksForCode, isNamed, listServing } from './mixes.ts';
 
 /** One list, played on both builds. */
 export interface Pair {
@@ -21,4 +23,105 @@ export interface AcceptedKind {
   covers(difference: Difference, pair: Pair): boolean;
 }
 
-export const acceptedKinds: readonly AcceptedKind[] = [];
+/** Finds the last rollback up to a step. Undefined: somebody has asked for code since. */
+function findRollback({ list, candidate }: Pair, at: number): number | undefined {
+  for (let step = at; step >= 0; step--) {
+    if (candidate.outcomes[step]?.rollback !== undefined) return step;
+    if (list.steps[step].actions.some(asksForCode)) break;
+  }
+  return undefined;
+}
+
+function readPassword({ serving }: Outcome, key: string): string | undefined {
+  return serving[key]?.split(' ')[1];
+}
+
+/** Whether the service serves just this image, with the password that it has on the base or had before the step. */
+function servesImage({ base, candidate }: Pair, at: number, key: string, image: string): boolean {
+  const passwords = [base.outcomes[at], ...candidate.outcomes.slice(0, at).slice(-1)].map((one) =>
+    readPassword(one, key),
+  );
+  return passwords.some((password) => candidate.outcomes[at].serving[key] === `${image} ${password}`);
+}
+
+/** Whether a service serves other code than on the base, because it has returned to the right deploy with all others. */
+function isOnWholeDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const { list, base, candidate } = pair;
+  const step = findRollback(pair, at);
+  const release = step === undefined ? undefined : findRightTarget(list, candidate, step);
+  if (kind !== 'otherwise' || release === undefined) return false;
+  const [before, now] = [base.outcomes[at], candidate.outcomes[at]];
+  // The command waits for what it has changed, and one of those is down on both builds.
+  if (subject === 'exit code')
+    return Object.keys(now.faults).some((key) => now.serving[key] === down && before.serving[key] === down);
+  const image = isNamed(candidate.outcomes[step].rollback, subject) ? now.images[subject] : release[subject];
+  return `${listServing(before, subject)}` !== image && servesImage(pair, at, subject, image);
+}
+
+/** Whether the rollback of a step has refused because no earlier deploy has worked, which is true, and has changed nothing. */
+function isRightlyRefused({ list, candidate }: Pair, at: number): boolean {
+  const { images, rollback } = candidate.outcomes[at] ?? {};
+  return (
+    rollback?.told.some((line) => line.includes('has no earlier deploy that has worked')) === true &&
+    JSON.stringify(images) === JSON.stringify(rollback.from) &&
+    lacksEarlierDeploy(list, candidate, at)
+  );
+}
+
+function isRefusalAtFirstDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const step = findRollback(pair, at);
+  if (step === undefined || !isRightlyRefused(pair, step)) return false;
+  if (kind === 'exit 1' || subject === 'exit code') return step === at;
+  return kind === 'otherwise' && servesImage(pair, at, subject, pair.candidate.outcomes[step].images[subject]);
+}
+
+/** Whether a service is down on a password that crashes it, and that a refused rollback has left. */
+function isPasswordAfterRefusal({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const step = findRollback(pair, at);
+  if (step === undefined || !isRightlyRefused(pair, step)) return false;
+  const [then, now] = [pair.candidate.outcomes[step], pair.candidate.outcomes[at]];
+  const hasKept = (key: string) => /^\w+$/.test(now?.faults[key] ?? '') && now.faults[key] === then.faults[key];
+  if (kind === 'down') return hasKept(subject);
+  return (kind === 'exit 1' || kind === 'slow') && Object.keys(now.faults).some(hasKept);
+}
+
+/** Whether the step that gives the worker a second replica on its volume has failed, and has left the worker as it was. */
+function isSecondReplica({ at, kind, subject }: Difference, { list, candidate }: Pair): boolean {
+  const [before, now] = [candidate.outcomes[at - 1]?.serving.worker ?? 'worker:1 first', candidate.outcomes[at]];
+  const { actions } = list.steps[at];
+  return (
+    list.services.worker.volumes !== undefined &&
+    actions.some(({ line }) => line === 'service scale shop_worker=2') &&
+    (kind === 'exit 1' || (kind === 'otherwise' && ['worker', 'exit code'].includes(subject))) &&
+    now.code === 1 &&
+    // The command may come during a deploy, which goes on.
+    (now.serving.worker === before || (actions.some(asksForCode) && kind === 'exit 1'))
+  );
+}
+
+export const acceptedKinds: readonly AcceptedKind[] = [
+  {
+    name: 'a rollback returns all services to one deploy',
+    reason: 'It is the last that has worked on the way to the present one. 0.8.0 left a mix, or changed nothing.',
+    changelog: 'returns all services to the last deploy that has worked',
+    covers: isOnWholeDeploy,
+  },
+  {
+    name: 'a rollback without an earlier deploy fails',
+    reason: 'It changes nothing, and says so. 0.8.0 undid the last deploy once more, and exited with 0.',
+    changelog: 'If no earlier deploy has worked, it changes nothing and exits with 1',
+    covers: isRefusalAtFirstDeploy,
+  },
+  {
+    name: 'a rollback that fails takes back no password',
+    reason: 'A rotation is no deploy. On 0.8.0, a repeated rollback gave up a password that had crashed code since.',
+    changelog: 'It then takes back no `secret update` either',
+    covers: isPasswordAfterRefusal,
+  },
+  {
+    name: 'a second replica on a volume is refused',
+    reason: 'Its files would be split between the nodes. The error names the key that allows it.',
+    changelog: 'A second replica on a writable local volume is refused',
+    covers: isSecondReplica,
+  },
+];

@@ -24,7 +24,14 @@ import type { Played } from './player.ts';
 const projectDir = installedPath('');
 /** Two levels below the root of a tree, since `installedPath` goes by the place of the bundle. */
 const cacheFolder = '.cache/comparison';
-const playerFiles = ['comparison/player.ts', 'comparison/list.ts', 'releases/outside-vitest.ts'];
+/** Both builds have the same user and the same surroundings. */
+const playerFiles = [
+  'comparison/player.ts',
+  'comparison/list.ts',
+  'releases/rig.ts',
+  'releases/patient-shell.ts',
+  'releases/outside-vitest.ts',
+];
 /** A process keeps the worlds that it has played in memory. */
 const listsPerProcess = 100;
 const keptMs = 24 * 3_600_000;

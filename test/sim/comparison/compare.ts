@@ -3,6 +3,7 @@ import type { AcceptedKind, Pair } from './accepted.ts';
 import type { Build } from './build.ts';
 import { type Difference, judgeEndings } from './differences.ts';
 import type { Action, List, Outcome } from './list.ts';
+import { listMixes, listServing } from './mixes.ts';
 
 export interface Comparison extends Pair {
   /** Only `worse` and `otherwise` fail. */
@@ -15,7 +16,9 @@ export interface Comparison extends Pair {
 
 export function judgePair(pair: Pair, kinds: readonly AcceptedKind[]): Comparison {
   const { differences, hasGains } = judgeEndings(pair.base, pair.candidate);
-  const open = differences.filter((one) => !kinds.some((kind) => kind.covers(one, pair)));
+  // No kind excuses a mix.
+  const mixes = listMixes(pair.list, pair.candidate).map((at): Difference => ({ at, kind: 'mix' }));
+  const open = [...differences.filter((one) => !kinds.some((kind) => kind.covers(one, pair))), ...mixes];
   const accepted = kinds.filter((kind) => differences.some((one) => kind.covers(one, pair))).map(({ name }) => name);
   const found = { ...pair, open, accepted };
   if (open.length > 0)
@@ -36,13 +39,17 @@ export async function compareList(
 function describeAction(action: Action): string {
   switch (action.does) {
     case 'run':
-      return `${action.line.replace(' --no-resolve-image', '')}${action.stdin ? ` <<< ${action.stdin}` : ''}`;
+      return `${action.line}${action.stdin ? ` <<< ${action.stdin}` : ''}`;
     case 'deploy':
       return [
         'stack deploy',
         action.flags,
         ...Object.entries(action.changes).map(([key, { image }]) => `${key}=${image}`),
       ].join(' ');
+    case 'update':
+      return `service update ${action.flags} shop_${action.key}`;
+    case 'deny':
+      return `one node is denied ${action.image ?? 'nothing'}`;
     case 'write':
       return `the project's password is ${action.password}`;
     case 'refuse':
@@ -54,9 +61,15 @@ function describeAction(action: Action): string {
   }
 }
 
-function describeOutcome({ code, seconds, serving, schema, harms }: Outcome): string {
+function describeOutcome(outcome: Outcome): string {
+  const { code, seconds, serving, schema, harms, images, rollback } = outcome;
   const services = Object.entries(serving).map(([key, parts]) => (parts.includes(':') ? parts : `${key} ${parts}`));
-  return [`exit ${code} after ${seconds} s`, ...services, `schema ${schema}`, ...harms].join(', ');
+  const unseen = Object.entries(images).filter(
+    ([key, image]) => key !== 'db' && !listServing(outcome, key).includes(image),
+  );
+  const specs = rollback === undefined ? [] : unseen.map(([key, image]) => `${key} has ${image}`);
+  const exit = `exit ${code} after ${seconds} s${rollback?.wasAdvised ? ' with the advised --to' : ''}`;
+  return [exit, ...services, `schema ${schema}`, ...harms, ...specs].join(', ');
 }
 
 /** Describes the stack's services, with what sets each apart from those of other lists. */
@@ -71,7 +84,10 @@ function describeServices({ services }: List): string[] {
       deploy.replicas !== undefined && `replicas ${deploy.replicas}`,
       restart && `restart ${restart}`,
       secrets && 'password',
-      key === 'web' && order && `${order}, failure_action ${failure_action}, deadline ${rest['x-progress-deadline']}`,
+      rest.volumes && 'volume',
+      key === 'web' &&
+        order &&
+        `${order}, failure_action ${failure_action}, deadline ${rest['x-progress-deadline'] ?? 'default'}`,
     ];
     return `  ${[key, ...facts.filter(Boolean), ...needs].join(', ')}`;
   });
@@ -89,8 +105,9 @@ export function describeComparison({ list, base, candidate, open }: Comparison):
     return [
       `  ${at + 1}. ${actions.map(describeAction).join('; ')}`,
       ...(before === now ? [`       both: ${now}`] : [`       base: ${before}`, `        now: ${now}`]),
+      ...(found.length > 0 ? (candidate.outcomes[at]?.rollback?.told ?? []).map((line) => `       said: ${line}`) : []),
       ...(found.length > 0 ? [`         => ${found.join('; ')}`] : []),
     ];
   });
-  return [...describeServices(list), ...steps].join('\n');
+  return [...describeServices(list), ...(list.looksUp ? ['  images are looked up'] : []), ...steps].join('\n');
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { describeComparison, judgePair } from './compare.ts';
 import { drawList } from './draw.ts';
 
-const fine = { code: 0, seconds: 5, serving: { web: 'web:2 first' }, schema: 2, harms: [] };
+const fine = { code: 0, seconds: 5, serving: { web: 'web:2 first' }, schema: 2, harms: [], images: {} };
 const outage = { serving: { web: 'down' } };
 const stale = { serving: { web: 'web:1 first' } };
 const hang = 'the command hangs';
@@ -70,6 +70,15 @@ test('a seed always draws the same list, and a hundred draw every kind of step a
   expect(drawList(7)).toEqual(lists[7]);
   const kinds = new Set(lists.flatMap(({ steps }) => steps.map(({ kind }) => kind)));
   expect([...kinds]).toEqual(expect.arrayContaining(['updates in any order', 'command during a deploy']));
-  expect(kinds.size).toBe(23);
+  expect(kinds.size).toBe(24);
   expect(JSON.stringify(lists)).toContain('"required":false');
+});
+
+test.each([
+  ['a volume of the database', ({ services }) => services.db.volumes !== undefined],
+  ['a volume of code', ({ services }) => (services.web.volumes ?? services.worker.volumes) !== undefined],
+  ['lookups of images', ({ looksUp }) => looksUp],
+  ['the default deadlines', ({ services }) => !JSON.stringify(services).includes('x-progress-deadline')],
+])('some of twenty lists have %s, and some do not', (_, has) => {
+  expect(new Set(Array.from({ length: 20 }, (_, seed) => has(drawList(seed))))).toEqual(new Set([true, false]));
 });

@@ -17,9 +17,10 @@ export interface Difference {
    * - `exit 1`: a command fails that succeeds on the base, and no outage explains that.
    * - `exit 0`: a command succeeds that fails on the base, and leaves a further service down.
    * - `slow`: a step takes a minute longer.
+   * - `mix`: a rollback leaves a mix of releases that it has not named, whatever the base does.
    * - `otherwise`: another image, password, schema or exit code, which nothing better explains.
    */
-  readonly kind: 'down' | 'harm' | 'failure' | 'exit 1' | 'exit 0' | 'slow' | 'otherwise';
+  readonly kind: 'down' | 'harm' | 'failure' | 'exit 1' | 'exit 0' | 'slow' | 'mix' | 'otherwise';
   /** The service, the harm, `schema` or `exit code`. */
   readonly subject?: string;
 }

@@ -11,10 +11,12 @@ const completed = { condition: 'service_completed_successfully' };
 /** The services whose programs end by themselves, with the names of their images. */
 const shortImages = { migrate: 'once', cron: 'tick', setup: 'tick' };
 const passwordUsers = ['web', 'worker', 'cron', 'tool', 'added'];
+/** The replicas of `web` share their volume. That of `worker` says nothing about a second one. */
+const volumes = { data: {}, uploads: { 'x-one-node': true }, files: {} };
 
 export function drawList(seed: number): List {
   const drawing = new Drawing(seededRandom(seed));
-  return { timing: seed, services: drawing.services, steps: drawing.drawSteps() };
+  return { timing: seed, looksUp: drawing.looksUp, services: drawing.services, volumes, steps: drawing.drawSteps() };
 }
 
 function run(line: string, stdin?: string): Action {
@@ -22,7 +24,7 @@ function run(line: string, stdin?: string): Action {
 }
 
 function update(key: string, flags: string): Action {
-  return run(`service update --no-resolve-image ${flags} shop_${key}`);
+  return { does: 'update', key, flags };
 }
 
 function wait(seconds: number): Action {
@@ -34,9 +36,14 @@ type Kinds = Record<string, () => Action[][]>;
 
 class Drawing {
   readonly services: Record<string, object>;
+  readonly looksUp: boolean;
   readonly #random: Random;
   /** What all servers share. */
   readonly #server: object;
+  /** The key that sets the progress deadline, or nothing for the default. */
+  readonly #deadline: object;
+  /** Outlasts the back-off of a task that has crashed for some deadlines. That ends at five minutes. */
+  readonly #mendSeconds: number;
   /** The services that a release changes. */
   readonly #keys: string[];
   #tag = 1;
@@ -50,10 +57,14 @@ class Drawing {
       order: this.#pick('start-first', 'stop-first'),
       failure_action: this.#pick('rollback', 'pause', 'pause'),
     };
+    this.looksUp = this.#pick(true, false);
+    // Only a long deadline shows a command that waits it out, and a written one turns some verdicts off.
+    const deadline = this.#pick('12s', '12s', '12s', '80s', undefined, undefined);
+    this.#deadline = deadline === undefined ? {} : { 'x-progress-deadline': deadline };
+    this.#mendSeconds = deadline === '12s' ? 70 : 310;
     this.#server = {
       healthcheck: { test: ['CMD', 'true'] },
-      // Only a long deadline shows a command that waits it out.
-      'x-progress-deadline': this.#pick('12s', '12s', '12s', '12s', '80s'),
+      ...this.#deadline,
       'x-drain-delay': '0s',
       stop_grace_period: '1s',
       deploy: { update_config, rollback_config: { monitor: '1s' } },
@@ -87,7 +98,7 @@ class Drawing {
   #drawServices(): Record<string, object> {
     const db = this.#pick({ db: healthy }, {}, { db: { condition: 'service_started' } });
     const [needs, mayNeed] = [{}, { required: false }].map((more) => ({ migrate: { ...completed, ...more }, ...db }));
-    const short = { image: 'once:1', 'x-progress-deadline': '12s', depends_on: { db: healthy } };
+    const short = { image: 'once:1', ...this.#deadline, depends_on: { db: healthy } };
     const monitored = { deploy: { update_config: { monitor: '1s' } } };
     const migration = this.#pick({ restart: 'no', ...monitored }, monitored, { deploy: { mode: 'replicated-job' } });
     const job = { mode: 'replicated-job', restart_policy: { condition: 'none' } };
@@ -98,15 +109,28 @@ class Drawing {
       setup: { ...short, restart: this.#pick('no', 'on-failure'), ...monitored },
     };
     const restart = this.#pick({}, {}, { restart: 'no' }, { restart: 'on-failure' });
+    const files = this.#pick({}, {}, { web: { volumes: ['uploads:/up'] } }, { worker: { volumes: ['files:/files'] } });
     return {
-      db: { ...this.#server, image: 'pg:1', deploy: { ...this.#server.deploy, restart_policy: { delay: '8s' } } },
+      db: this.#drawDatabase(),
       migrate: { ...short, ...migration, ...this.#pick({}, { secrets: ['pw'] }) },
-      web: this.#describeServer('web:1', needs, { replicas: this.#pick(1, 2, 3) }),
-      worker: { ...this.#describeServer('worker:1', this.#pick(needs, needs, needs, mayNeed)), ...restart },
+      web: { ...this.#describeServer('web:1', needs, { replicas: this.#pick(1, 2, 3) }), ...files.web },
+      worker: {
+        ...this.#describeServer('worker:1', this.#pick(needs, needs, needs, mayNeed)),
+        ...restart,
+        ...files.worker,
+      },
       ...this.#pick({}, { cron: extras.cron }),
       ...this.#pick({}, { tool: extras.tool }),
       ...this.#pick({}, {}, {}, { setup: extras.setup }),
     };
+  }
+
+  #drawDatabase(): object {
+    const deploy = { ...this.#server.deploy, restart_policy: { delay: '8s' } };
+    const plain = { ...this.#server, image: 'pg:1', deploy };
+    // Two servers must not run on one folder.
+    const alone = { ...deploy, update_config: { ...deploy.update_config, order: 'stop-first' } };
+    return this.#pick(plain, { ...plain, volumes: ['data:/var/lib/postgresql/data'], deploy: alone });
   }
 
   #drawNeedsOfExtra(needs: object): object {
@@ -120,7 +144,7 @@ class Drawing {
   #listReleaseKinds(): Kinds {
     return {
       rollback: () => [[run('stack rollback shop')]],
-      mend: () => [[this.#mend(), wait(70)]],
+      mend: () => [[this.#mend(), wait(this.#mendSeconds)]],
       'good deploy': () => [this.#deploy('--wait')],
       'failing deploy': () => [this.#deployFailing(this.#pickFlags())],
     };
@@ -165,11 +189,16 @@ class Drawing {
   #listMishapKinds(): Kinds {
     return {
       night: () => [[{ does: 'pass the night' }]],
-      'new service': () => [this.#addService()],
+      'new service': () => [
+        this.#addService(() =>
+          this.#pick(true, false) ? this.#deploy('--wait') : this.#deployFailing(this.#pickFlags()),
+        ),
+      ],
       'server that exits with 0': () => [this.#deploy(this.#pickFlags(), (tag) => ({ worker: `quits:${tag}` }))],
       'deploy while the database restarts': () => [
         [{ does: 'crash the database' }, wait(2), ...this.#deploy('--wait')],
       ],
+      'image that cannot be pulled': () => [this.#deployUnpulled()],
       election: () => [[{ does: 'change the leader' }]],
     };
   }
@@ -191,6 +220,16 @@ class Drawing {
     if (this.#pick(true, false, false)) return this.#deploy(flags, (tag) => ({ [key]: `bad:${tag}` }));
     const deploy = this.#deploy(flags);
     return [this.#refuseUntilMend(this.#nameImage(key), key), ...deploy];
+  }
+
+  /** The registry lacks one image of the release, or denies that of a new service to one node of two. */
+  #deployUnpulled(): Action[] {
+    const key = this.#pick('migrate', 'web', 'worker');
+    if (this.#keys.includes('added') || this.#pick(true, false))
+      return this.#deploy(this.#pickFlags(), (tag) => ({ [key]: `absent:${tag}` }));
+    // Each node gets a replica, since builds break a tie between nodes differently.
+    const deploy = this.#addService(() => this.#deploy(this.#pickFlags()), { replicas: 2 });
+    return [{ does: 'deny', image: this.#nameImage('added') }, ...deploy, { does: 'deny' }];
   }
 
   /** Brings a new password, and then revokes the old one. `refuser` crashes with the new one until a mend. */
@@ -235,12 +274,16 @@ class Drawing {
     return [...deploy, wait(this.#pick(3, 6)), action, wait(25)];
   }
 
-  #addService(): Action[] {
+  #addService(deploy: () => Action[], size: object = {}): Action[] {
     const isNew = !this.#keys.includes('added');
     if (isNew) this.#keys.push('added');
-    const actions = this.#pick(true, false) ? this.#deploy('--wait') : this.#deployFailing(this.#pickFlags());
+    const actions = deploy();
     if (!isNew) return actions;
-    const added = this.#describeServer(this.#nameImage('added'), this.#drawNeedsOfExtra(this.services.web.depends_on));
+    const added = this.#describeServer(
+      this.#nameImage('added'),
+      this.#drawNeedsOfExtra(this.services.web.depends_on),
+      size,
+    );
     return actions.map((one) => (one.does === 'deploy' ? { ...one, changes: { ...one.changes, added } } : one));
   }
 

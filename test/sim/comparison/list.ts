@@ -6,6 +6,10 @@
 /** One thing that the user or the surroundings do. */
 export type Action =
   | { readonly does: 'run'; readonly line: string; readonly stdin?: string }
+  /** `service update` with these flags. */
+  | { readonly does: 'update'; readonly key: string; readonly flags: string }
+  /** The registry denies the first node this image, or without one no longer any. */
+  | { readonly does: 'deny'; readonly image?: string }
   /** Merges `changes` into the services of the stack file, and deploys that. */
   | { readonly does: 'deploy'; readonly flags: string; readonly changes: Readonly<Record<string, object>> }
   /** Writes the project's file of the secret `pw`. */
@@ -24,8 +28,11 @@ export interface Step {
 export interface List {
   /** The seed of the cluster, which decides the delays of its network and disks. */
   readonly timing: number;
+  /** Deploys and updates look their images up, as they do by default. */
+  readonly looksUp: boolean;
   /** The services of the first stack file. */
   readonly services: Readonly<Record<string, object>>;
+  readonly volumes: Readonly<Record<string, object>>;
   readonly steps: readonly Step[];
 }
 
@@ -43,6 +50,21 @@ export interface Outcome {
   readonly schema: number;
   /** What has happened during the step, and never should. */
   readonly harms: readonly string[];
+  /** The image in the spec of each service. */
+  readonly images: Readonly<Record<string, string>>;
+  /** By service: the image or password in its spec with which it crashes or cannot start. */
+  readonly faults: Readonly<Record<string, string>>;
+  /** The step's last command that has rolled the stack back, or has refused to. */
+  readonly rollback?: Rollback;
+}
+
+export interface Rollback {
+  /** The images of the specs before it, or before the deploy that it belongs to. */
+  readonly from: Outcome['images'];
+  /** What it has printed, without its plan and its progress. */
+  readonly told: readonly string[];
+  /** It has changed nothing and advised `--to`, which the user has followed. `told` is that command's. */
+  readonly wasAdvised?: true;
 }
 
 export interface Ending {

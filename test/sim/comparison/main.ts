@@ -1,4 +1,4 @@
-/** `npm run compare`: see `usage`. Exit code 1: a list ends worse or otherwise. 2: nothing could be compared. */
+/** `npm run compare`: see `usage`. Exit code 1: a list ends worse, otherwise or on a mix. 2: nothing could be compared. */
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../src/lib/errors.ts';
 import { versionNumber } from '../../../src/lib/installation.ts';
@@ -8,6 +8,7 @@ import { acceptedKinds } from './accepted.ts';
 import { Build } from './build.ts';
 import { type Comparison, compareList, describeComparison } from './compare.ts';
 import { drawList } from './draw.ts';
+import { listMixes } from './mixes.ts';
 
 const usage = `Usage: npm run compare -- [OPTIONS]
 Plays the same random lists of commands on this tree and on the last release, in the simulator.
@@ -34,6 +35,10 @@ function printSummary(comparisons: ReadonlyMap<number, Comparison>, failed: read
     base.failure && candidate.failure ? seed : [],
   );
   if (cut.length > 0) print(`both builds hang or break an invariant in ${cut}`);
+  const [before, now] = (['base', 'candidate'] as const).map(
+    (build) => all.filter((one) => listMixes(one.list, one[build]).length > 0).length,
+  );
+  print(`a rollback leaves an unnamed mix of releases in ${now} lists, and on the base in ${before}`);
   print(`${all.length} lists: ${describeCounts(all.map(({ verdict }) => verdict))}`);
   if (failed.length > 0) print(`failed: --seeds ${failed}`);
 }

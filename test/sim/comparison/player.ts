@@ -1,16 +1,20 @@
 /**
- * The process that plays lists on one build. It is bundled with that build's sources and `Rig`, so it
- * may use only what the last release's `Rig` has too.
+ * The process that plays lists on one build. It is bundled with that build's sources and simulator,
+ * so it may use only what the last release has too.
  */
+import { ClusterError } from '../../../src/lib/errors.ts';
 import { runCleanups } from '../releases/outside-vitest.ts';
-import { type Observer, Rig } from '../releases/rig.ts';
+import { digestOf } from '../releases/patient-shell.ts';
+import { nameImage, type Observer, type Result, Rig } from '../releases/rig.ts';
 import { SimulationFailure } from '../violations.ts';
-import { type Action, down, type Ending, type List, type Outcome, type Step } from './list.ts';
+import { type Action, down, type Ending, type List, type Outcome, type Rollback, type Step } from './list.ts';
 
 const servers = ['web', 'worker', 'tool', 'added'];
 const dayMs = 24 * 3_600_000;
 /** When the scheduled job is due. */
 const dueMs = 3 * 3_600_000;
+/** Beyond the default progress deadline of a deploy, and then that of its rollback. */
+const commandMaxMs = 25 * 60_000;
 
 export interface Played {
   readonly ending: Ending;
@@ -21,15 +25,21 @@ function readTag(image: string): number {
   return Number(image.split(':')[1]);
 }
 
+function listTold({ text }: Result): string[] {
+  return text.split('\n').filter((line) => /^(Not |WARNING|Error|Returning|Undoing)/.test(line));
+}
+
 class Player implements Observer {
   readonly #rig: Rig;
   /** The entries of `Rig.refused` that the next mend ends. */
   readonly #passing = new Set<string>();
+  #denied: readonly string[] = [];
   #schema = 1;
   #harms = new Set<string>();
   /** With what the scheduled job has started last, and with what it has completed in this step. */
   #jobParts = '';
   #jobRuns = new Set<string>();
+  #rollback: Rollback | undefined;
 
   constructor(rig: Rig) {
     this.#rig = rig;
@@ -47,15 +57,15 @@ class Player implements Observer {
     if (key === 'cron') this.#jobRuns.add(this.#jobParts);
     if (key !== 'migrate') return;
     const dependants = Object.keys(this.#rig.services).filter((one) => this.#rig.services[one].depends_on?.migrate);
-    const specs = dependants.flatMap((one) => this.#rig.getService(one)?.spec.TaskTemplate.ContainerSpec ?? []);
-    const needed = Math.max(this.#schema, ...specs.map(({ Image }) => readTag(Image)));
+    const images = this.#readImages();
+    const needed = Math.max(this.#schema, ...dependants.flatMap((one) => images[one] ?? []).map(readTag));
     if (readTag(image) > needed) this.#harms.add('migration that nobody needs');
     this.#schema = Math.max(this.#schema, readTag(image));
   }
 
   async playStep({ actions }: Step): Promise<Outcome> {
     const rig = this.#rig;
-    [this.#harms, this.#jobRuns] = [new Set(), new Set()];
+    [this.#harms, this.#jobRuns, this.#rollback] = [new Set(), new Set(), undefined];
     const began = rig.world.clock.monotonic();
     let code = 0;
     for (const action of actions) code = Math.max(code, (await this.#act(action))?.code ?? 0);
@@ -66,18 +76,32 @@ class Player implements Observer {
     );
     if (rig.services.cron && actions.some(({ does }) => does === 'pass the night'))
       serving.cron = [...this.#jobRuns].join(' + ') || (rig.getService('cron').stopped ? 'stopped' : down);
-    return { code, seconds, serving, schema: this.#schema, harms: [...this.#harms].sort() };
+    const harms = [...this.#harms].sort();
+    return {
+      code,
+      seconds,
+      serving,
+      schema: this.#schema,
+      harms,
+      images: this.#readImages(),
+      faults: this.#readFaults(),
+      rollback: this.#rollback,
+    };
   }
 
   async #act(action: Action): Promise<{ readonly code: number } | void> {
     const rig = this.#rig;
     switch (action.does) {
       case 'run':
-        return rig.run(action.line, action.stdin);
+        return action.line.startsWith('stack rollback')
+          ? this.#rollBack(action.line)
+          : rig.run(action.line, action.stdin);
+      case 'update':
+        return rig.update(action.key, action.flags);
       case 'deploy':
-        for (const [key, change] of Object.entries(action.changes))
-          rig.services[key] = { ...rig.services[key], ...change };
-        return rig.deploy({}, action.flags);
+        return this.#deploy(action.changes, action.flags);
+      case 'deny':
+        return this.#deny(action.image);
       case 'write':
         return rig.writeFile('pw', action.password);
       case 'refuse':
@@ -94,6 +118,52 @@ class Player implements Observer {
       case 'pass the night':
         return this.#passNight();
     }
+  }
+
+  async #deploy(changes: Readonly<Record<string, object>>, flags: string): Promise<Result> {
+    const [rig, from] = [this.#rig, this.#readImages()];
+    for (const [key, change] of Object.entries(changes)) rig.services[key] = { ...rig.services[key], ...change };
+    const result = await rig.deploy({}, flags);
+    if (flags === '--rollback-on-failure' && result.code !== 0) this.#rollback = { from, told: listTold(result) };
+    return result;
+  }
+
+  /** If the command leaves the choice of a deploy to the user, the user takes the oldest that it offers. */
+  async #rollBack(line: string): Promise<Result> {
+    const from = this.#readImages();
+    const first = await this.#rig.run(line);
+    const offered = [...first.text.matchAll(/stack rollback --to (\d+) shop/g)].map(([, number]) => Number(number));
+    const wasAdvised = offered.length > 0 && first.text.includes('nothing was rolled back');
+    const result = wasAdvised ? await this.#rig.run(`stack rollback --to ${Math.min(...offered)} shop`) : first;
+    this.#rollback = { from, told: listTold(result), ...(wasAdvised && { wasAdvised }) };
+    return result;
+  }
+
+  #readImages(): Record<string, string> {
+    const keys = Object.keys(this.#rig.services).filter((key) => this.#rig.getService(key));
+    return Object.fromEntries(keys.map((key) => [key, nameImage(this.#rig.getService(key).spec.TaskTemplate)]));
+  }
+
+  #readFaults(): Record<string, string> {
+    const rig = this.#rig;
+    const listFaulty = (key: string) =>
+      rig
+        .readParts(rig.getService(key).spec.TaskTemplate)
+        .filter((part) => rig.fails(key, part) || part.startsWith('quits:'));
+    return Object.fromEntries(
+      Object.keys(this.#readImages()).flatMap((key) =>
+        listFaulty(key)
+          .slice(0, 1)
+          .map((part) => [key, part]),
+      ),
+    );
+  }
+
+  #deny(image: string | undefined): void {
+    const [{ executor }] = this.#rig.world.agents;
+    for (const name of this.#denied) executor.failImage(name);
+    this.#denied = image === undefined ? [] : [image, `${image}@${digestOf(image)}`];
+    for (const name of this.#denied) executor.failImage(name, new ClusterError('permission_denied', 'access denied'));
   }
 
   /** The simulator's invariants are checked once a second here, and not fifty times. */
@@ -145,8 +215,8 @@ class Player implements Observer {
 }
 
 /** Throws if the first deploy fails or the player is at fault, since both builds would then seem equal. */
-async function playList({ timing, services, steps }: List): Promise<Played> {
-  const rig = await Rig.open(services, timing);
+async function playList({ timing, looksUp, services, volumes, steps }: List): Promise<Played> {
+  const rig = await Rig.open(services, timing, 1, { looksUp, volumes, commandMaxMs });
   const player = new Player(rig);
   const outcomes: Outcome[] = [];
   let failure: string | undefined;

@@ -1,0 +1,126 @@
+/** Made-up endings: each accepted kind covers its own case, and none of the regressions beside it. */
+import { describe, expect, test } from 'vitest';
+import { acceptedKinds } from './accepted.ts';
+import { judgePair } from './compare.ts';
+
+const nameImages = (tag: number) => ({ web: `web:${tag}`, worker: `worker:${tag}` });
+const step = (...actions: object[]) => ({ kind: '', actions });
+const run = (line: string) => step({ does: 'run', line });
+const rollBack = run('stack rollback shop');
+const returning = ['Returning stack shop'];
+const refusing = ['Error: nothing was rolled back: stack shop has no earlier deploy that has worked'];
+
+function deploy(tag: number, flags = '--wait') {
+  return step({ does: 'deploy', flags, changes: { web: { image: `web:${tag}` }, worker: { image: `worker:${tag}` } } });
+}
+
+/** Both services have this release and serve it, except for what `more` says. */
+function on(tag: number, { images = {}, serving = {}, told, ...more }: object = {}) {
+  const all = { ...nameImages(tag), ...images };
+  const served = { web: `${all.web} first`, worker: `${all.worker} first`, ...serving };
+  const rollback = told && { from: all, told };
+  return { code: 0, seconds: 5, serving: served, schema: 1, harms: [], images: all, faults: {}, rollback, ...more };
+}
+
+/** Each row has a step, its outcome on the base, and its outcome now if that differs. */
+function judge(rows: readonly (readonly object[])[], worker: object = {}) {
+  const services = { web: { image: 'web:1' }, worker: { image: 'worker:1', ...worker } };
+  const list = { services, steps: rows.map(([one]) => one) };
+  const base = { outcomes: rows.map(([, before]) => before) };
+  const candidate = { outcomes: rows.map(([, before, now = before]) => now) };
+  const { verdict, open } = judgePair({ list, base, candidate }, acceptedKinds);
+  return verdict === 'accepted' ? verdict : open.map(({ kind }) => kind).join();
+}
+
+const deployed = (...tags: number[]) => tags.map((tag) => [deploy(tag), on(tag)]);
+const returned = (tag: number) => [rollBack, on(tag, { told: returning })];
+
+describe('a second rollback, which 0.8.0 ends on release 3 again', () => {
+  const again = (now: object) => [...deployed(2, 3, 4), returned(3), [rollBack, on(3, { told: [] }), now]];
+
+  test.each([
+    ['goes one further', on(2, { told: returning }), 'accepted'],
+    ['passes a deploy that has worked', on(1, { told: returning }), 'otherwise,otherwise'],
+    ['brings the rejected release back', on(4, { told: returning }), 'otherwise,otherwise'],
+    ['moves one service only', on(2, { told: returning, images: { web: 'web:3' } }), 'otherwise,mix'],
+    ['leaves an old task serving', on(2, { told: returning, serving: { web: 'web:3 first' } }), 'mix'],
+    ['changes the password', on(2, { told: returning, serving: { web: 'web:2 other' } }), 'otherwise'],
+    ['takes a service down', on(2, { told: returning, serving: { web: 'down' } }), 'down'],
+    ['exits with 1', on(2, { told: returning, code: 1 }), 'exit 1'],
+    ['claims that there is no earlier deploy', on(3, { told: refusing, code: 1 }), 'exit 1'],
+  ])('%s', (_, now, found) => expect(judge(again(now))).toBe(found));
+
+  test('excuses no outage after a later good deploy', () => {
+    const later = [deploy(5), on(5), on(5, { serving: { web: 'down' } })];
+    expect(judge([...again(on(2, { told: returning })), later])).toBe('down');
+  });
+
+  test('does not go to a deploy that has failed', () => {
+    const failed = [deploy(2), on(2, { code: 1, serving: { web: 'down' } })];
+    const last = [rollBack, on(1, { told: [] }), on(2, { told: returning })];
+    expect(judge([failed, ...deployed(3), last])).toBe('otherwise,otherwise');
+  });
+});
+
+describe('a rollback on the first deploy', () => {
+  const refused = (more: object = {}) => on(1, { told: refusing, code: 1, ...more });
+  const begun = [...deployed(2), returned(1)];
+  const again = (now: object) => [...begun, [rollBack, on(1, { told: [] }), now]];
+  const typo = { faults: { web: 'typo' }, serving: { web: 'stopped' } };
+  const afterTypo = [
+    ...begun,
+    [run('secret update shop_pw -'), on(1, { code: 1, ...typo })],
+    [rollBack, on(1, { told: [], serving: typo.serving }), refused(typo)],
+  ];
+  const lost = (faults: object, tag = 1) => on(tag, { faults, serving: { web: 'down' } });
+
+  test.each([
+    ['refuses', again(refused()), 'accepted'],
+    ['fails for another reason', again(on(1, { code: 1, told: ['Error: timeout'] })), 'exit 1'],
+    ['refuses, and takes a service down', again(refused({ serving: { web: 'down' } })), 'down'],
+    ['excuses no later exit 1', [...again(refused()), [run('stack start shop'), on(1), on(1, { code: 1 })]], 'exit 1'],
+    ['leaves a mistyped password', [...afterTypo, [run('stack start shop'), on(1), lost(typo.faults)]], 'accepted'],
+    ['excuses no outage with a good password', [...afterTypo, [run('stack start shop'), on(1), lost({})]], 'down'],
+    ['excuses no outage after a good deploy', [...afterTypo, [deploy(3), on(3), lost(typo.faults, 3)]], 'down'],
+  ])('%s', (_, rows, found) => expect(judge(rows)).toBe(found));
+});
+
+test.each([
+  ['is refused on a volume', { volumes: ['files:/files'] }, on(1, { code: 1 }), 'accepted'],
+  ['is refused without a volume', {}, on(1, { code: 1 }), 'exit 1'],
+  ['takes the first one down', { volumes: ['files:/files'] }, on(1, { code: 1, serving: { worker: 'down' } }), 'down'],
+])('a second replica %s', (_, worker, now, found) => {
+  expect(judge([[run('service scale shop_worker=2'), on(1), now]], worker)).toBe(found);
+});
+
+test('an unchanged password may not exit with 1 after a failed deploy', () => {
+  const rows = [
+    [deploy(2), on(1, { code: 1 })],
+    returned(1),
+    [run('secret update shop_pw -'), on(1), on(1, { code: 1 })],
+  ];
+  expect(judge(rows)).toBe('exit 1');
+});
+
+describe('a mix of releases that both builds have', () => {
+  const mixed = (...told: string[]) => on(1, { told: [...returning, ...told], images: { worker: 'worker:2' } });
+
+  test.each([
+    ['fails if nothing names it', mixed(), 'mix'],
+    [
+      'fails if only a secret of the service is named',
+      mixed('Not undone: shop_worker keeps the updated content'),
+      'mix',
+    ],
+    ['passes if the command names the service', mixed('Not undone: shop_worker is new, and stays'), ''],
+  ])('%s', (_, outcome, found) => expect(judge([...deployed(2), [rollBack, outcome]])).toBe(found));
+
+  test('fails if the job shows it only in the night', () => {
+    const images = { cron: 'tick:1' };
+    const night = [step({ does: 'pass the night' }), on(1, { images, serving: { cron: 'tick:2 first' } })];
+    const outcomes = [on(2), on(1, { images, told: returning }), night[1]];
+    const services = { web: { image: 'web:1' }, worker: { image: 'worker:1' }, cron: { image: 'tick:1' } };
+    const list = { services, steps: [deploy(2), rollBack, night[0]] };
+    expect(judgePair({ list, base: { outcomes }, candidate: { outcomes } }, []).open).toEqual([{ at: 2, kind: 'mix' }]);
+  });
+});

@@ -1,0 +1,76 @@
+/**
+ * Finds the rollbacks that leave a stack on a mix of releases without saying so. It reads the list
+ * and one build's ending, and never the stack's history.
+ */
+import type { Action, Ending, List, Outcome, Rollback } from './list.ts';
+
+/** The image of each service. */
+export type Release = Outcome['images'];
+
+/** The lines under `Not undone` that speak of something else than a service's code. */
+const otherTopics = /^Not undone: (the (name|data|migration)|what the job)|keeps the updated content/;
+
+/** The command has changed nothing, or says that it ends on no single deploy. */
+const namesMix = /^Not rolling back|nothing was rolled back|^Not undone: deploy \d+ has served only in part/;
+
+export function isByHand(action: Action): boolean {
+  return action.does === 'update' || action.line?.startsWith('service rollback') === true;
+}
+
+export function asksForCode(action: Action): boolean {
+  return action.does === 'deploy' || isByHand(action);
+}
+
+/** Lists the images of the first file, and of the file after each step up to `at`. */
+export function listFiles({ services, steps }: List, at: number): Release[] {
+  const readImages = (entries: object) => Object.entries(entries).map(([key, { image }]) => [key, image]);
+  const files = [Object.fromEntries(readImages(services))];
+  for (const { actions } of steps.slice(0, at + 1)) {
+    const changes = actions.flatMap(({ changes = {} }) => readImages(changes));
+    files.push({ ...files.at(-1), ...Object.fromEntries(changes) });
+  }
+  return files;
+}
+
+/** Lists what a user has asked for up to a step: each file, and the stack after each change by hand. */
+function listReleases(list: List, { outcomes }: Ending, at: number): Release[] {
+  const byHand = outcomes.slice(0, at).filter((_, earlier) => list.steps[earlier].actions.some(isByHand));
+  return [...listFiles(list, at), ...byHand.map(({ images }) => images)];
+}
+
+/** Lists the images that serve in a service. None: it is down, stopped or at 0 replicas. */
+export function listServing({ serving }: Outcome, key: string): string[] {
+  return serving[key]?.match(/\w+:\d+/g) ?? [];
+}
+
+/** Whether the command has said that the service keeps its code. */
+export function isNamed({ told }: Rollback, key: string): boolean {
+  const name = new RegExp(`^Not undone: .*\\bshop_${key}\\b`);
+  return told.some((line) => name.test(line) && !otherTopics.test(line));
+}
+
+/** Whether each service has the release in its spec, and with `mustServe` in its containers too. */
+export function hasRelease(outcome: Outcome, rollback: Rollback, release: Release, mustServe: boolean): boolean {
+  // No rollback runs a migration again.
+  const keys = Object.keys(outcome.images).filter((key) => key !== 'migrate' && !isNamed(rollback, key));
+  return keys.every((key) =>
+    [outcome.images[key], ...(mustServe ? listServing(outcome, key) : [])].every((image) => image === release[key]),
+  );
+}
+
+/**
+ * Lists the steps after which the stack has an unnamed mix. A rollback answers for the stack until
+ * the next request for code or the next rollback.
+ */
+export function listMixes(list: List, ending: Ending): number[] {
+  return ending.outcomes.flatMap(({ code, rollback }, at) => {
+    if (rollback === undefined || rollback.told.some((line) => namesMix.test(line))) return [];
+    const releases = listReleases(list, ending, at);
+    for (const [later, outcome] of [...ending.outcomes.entries()].slice(at)) {
+      if (later > at && (outcome.rollback !== undefined || list.steps[later].actions.some(asksForCode))) break;
+      // A command that has failed has named the services that it could not move.
+      if (!releases.some((release) => hasRelease(outcome, rollback, release, code === 0))) return [later];
+    }
+    return [];
+  });
+}
