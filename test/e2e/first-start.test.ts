@@ -110,8 +110,9 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     const { code, stdout, stderr } = await deploy('bad', 'create table a (); create tabel b ();');
     expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('syntax error')]);
     expect(stderr).toContain('its init scripts may not have finished, and will not run again');
-    const commands = (await readRefusal('bad')).anew;
-    expect(await askDoctor()).toContain('the first start of bad_db was cut short');
+    const { anew: commands, keep } = await readRefusal('bad');
+    expect(stderr.match(/(?<=^ {6}tscluster )[^>\n]*[^> \n]/gm)).toEqual([...keep, ...commands]);
+    expect(await askDoctor()).toContain('the first start of bad_db was interrupted');
     const outputs: string[] = [];
     for (const command of commands) outputs.push(await ok(command));
     expect(outputs[commands.indexOf('volume export --node n2 bad_data')]).toContain('PG_VERSION');
@@ -140,6 +141,8 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     test('starts on its half-made files after the printed commands', async () => {
       for (const command of (await readRefusal('sock')).keep) await cli(command);
       await eventually(() => listTables('sock').catch(String)).toBe('a\n');
+      expect(await deploy('sock', 'create table a ();')).toMatchObject({ code: 0 });
+      expect(await askDoctor()).not.toContain('first start of sock_db');
       await ok('stack rm sock');
     });
 
@@ -150,7 +153,7 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
       await hosts.host(2).powerOff();
       await hosts.host(2).powerOn();
       await readRefusal('cut');
-      expect(await askDoctor()).toContain('the first start of cut_db was cut short');
+      expect(await askDoctor()).toContain('the first start of cut_db was interrupted');
       const tar = join(hosts.dir, 'whole.tar');
       await ok(`volume export -o ${tar} bad_data`);
       await ok('service stop cut_db');

@@ -1,36 +1,13 @@
 /** Every view names the data that a service will lose or may lack, and only that. */
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { MemoryExecutor } from '../../src/worker/executor/memory.ts';
+import { expect, test } from 'vitest';
 import { Screen } from '../support/screen.ts';
 import { Scene } from './scene.ts';
 
 const data = '/var/lib/postgresql/data';
-const codes = ['first-start-cut', 'volume-anonymous', 'data-at-risk'];
+const codes = ['volume-anonymous', 'data-at-risk'];
 
-/**
- * Makes a cluster in which the images of WordPress and Redis have a `VOLUME`. While `cuts` has an entry, the next
- * container of that image fails in its first start.
- */
+/** Makes a cluster in which the images of WordPress and Redis have a `VOLUME`. */
 async function makeScene() {
-  const cuts = new Map<string, object>();
-  const { controller } = MemoryExecutor.prototype;
-  const spy = vi.spyOn(MemoryExecutor.prototype, 'controller').mockImplementation(function (task, dependencies) {
-    const real = controller.call(this, task, dependencies);
-    const name = task.spec.ContainerSpec.Image.replace(/:.*/, '');
-    const facts = {};
-    return {
-      ...real,
-      start: async (signal) => {
-        await real.start(signal);
-        const cut = cuts.get(name);
-        if (!cuts.delete(name)) return;
-        Object.assign(facts, { firstStart: { state: 'cut', target: data, volume: 'app_data', ...cut } });
-        this.exit(task.id, 3);
-      },
-      status: async () => real.status().then((status) => status && { ...status, ...facts }),
-    };
-  });
-  onTestFinished(() => spy.mockRestore());
   const scene = await Scene.make();
   for (const { volumes } of scene.world.agents)
     volumes.disk.imageVolumes.set('wordpress:latest', { '/var/www/html': '' }).set('redis:latest', { '/data': '' });
@@ -43,59 +20,10 @@ async function makeScene() {
     scene.listProblems().flatMap(({ code, level, text }) => (codes.includes(code) ? `${level} ${code}: ${text}` : []));
   const getVolume = (service: string) =>
     `${[...scene.view.tasksOfService(scene.view.serviceByName(service).id)].at(-1).id}-0`;
-  return { scene, cuts, deploy, listLosses, getVolume };
+  return { scene, deploy, listLosses, getVolume };
 }
 
 const db = { image: 'postgres:16', volumes: [`data:${data}`] };
-
-test('a cut first start with init scripts fails the command that began it, and no later one', async () => {
-  const { scene, cuts, deploy, listLosses } = await makeScene();
-  cuts.set('postgres', { hasScripts: true });
-  const { code, stderr } = await deploy({ db }, '--wait --quiet');
-  expect(code).toBe(1);
-  expect(stderr).toMatch(
-    /init scripts may not have finished, and will not run again.*volume export.*volume rm --node/s,
-  );
-  expect(await deploy({ db })).toMatchObject({ code: 0, stderr: expect.not.stringContaining('first start') });
-  for (const line of ['service scale app_db=1', 'service update --label-add a=b app_db', 'service restart app_db'])
-    expect(await scene.sh(line)).not.toContain('first start');
-  expect(listLosses()).toEqual([expect.stringMatching(/^advice first-start-cut: .*volume "app_data"/)]);
-  expect(await scene.sh('service stop app_db')).not.toContain('first start');
-});
-
-test('the last words after a cut first start with a dependant do not deny the failure', async () => {
-  const { cuts, deploy } = await makeScene();
-  cuts.set('postgres', { hasScripts: true });
-  const app = { image: 'web', depends_on: { db: { condition: 'service_healthy' } } };
-  const services = { db: { ...db, healthcheck: { test: 'true' } }, app };
-  const { code, stderr } = await deploy(services, '--rollback-on-failure');
-  expect([code, ...stderr.trimEnd().split('\n').slice(-4)]).toEqual([
-    1,
-    '      tscluster service rm app_db',
-    'Until you begin anew, app_app may start on the incomplete database',
-    expect.stringMatching(/^Not undone: app_db is new, and stays/),
-    expect.stringMatching(/^Not undone: app_app is new, and stays/),
-  ]);
-});
-
-test('a cut first start without init scripts only warns', async () => {
-  const { cuts, deploy } = await makeScene();
-  cuts.set('postgres', {});
-  expect(await deploy({ db })).toMatchObject({
-    code: 0,
-    stderr: expect.stringMatching(/^WARNING: the first start of app_db was cut short/m),
-  });
-});
-
-test.each(['rollback', 'continue'])('a cut first start fails an update whose failure action is %s', async (action) => {
-  const { cuts, deploy } = await makeScene();
-  const settings = { deploy: { update_config: { failure_action: action } } };
-  await deploy({ db: { ...db, ...settings, volumes: [`other:${data}`] } });
-  cuts.set('postgres', { hasScripts: true });
-  const { code, stderr } = await deploy({ db: { ...db, ...settings } }, '--wait --leave-volume app_other');
-  expect([code, stderr.match(/was cut short/g)?.length]).toEqual([1, 1]);
-  expect(stderr.includes('rolled back')).toBe(action === 'rollback');
-});
 
 test("a drain, the backups and the list of problems name a volume that is not kept, and not a cache's", async () => {
   const { scene, deploy, listLosses, getVolume } = await makeScene();

@@ -1,4 +1,4 @@
-/** Extension: `restart`, `stop` and `start` of services and stacks. */
+/** Extension: `restart`, `stop` and `start` of services and stacks, and `accept-first-start`. */
 
 import type { FastifyInstance } from 'fastify';
 import { nonEmpty } from '../../lib/defined.ts';
@@ -8,6 +8,10 @@ import type { ApiContext } from '../context.ts';
 import { pathId } from '../query.ts';
 
 export function addVerbHandlers(app: FastifyInstance, context: ApiContext): void {
+  app.post('/tscluster/services/:id/accept-first-start', async (request, reply) => {
+    const { count } = await controlOf(context, request).call('service.acceptFirstStart', { id: pathId(request) });
+    return context.respond.json(reply, { Accepted: count });
+  });
   for (const noun of ['service', 'stack'] as const) {
     for (const verb of verbs) {
       app.post(`/tscluster/${noun}s/:id/${verb}`, async (request, reply) => {

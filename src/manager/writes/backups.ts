@@ -13,6 +13,7 @@ import { findBackupRecord, findPresentCopy, listBackupRecords } from '../../volu
 import { getCopy } from '../../volumes/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import { drawStamp, forgetLostClaims, putClaim, transferClaim } from './claims.ts';
+import { forgetStartsOnVolume } from './interrupted-starts.ts';
 
 export function changeBackupStatus(tx: Transaction, change: (status: BackupStatus) => BackupStatus): void {
   const cluster = tx.cluster();
@@ -76,6 +77,7 @@ export function forgetBackup(tx: Transaction, volume: string, node?: Node): void
 export function adoptRestored(tx: Transaction, saved: SavedClaim, node: Node): void {
   const { volume, lineage, slots } = saved;
   const present = findPresentCopy(tx, saved);
+  forgetStartsOnVolume(tx, volume, [node.id, present?.node.id]);
   // A claim that still exists has the current slots, and is transferred. Otherwise the backup's
   // slots get a new claim.
   if (present?.claim !== undefined) transferClaim(tx, present, node, 'bound');

@@ -6,6 +6,7 @@ import { getCopy } from '../../volumes/claims.ts';
 import { listActiveMoves } from '../../volumes/moves.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { followLatestCopy, renewClaim, transferClaim } from './claims.ts';
+import { moveInterruptedStarts } from './interrupted-starts.ts';
 
 /**
  * Stores a new move. It also writes both nodes, so that two moves of one volume that begin at once
@@ -37,6 +38,7 @@ export function updateClaimsAfterMove(tx: Transaction, { phase, volumes, from, t
     if (phase === 'done' && target !== undefined) {
       const copy = source && getCopy(tx, source, volume);
       if (copy?.claim !== undefined) transferClaim(tx, copy, target, 'bound', copy.claim.stamp);
+      moveInterruptedStarts(tx, volume, from, to);
     }
     followLatestCopy(tx, volume);
     const node = phase === 'done' ? target : source;

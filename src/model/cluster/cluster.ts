@@ -7,6 +7,7 @@ import type { ClusterSpec } from '../spec.ts';
 import type { StoreObject } from '../store-object.ts';
 import type { BindHome } from '../volumes/bind.ts';
 import type { LostClaim } from '../volumes/claim.ts';
+import type { InterruptedStart } from '../volumes/first-start.ts';
 import type { VolumeHold } from '../volumes/volume-hold.ts';
 import { type Rebalancing } from './rebalancing.ts';
 
@@ -76,6 +77,8 @@ export interface Cluster extends StoreObject {
   readonly lostClaims?: readonly LostClaim[];
   /** Where the services with one replica have the files of their binds, last changed last. */
   readonly bindHomes?: readonly BindHome[];
+  /** The interrupted first starts whose files have not been replaced, oldest first. */
+  readonly interruptedStarts?: readonly InterruptedStart[];
   readonly volumeHolds?: readonly VolumeHold[];
 }
 

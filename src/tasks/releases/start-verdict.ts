@@ -21,6 +21,7 @@ import { isHealthyOn } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
 import { isOnNode } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
+import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
 import { hasWorked } from './change.ts';
 import { revisedAt } from './migration.ts';
 
@@ -38,15 +39,15 @@ export function judgeStart(view: ClusterView, service: Service, now: number): St
   return judgeFirstStart(view, service) ?? judgeFailedStarts(view, service) ?? judgeRoutedPorts(view, service, now);
 }
 
-/** Fails a database whose init scripts may not have finished, although its next task is healthy. */
+/**
+ * Fails a database that has started on the files of an interrupted first start, even if it is
+ * healthy. Until a task of the present spec has started, the folder may yet turn out to be empty.
+ */
 function judgeFirstStart(view: ClusterView, service: Service): StartVerdict | undefined {
-  const tasks = [...view.tasksOfService(service.id)].filter(({ status }) => status.container?.firstStart);
-  const interrupted = slotsOf(tasks, (id) => view.get('node', id))
-    .flatMap((slot) => slot.tasks.slice(-1))
-    .findLast(({ status }) => status.container?.firstStart?.state === 'cut' && status.container.firstStart.hasScripts);
-  if (interrupted === undefined) return undefined;
-  const Message = 'the database may be incomplete, because its first start has failed';
-  return { Reason: 'first-start', Message, HasFailed: true, At: interrupted.meta.createdAt };
+  const last = listInterruptedUses(view, service).findLast(({ task }) => isUpToDate(task, service, view));
+  if (last === undefined) return undefined;
+  const Message = 'the database may be incomplete, because its first start was interrupted';
+  return { Reason: 'first-start', Message, HasFailed: true, At: last.start.begunAt };
 }
 
 /**

@@ -66,6 +66,8 @@ export interface FirstStartRecord {
   readonly at: number;
   /** The server that was last seen running while the start was open. */
   readonly server?: 'temporary' | 'final';
+  /** As in `FirstStart`. */
+  readonly isRepeated?: true;
 }
 
 /** The container has got its stop signal. */

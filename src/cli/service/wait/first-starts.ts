@@ -1,74 +1,64 @@
 /**
- * Judges the databases whose first start this command has begun. A wait forgives other failed
- * tasks, but here the next task is healthy on a half-made database.
+ * Follows the leader's verdict on databases whose first start was interrupted. A wait forgives other
+ * failed tasks, but here the next task may be healthy on a half-made database.
  */
 
-import type { ApiService, ApiTask } from '../../../client/index.ts';
-import { defined } from '../../../lib/defined.ts';
+import type { ApiService } from '../../../client/index.ts';
 import { capitalize, printable } from '../../../lib/text.ts';
-import { stackLabel } from '../../../model/services/labels.ts';
-import { describeCutStart } from '../../../model/volumes/first-start.ts';
+import { problemsIn } from '../../../model/problem.ts';
 import type { Context } from '../../context.ts';
-import { nodeName } from '../../output/tasks.ts';
 import type { Outcome, Target } from './outcome.ts';
 
-interface Seen {
-  /** The command has caused the tasks that were created since then, by the leader's clock. */
-  readonly since: number;
-  /** The tasks whose first start was cut short, by id. The service's history may soon drop them. */
-  readonly cut: Map<string, ApiTask>;
-}
-
 export class FirstStarts {
-  /** The names of the services whose init scripts may not have finished. */
+  /** The names of the databases that have failed this way. */
   readonly incomplete: string[] = [];
-  readonly #seen = new Map<Outcome, Seen>();
+  /** By service: the command has caused the tasks that were created since then, by the leader's clock. */
+  readonly #writtenAt = new Map<Outcome, number>();
+  readonly #isDeploy: boolean;
 
-  /** Fails the outcome if the leader fails a first start that this command has begun. */
-  judge(outcome: Outcome, tasks: readonly ApiTask[]): void {
-    const { service, verdict } = outcome;
-    const { Reason, Message = '' } = service?.ServiceStatus?.Verdict ?? {};
-    if (this.#note(outcome, tasks).length === 0 || Reason !== 'first-start') return;
-    this.incomplete.push(outcome.name);
-    outcome.hasFailedForGood = true;
-    if (typeof verdict !== 'object') outcome.fail(Message);
-  }
-
-  /** Prints what each first start that was cut short has left behind, and how to begin anew. */
-  async report(ctx: Context): Promise<void> {
-    const client = await ctx.client();
-    for (const outcome of this.#seen.keys()) {
-      const { service, verdict } = outcome;
-      if (service === undefined) continue;
-      // A rollback hides the tasks of the failed spec from the wait, and may itself cut a first
-      // start short.
-      const all = typeof verdict === 'object' ? await client.tasks.list({ service: [service.ID] }).catch(() => []) : [];
-      for (const { NodeID = '', Status } of this.#note(outcome, all)) {
-        const { Target: target = '', Volume: volume, HasScripts: hasScripts } = Status.FirstStart ?? {};
-        const { summary, way, commands } = describeCutStart({
-          service: service.Spec.Name,
-          isInStack: service.Spec.Labels[stackLabel] !== undefined,
-          node: await client.nodes.inspect(NodeID).then(nodeName, () => NodeID),
-          firstStart: { target, ...defined({ volume, hasScripts }) },
-        });
-        const lines = [`WARNING: ${summary}.`, `  ${capitalize(way)}:`, ...commands.map((run) => `      ${run}`)];
-        for (const line of lines) ctx.stderr.write(`${printable(line)}\n`);
-      }
-    }
+  constructor(isDeploy: boolean) {
+    this.#isDeploy = isDeploy;
   }
 
   /**
-   * Records and returns the service's tasks whose first start this command has begun, and which
-   * were cut short.
+   * Fails the outcome if the command has begun the interrupted start, or has created or deployed a
+   * change of its database. Other commands go through, since they may be part of a repair.
    */
-  #note(outcome: Outcome, tasks: readonly ApiTask[]): readonly ApiTask[] {
-    if (outcome.service === undefined) return [];
-    const seen = this.#seen.get(outcome) ?? { since: findWriteTime(outcome.target, outcome.service), cut: new Map() };
-    this.#seen.set(outcome, seen);
-    for (const task of tasks)
-      if (task.Status.FirstStart?.State === 'cut' && Date.parse(task.CreatedAt) >= seen.since)
-        seen.cut.set(task.ID, task);
-    return [...seen.cut.values()];
+  judge(outcome: Outcome): void {
+    const { service, target, verdict } = outcome;
+    if (service === undefined) return;
+    const writtenAt = this.#writtenAt.get(outcome) ?? findWriteTime(target, service);
+    this.#writtenAt.set(outcome, writtenAt);
+    const leaders = service.ServiceStatus?.Verdict;
+    if (leaders?.Reason !== 'first-start') return;
+    if (leaders.At < writtenAt && !(this.#isDeploy && target.isUnchanged !== true)) return;
+    this.incomplete.push(outcome.name);
+    outcome.hasFailedForGood = true;
+    if (typeof verdict !== 'object') outcome.fail(leaders.Message);
+  }
+
+  /**
+   * Prints what each interrupted start has left, and the ways on. Only a deploy also warns of those
+   * from before the command.
+   */
+  async report(ctx: Context): Promise<void> {
+    const { services } = await ctx.client();
+    for (const [{ service, verdict }, writtenAt] of this.#writtenAt) {
+      if (service === undefined) continue;
+      // The rollback that ends a failed update may itself interrupt a first start.
+      const latest =
+        typeof verdict === 'object'
+          ? await services.inspect(service.ID, { status: true }).catch(() => service)
+          : service;
+      for (const { code, since = 0, outline } of problemsIn(latest)) {
+        if (code !== 'first-start-cut' || outline === undefined || (since < writtenAt && !this.#isDeploy)) continue;
+        const ways = outline.ways.flatMap(({ text, steps }) => [
+          `  ${capitalize(text)}:`,
+          ...steps.map(({ run }) => `      ${run}`),
+        ]);
+        for (const line of [`WARNING: ${outline.summary}.`, ...ways]) ctx.stderr.write(`${printable(line)}\n`);
+      }
+    }
   }
 }
 
@@ -77,9 +67,10 @@ export class FirstStarts {
  * if the command has started no task. The leader may have written the service again since, so the
  * earliest new time counts.
  */
-function findWriteTime({ before, isUnchanged, slots }: Target, service: ApiService): number {
-  if (isUnchanged === true || slots !== undefined || service.Stopped) return Number.POSITIVE_INFINITY;
-  if (before === undefined) return 0;
+function findWriteTime({ before, isNew, isUnchanged, slots }: Target, service: ApiService): number {
+  if (isNew === true) return 0;
+  if (before === undefined || isUnchanged === true || slots !== undefined || service.Stopped)
+    return Number.POSITIVE_INFINITY;
   const { UpdatedAt, UpdateStatus, TsCluster } = service;
   const times = [Date.parse(UpdatedAt), Date.parse(UpdateStatus?.StartedAt ?? ''), TsCluster?.Deployed?.At ?? 0];
   return Math.min(...times.filter((at) => at > Date.parse(before.UpdatedAt)));

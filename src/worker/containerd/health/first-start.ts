@@ -13,7 +13,7 @@ import type { Mount } from '../../../model/spec.ts';
 import type { Listener } from '../../../model/task.ts';
 import { identifyDatabase, isBitnami, isTemporaryServer, isWithin } from '../../../model/volumes/database-servers.ts';
 import { databases, initScriptsFolder } from '../../../model/volumes/databases.ts';
-import { describeCutStart, type FirstStart } from '../../../model/volumes/first-start.ts';
+import { describeAcceptance, describeInterruptedStart, type FirstStart } from '../../../model/volumes/first-start.ts';
 import { isLocalVolume, isNamedVolume } from '../../../model/volumes/volume.ts';
 import { readListeners } from '../../network/listeners.ts';
 import type { ImageConfig } from '../../registry/manifest.ts';
@@ -27,7 +27,7 @@ import { filesMax, type LastServer, listFiles, readLastServer } from './database
 
 /**
  * How long a first start lasts without a health check. A server that does not listen on the network
- * shows no end then, so a later crash does not count as a cut start.
+ * shows no end then, so a later crash does not count as an interrupted start.
  */
 const uncheckedStartMs = 600_000;
 const lookEveryMs = 1_000;
@@ -46,7 +46,7 @@ export interface PreparedDatabase {
 /**
  * Plans to follow the task's first start. Returns undefined if the task is no database's server, or
  * if its volume already has files. A PostgreSQL gets a plan until its files show a final server,
- * because its predecessor's first start may yet be cut short.
+ * because its predecessor's first start may yet be interrupted.
  */
 export async function planFirstStart(
   { clock, states, volumes }: Context,
@@ -147,7 +147,15 @@ export class FirstStartWatch {
   describe(): FirstStart | undefined {
     const { target, volume, hasScripts, isCertain, hasFiles } = this.#plan;
     const state = this.#record?.state ?? (hasFiles ? 'forestalled' : 'open');
-    return state === 'forestalled' ? undefined : { state, target, ...defined({ volume, hasScripts, isCertain }) };
+    if (state === 'forestalled') return undefined;
+    const ofInterruption = { optionsFile: this.#optionsFile, isRepeated: this.#record?.isRepeated };
+    return { state, target, ...defined({ volume, hasScripts, isCertain, ...(state === 'cut' && ofInterruption) }) };
+  }
+
+  get #optionsFile(): string | undefined {
+    const { target, pgData } = this.#plan;
+    // The managers refuse a status with a text of more than 1,024 characters.
+    return pgData === undefined ? undefined : posix.join(target, pgData, 'postmaster.opts').slice(0, 1024);
   }
 
   /** Reads how far an earlier daemon or container of the task has come. */
@@ -162,7 +170,9 @@ export class FirstStartWatch {
    */
   async begin(): Promise<void> {
     if ((await this.#readLastServer()) === 'interrupted') {
-      await this.#save('cut');
+      // Without a record of its own start, the task has only found what an earlier one has left.
+      const isRepeated = this.#record === undefined || this.#record.isRepeated === true;
+      await this.#write({ state: 'cut', at: this.#context.clock.now(), ...(isRepeated && { isRepeated }) });
       throw this.#refuse();
     }
     if (this.#record?.state === 'over') return this.#judgeEnd(false);
@@ -209,7 +219,7 @@ export class FirstStartWatch {
   }
 
   /**
-   * Judges a container that has ended. `isBroken`: the way in which it ended suggests a cut start,
+   * Judges a container that has ended. `isBroken`: the way in which it ended suggests an interrupted start,
    * which counts only if neither its files nor its processes have shown more.
    */
   async #judgeEnd(isBroken: boolean): Promise<void> {
@@ -252,13 +262,11 @@ export class FirstStartWatch {
   }
 
   #refuse(): ClusterError {
-    const { service = '', isInStack = false, target, pgData = '' } = this.#plan;
-    const node = this.#context.host.hostname;
-    const { summary, way, commands } = describeCutStart({ service, isInStack, node, firstStart: this.#plan });
-    const keep = [
-      `tscluster service run ${service} -- rm ${posix.join(target, pgData, 'postmaster.opts')}`,
-      `tscluster service restart ${service}`,
-    ];
+    const { service = '', isInStack = false } = this.#plan;
+    const firstStart = { ...this.#plan, ...defined({ optionsFile: this.#optionsFile }) };
+    const start = { service, isInStack, node: this.#context.host.hostname, firstStart };
+    const { summary, way, commands } = describeInterruptedStart(start);
+    const keep = describeAcceptance(start).commands;
     return new ClusterError(
       'failed_precondition',
       `PostgreSQL is not started, because ${summary}; ${way}: ${commands.join('; ')}. To start it on those files all the same, run: ${keep.join('; ')}`,
