@@ -11,8 +11,6 @@ import { mergeEntry } from './merge.ts';
 export interface Home {
   /** Absolute. */
   readonly path: string;
-  /** The folder of the file's project. */
-  readonly directory: string;
   /** The variables of the file's project. */
   readonly variables: LookUp;
 }

@@ -88,11 +88,12 @@ describe('no default of one file replaces what another says', () => {
   test('!reset picks one name of a list, and one label of a volume', async () => {
     const { loaded } = await plan(
       layers(
-        `${service('depends_on: [b]')}volumes: { v: { labels: { a: 1, b: 2 } } }`,
-        'services: { a: { depends_on: { b: !reset null } } }\nvolumes: { v: { labels: { a: !reset null } } }',
+        `${service('depends_on: [b], extra_hosts: { one: 10.0.0.1, two: 10.0.0.2 }')}volumes: { v: { labels: { a: 1, b: 2 } } }`,
+        'services: { a: { depends_on: { b: !reset null }, extra_hosts: { one: !reset null } } }\nvolumes: { v: { labels: { a: !reset null } } }',
       ),
     );
     expect([loaded.file.services.a.depends_on, loaded.file.volumes.v.labels]).toEqual([{}, { b: '2' }]);
+    expect(loaded.file.services.a.extra_hosts).toEqual(['two:10.0.0.2']);
   });
 });
 
