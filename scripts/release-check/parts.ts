@@ -33,6 +33,7 @@ export const parts: readonly Part[] = [
   { name: 'lint', command: `${setUp} && npm run lint` },
   ...['quick', 'ci-code', 'ci-e2e', 'ci-apps', 'features', 'upgrades'].map(selectTests),
   { name: 'compare', command: 'npm run compare -- --new' },
+  { name: 'compose', command: 'npm run compare:compose -- --seeds 1..2000' },
   { name: 'twins', command: 'npm run twins' },
   { name: 'guests', command: 'GUESTS= npm run test:hosts', paths: guestPaths },
   { name: 'arm64', command: 'GUESTS=arm64 npm run test:hosts', paths: guestPaths },
