@@ -162,6 +162,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
     to: spec,
     rollback: rollback || to !== undefined,
     showValues: request.showValues,
+    keepsVolume: Boolean(service.TsCluster?.KeptVolumes?.length),
   };
   const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });
   return {

@@ -22,6 +22,8 @@ interface Change extends ValueOptions {
 
 interface Update extends Change {
   readonly rollback: boolean;
+  /** The service keeps an anonymous volume, and so stops first. */
+  readonly keepsVolume?: boolean;
 }
 
 export function describeUpdate(forecast: Forecast, update: Update): Plan {
@@ -29,7 +31,8 @@ export function describeUpdate(forecast: Forecast, update: Update): Plan {
   const { Created, More, Kept, Replaced, Removed } = forecast;
   const added = Created.length + More - Replaced;
   const inherited = inheritsStartFirst(from, to) && !unplaced(forecast) ? 'start-first' : undefined;
-  const config = rollback ? readRollbackConfig(to, inherited) : readUpdateConfig(to);
+  const ofSpec = rollback ? readRollbackConfig(to, inherited) : readUpdateConfig(to);
+  const config: EffectiveUpdateConfig = update.keepsVolume ? { ...ofSpec, order: 'stop-first' } : ofSpec;
   const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
   const hosts = hostsOf(forecast);
   return {

@@ -43,7 +43,8 @@ export function define(command: Command, ctx: Context): void {
       // node's copy or an ended task's volume.
       const namesOwners = options.format === undefined && getWidth(ctx.stdout) !== undefined;
       const hasRemarks = rows.some(({ onNode }) => onNode?.Mark || onNode?.NodeDown || (namesOwners && onNode?.Owner));
-      printList(ctx, columns(ctx.clock.now(), hasBackups, namesOwners), rows, {
+      const hasKept = rows.some(({ onNode }) => onNode?.KeptFor !== undefined);
+      printList(ctx, columns(ctx.clock.now(), { hasBackups, hasKept, namesOwners }), rows, {
         format: options.format,
         spare: ['DRIVER', 'CREATED', hasRemarks ? 'SIZE' : 'USED BY'],
       });
@@ -65,7 +66,17 @@ function describeUse(onNode: ApiVolumeOnNode | undefined, namesOwners: boolean):
   return `${owner.Task}${owner.HasEnded ? ' (ended)' : ''}${owner.Target && ` at ${owner.Target}`}`;
 }
 
-function columns(now: number, hasBackups: boolean, namesOwners: boolean): Column<Row>[] {
+function describeKept({ KeptFor: kept }: Pick<ApiVolumeOnNode, 'KeptFor'> = {}): string {
+  return kept === undefined ? '' : `${kept.Service} at ${kept.Target}${kept.IsUnused ? ' (given up)' : ''}`;
+}
+
+interface Shown {
+  readonly hasBackups: boolean;
+  readonly hasKept: boolean;
+  readonly namesOwners: boolean;
+}
+
+function columns(now: number, { hasBackups, hasKept, namesOwners }: Shown): Column<Row>[] {
   const column = (field: string, header: string, value: (row: Row) => unknown, shown = false): Column<Row> => ({
     field,
     header,
@@ -80,6 +91,7 @@ function columns(now: number, hasBackups: boolean, namesOwners: boolean): Column
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
     column('UsedBy', 'USED BY', ({ onNode }) => describeUse(onNode, namesOwners), true),
     column('HomeOf', 'HOME OF', ({ onNode }) => claimText(onNode), true),
+    column('KeptFor', 'KEPT FOR', ({ onNode }) => describeKept(onNode), hasKept),
     column(
       'LastBackup',
       'LAST BACKUP',

@@ -22,6 +22,7 @@ export function keepMountingSlots(
 }
 
 /** Whether a slot of the service mounts the volume, by default its first slot. */
-export function mountsVolume({ ID, Spec }: ApiService, volume: string, slot?: number): boolean {
+export function mountsVolume({ ID, Spec, TsCluster }: ApiService, volume: string, slot?: number): boolean {
+  if (TsCluster?.KeptVolumes?.some(({ Name }) => Name === volume)) return true;
   return listMounts(imaginedTask({ id: ID, spec: Spec }, slot), volume).length > 0;
 }

@@ -23,7 +23,7 @@ test.each([
   ['a removed database by its folder', change('db', mount({ Target: '/var/lib/mysql' })), true],
   ['a new dependency', change('needed', undefined, mount()), false],
   ['a dependency that only reads', change('needed', {}, mount({ ReadOnly: true })), false],
-  ['a dependency with an anonymous volume', change('needed', {}, mount({ Source: '' })), false],
+  ['a dependency with an anonymous volume', change('needed', {}, mount({ Source: '' })), true],
   ['another service with a volume', change('web', mount(), mount()), false],
 ])('whether %s forbids the whole rollback', (_, one, forbids) => {
   expect(listChangedStores([one], ['needed'])).toEqual(forbids ? [one.name] : []);

@@ -44,7 +44,10 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
     const unplaced = results.slice(-1).flatMap(({ forecast }) => unplacedNotices(spec, forecast));
     const before = operations.filter((one) => one.kind === 'service').find(({ name }) => name === spec.Name)?.existing;
     const isSite = before !== undefined && [before.Spec, spec].every((one) => listRoutedPorts(one).length > 0);
-    const gaps = isSite ? results.slice(-1).flatMap(({ forecast }) => warnOfInterruption(spec, forecast)) : [];
+    const gaps =
+      isSite && !before.TsCluster?.KeptVolumes?.length
+        ? results.slice(-1).flatMap(({ forecast }) => warnOfInterruption(spec, forecast))
+        : [];
     return [...warnings, ...gaps, ...unplaced].map((one) => ({ ...one, services: [key], subject: spec.Name }));
   });
 }
