@@ -22,8 +22,8 @@ export interface FirstStart {
   /** The mounts or the image have files in the folder for init scripts. */
   readonly hasScripts?: true;
   /**
-   * The node has identified the task as the database's server. Absent: the mark is from 0.8.0, which
-   * also took sidecars for servers.
+   * The node has identified the task as the database's server. Absent: the mark is from 0.8.0,
+   * which also took sidecars for servers.
    */
   readonly isCertain?: true;
   /**

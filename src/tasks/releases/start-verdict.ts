@@ -109,10 +109,12 @@ function judgePort(port: number, running: readonly Task[], service: Service, now
 function findPortDeadline(port: number, running: readonly Task[], service: Service, now: number): number {
   const { spec } = service;
   const { monitorMs } = effectiveUpdateConfig(spec.UpdateConfig);
-  // The nodes have yet to check a new route's port, or cannot check it.
-  if (!running.every(({ status }) => status.routed?.closed.includes(port))) return revisedAt(service) + monitorMs;
   // The oldest task counts, or the restarts of one replica would put the verdict off for ever.
   const runningSince = running.reduce((first, task) => Math.min(first, task.runningSince ?? now), now);
+  // A new task reports its ports when it starts, unless its node cannot check them. For an older
+  // task, the node's next check may still find the port of a changed route closed.
+  if (!running.every(({ status }) => status.routed?.closed.includes(port)))
+    return revisedAt(service) + (runningSince < revisedAt(service) ? listenMs : monitorMs);
   const slowMs = hasOwnDeadline(spec) ? ownLabels.progressDeadline.read(spec.Labels) : otherPortMs;
   const patienceMs = locateListener(port, running) === 'other-port' ? slowMs : listenMs;
   return Math.max(revisedAt(service), runningSince) + monitorMs + patienceMs;

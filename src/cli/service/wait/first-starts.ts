@@ -1,6 +1,6 @@
 /**
- * Follows the leader's verdict on databases whose first start was interrupted. A wait forgives other
- * failed tasks, but here the next task may be healthy on a half-made database.
+ * Follows the leader's verdict on databases whose first start was interrupted. A wait forgives
+ * other failed tasks, but here the next task may be healthy on a half-made database.
  */
 
 import type { ApiService } from '../../../client/index.ts';
@@ -12,7 +12,7 @@ import type { Outcome, Target } from './outcome.ts';
 export class FirstStarts {
   /** The names of the databases that have failed this way. */
   readonly incomplete: string[] = [];
-  /** By service: the command has caused the tasks that were created since then, by the leader's clock. */
+  /** By service: the command has caused the tasks created since then, by the leader's clock. */
   readonly #writtenAt = new Map<Outcome, number>();
   readonly #isDeploy: boolean;
 

@@ -219,8 +219,8 @@ export class FirstStartWatch {
   }
 
   /**
-   * Judges a container that has ended. `isBroken`: the way in which it ended suggests an interrupted start,
-   * which counts only if neither its files nor its processes have shown more.
+   * Judges a container that has ended. `isBroken`: the way in which it ended suggests an
+   * interrupted start, which counts only if neither its files nor its processes have shown more.
    */
   async #judgeEnd(isBroken: boolean): Promise<void> {
     const record = this.#record;

@@ -1,0 +1,88 @@
+/** The exit code of a deploy and its entry in the history come from one verdict of the leader. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { MemoryExecutor } from '../../../src/worker/executor/memory.ts';
+import { describeServer, Rig } from './rig.ts';
+
+const describeNew = (image: string, more = {}) => describeServer(image, { 'x-progress-deadline': undefined, ...more });
+const describeSite = (image: string, port: number) => describeNew(image, { 'x-routes': [`a.test:${port},tls=off`] });
+const database = describeNew('mysql:8', { volumes: ['/srv/db:/var/lib/mysql'] });
+
+/** Opens a stack in which the first container of MySQL fails in its first start. */
+async function open(): Promise<Rig> {
+  let isFirst = true;
+  const { controller } = MemoryExecutor.prototype;
+  const spy = vi.spyOn(MemoryExecutor.prototype, 'controller').mockImplementation(function (task, dependencies) {
+    const real = controller.call(this, task, dependencies);
+    if (task.spec.ContainerSpec.Image !== database.image || !isFirst) return real;
+    isFirst = false;
+    const firstStart = { state: 'cut', target: '/var/lib/mysql', isCertain: true };
+    return {
+      ...real,
+      start: (signal) => real.start(signal).then(() => this.exit(task.id, 3)),
+      status: async () => real.status().then((status) => status && { ...status, firstStart }),
+    };
+  });
+  onTestFinished(() => spy.mockRestore());
+  const rig = await Rig.open({ web: describeNew('web:1') });
+  for (const { programs } of rig.world.agents) programs.showsListeners = true;
+  return rig;
+}
+
+/** Deploys, and reads the outcome of the newest entry at the moment when the command ends. */
+async function deploy(rig: Rig, added: object, flags = '--wait') {
+  rig.services.added = added;
+  const settle = vi.spyOn(rig, 'settle').mockResolvedValue();
+  const { code, text } = await rig.deploy({}, flags);
+  const outcome = await readOutcome(rig);
+  settle.mockRestore();
+  return { code, text, outcome };
+}
+
+async function readOutcome(rig: Rig): Promise<string> {
+  const { text } = await rig.run('stack history --format {{.Outcome}} shop');
+  return text.split('\n')[0];
+}
+
+const failures = [
+  ['a missing image', describeNew('absent:1'), 'is missing or denied', describeNew('api:1')],
+  ['a route to another port', describeSite('good', 8080), 'listens on 0.0.0.0:80', describeSite('good', 80)],
+  ['a program on loopback', describeSite('loopback', 80), 'listens on 127.0.0.1:80', describeSite('good', 80)],
+  ['an interrupted first start', database, 'may be incomplete', { ...database, user: '1' }],
+] as const;
+
+test.each(failures)('%s fails the command and the entry, and its mend passes both', async (_, bad, cause, good) => {
+  const rig = await open();
+  const failed = await deploy(rig, bad);
+  expect(failed).toEqual({
+    code: 1,
+    text: expect.stringContaining(cause),
+    outcome: expect.stringMatching(new RegExp(`^failed.*${cause}`)),
+  });
+  if (bad === database) {
+    expect(await deploy(rig, { ...database, user: '2' })).toMatchObject({ code: 1, outcome: failed.outcome });
+    await rig.run('service accept-first-start shop_added');
+  }
+  expect(await deploy(rig, good)).toMatchObject({ code: 0, outcome: 'worked' });
+});
+
+test.each(failures)('%s fails the entry of a detached deploy', async (_, bad, cause) => {
+  const rig = await open();
+  expect(await deploy(rig, bad, '--detach')).toMatchObject({ code: 0 });
+  await rig.world.pass(70_000);
+  expect(await readOutcome(rig)).toMatch(new RegExp(`^failed.*${cause}`));
+});
+
+test('a route whose port is changed to a wrong one fails both, although no task is new', async () => {
+  const rig = await open();
+  expect(await deploy(rig, describeSite('good', 80))).toMatchObject({ code: 0, outcome: 'worked' });
+  expect(await deploy(rig, describeSite('good', 8080))).toMatchObject({
+    code: 1,
+    outcome: expect.stringMatching(/^failed/),
+  });
+});
+
+test('a route whose node cannot tell where the program listens fails neither', async () => {
+  const rig = await open();
+  for (const { programs } of rig.world.agents) programs.showsListeners = false;
+  expect(await deploy(rig, describeSite('good', 8080))).toMatchObject({ code: 0, outcome: 'worked' });
+});
