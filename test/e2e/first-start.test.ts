@@ -128,7 +128,9 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
       const deployed = deploy('sock', `create table a (); commit; ${pause} create tabel b ();`, {
         healthcheck: { ...healthcheck, test: 'psql -U postgres -c "select 1"' },
       });
-      await eventually(askDoctor).toContain('the database still runs its init scripts');
+      await eventually(async () => (await cli('service explain sock_db')).stdout).toContain(
+        'still runs its init scripts',
+      );
       await eventually(() => listTables('sock').catch(String)).toBe('a\n');
       expect(await listStates('sock')).toMatch(/^Starting/);
       // The script's failure may end the container before this command has returned.
@@ -189,18 +191,16 @@ describe.skipIf(lacksPostgres)('a database on real hosts', () => {
     });
 
   if (isAll)
-    test("is named by every view if its image's volume hides its folder, and a prune keeps the lost rows", async () => {
-      const { stderr } = await deploy('outer', undefined, { volumes: ['data:/var/lib/postgresql'] });
-      expect(stderr.match(/postgresql\/data is an anonymous volume that hides/g)).toHaveLength(1);
-      await query('outer', 'create table a ()');
-      const loss = 'outer_db loses its files in /var/lib/postgresql/data';
-      expect((await cli('service ls')).stderr).toContain(loss);
-      const [volume] = (await ok('volume ls -q -f dangling=false')).match(/^\w+-1$/m) ?? [];
-      await ok('service restart outer_db');
-      expect(await listTables('outer')).toBe('');
-      expect((await cli('volume prune -f')).stderr).toContain(`kept ${volume} on n2`);
-      expect(await askDoctor()).toContain(`tscluster volume export ${volume} |`);
-      expect(await ok(`volume export ${volume}`)).toContain('PG_VERSION');
-      expect(await ok('volume prune -f --all')).toContain(volume);
+    test.each([
+      ['timescale/timescaledb-ha:pg17', '/home/postgres/pgdata/data', undefined],
+      ['library/postgres:18.3-alpine', '/var/lib/postgresql/18/docker', '/var/lib/postgresql'],
+    ])('keeps its rows outside its named volume, at the PGDATA of %s', async (image, dataFolder, volume) => {
+      const stack = volume === undefined ? 'ha' : 'new';
+      await pushImage(hosts.mirrors[0], image, postgresImage(0, dataFolder, volume));
+      expect(await deploy(stack, undefined, { image })).toMatchObject({ code: 0 });
+      await query(stack, 'create table a ()');
+      await ok(`service restart ${stack}_db`);
+      expect(await listTables(stack)).toBe('a\n');
+      await ok(`stack rm ${stack}`);
     });
 });
