@@ -81,7 +81,7 @@ test('a deploy that swaps two addresses, and its rollback, cost no request', asy
   const { lost } = await underLoad([manager.address], 'live.test', async () => {
     await deploy('next', 'live');
     await answers('live', 'pair_green');
-    await ok('stack rollback -d pair');
+    await ok('stack rollback -d --to 1 pair');
     await answers('live', 'pair_blue');
   });
   expect(lost).toEqual([]);

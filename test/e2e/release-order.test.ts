@@ -77,10 +77,12 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
     const journal = await observe(async () => {
       await meetHold(`secret update shop_db_password ${file}`);
       await product.query("alter user postgres password 'another-password'");
-      const { code, stderr } = await hosts.host(1).cli(['stack', 'rollback', 'shop']);
+      // `web` has served both releases, so the user has to choose.
+      const refused = await hosts.host(1).cli(['stack', 'rollback', 'shop']);
+      const [, line] = /as a whole with "tscluster (.*)"/.exec(refused.stderr) ?? expect.fail(refused.stderr);
+      const { code, stderr } = await hosts.host(1).cli(line.split(' '));
       expect(code, stderr).toBe(0);
       expect(stderr).toContain('shop_api keeps the updated content of secret shop_db_password');
-      expect(stderr).toContain('will run an earlier release than shop_web');
     });
     // The old worker could no longer log in to record its end.
     expect(journal).toEqual(['worker started v1']);

@@ -294,7 +294,7 @@ describe('what runs is what was meant', () => {
   test('a rolled-back build returns only by the printed command, or when it is pushed again', async () => {
     compose({ web: { ...web, image: 'notes' }, worker: { image: 'notes' } });
     const [good, bad] = [await build('notes', 'good'), await build('notes', 'bad')];
-    await ok('stack rollback -d notes');
+    await ok('stack rollback -d --to 1 notes');
     for (let at = 0; at < 11; at++) await ok(`service update -d --label-add at=${at} notes_web`);
     const said = await ok('stack deploy -d notes');
     expect([await imageOf('notes_web'), await imageOf('notes_worker')]).toEqual([good, good]);
@@ -311,7 +311,7 @@ describe('what runs is what was meant', () => {
     const [first, second] = [await build('live', 'first'), await build('staging', 'second')];
     expect(await ok('stack deploy -d live')).toMatch(/^WARNING: live_web takes .* the stack staging\./m);
     expect(await imageOf('live_web')).toBe(second);
-    await ok('stack rollback -d live');
+    await ok('stack rollback -d --to 1 live');
     await build('staging', 'second');
     await ok('stack deploy -d live');
     expect(await imageOf('live_web')).toBe(first);
@@ -459,7 +459,7 @@ describe("a build under a registry's name", () => {
   test("outlasts a rollback, is not another stack's, and gives way by the printed command", async () => {
     const [good, now] = [await build('undone', 'good', registry('older')), registry('old')];
     await build('undone', 'bad', now);
-    await ok('stack rollback -d undone');
+    await ok('stack rollback -d --to 1 undone');
     const said = await ok('stack deploy -d undone', now);
     expect(await imageOf('undone_web')).toBe(good);
     await ok(`${/run: tscluster (.* undone_web)/.exec(said)[1].replaceAll("'", '')} -d`);

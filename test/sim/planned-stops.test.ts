@@ -165,14 +165,17 @@ describe('a rollback skips the releases that have never served', () => {
     expect(harm(site)).toEqual(unharmed);
   });
 
-  test.each(['service rollback shop_web', 'stack rollback shop'])('in "%s", and keeps who may enter', async (line) => {
+  test.each([
+    ['service rollback shop_web', 'stderr', 'returns to revision 1, because no task of revisions 2 and 3 has served'],
+    ['stack rollback shop', 'stdout', 'from deploy 4 to deploy 1'],
+  ])('in "%s", and keeps who may enter', async (line, stream, said) => {
     const site = await openSite('good', { update_config: { order: 'stop-first', monitor: '3s' } });
     await site.shell.ok('update --task-history-limit 1');
     const keys = { 'x-routes': ['a.test:80,tls=off,allow=10.0.0.0/8'] };
     for (const image of ['crashing', 'deaf:1', 'deaf:2']) await site.begin(image, 9_000, keys);
     expect(await site.shell.run(line)).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('returns to revision 1, because no task of revisions 2 and 3 has served'),
+      [stream]: expect.stringContaining(said),
     });
     await site.reach('rollback_completed', 'good');
     expect(site.service.spec.Labels['tscluster.routes']).toBe(keys['x-routes'][0]);
@@ -180,13 +183,13 @@ describe('a rollback skips the releases that have never served', () => {
     await site.reach('rollback_started', 'deaf:1');
   });
 
-  test('and warns if another service of the stack returns to such a release', async () => {
+  test('and leaves the choice to the user if another service of the stack has served in one', async () => {
     const site = await openSite('good');
     for (const [at, image] of ['good', 'deaf:1', 'deaf:2'].entries())
       await site.begin(image, 10_000, { others: { worker: { image: `worker:${at}` } } });
     expect(await site.shell.run('stack rollback -d shop')).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining('shop_web will run an earlier release than shop_worker'),
+      code: 1,
+      stderr: expect.stringContaining('deploy 3 has served only in part'),
     });
   });
 
@@ -194,7 +197,7 @@ describe('a rollback skips the releases that have never served', () => {
     const site = await openSite('good', { update_config: { order: 'stop-first', monitor: '3s' } });
     await site.begin('slow', 8_000);
     await site.begin('slow', 25_000, { deploy: { labels: ['a=b'] } });
-    await site.shell.ok('stack rollback shop');
+    await site.shell.ok('service rollback shop_web');
     await site.reach('rollback_completed', 'slow');
   });
 

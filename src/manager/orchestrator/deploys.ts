@@ -98,5 +98,5 @@ function isNews(stored: Stack, judged: Stack): boolean {
 
 function keepOutcome(tx: Transaction, name: string): void {
   const stack = readStack(tx, name, tx.now);
-  if (stack !== undefined) writeHistory(tx, name, withOutcome(stack).history);
+  if (stack !== undefined) writeHistory(tx, name, { ...withOutcome(stack).history, judgedAt: tx.now });
 }

@@ -49,6 +49,9 @@ export interface ApiServiceReturn {
   readonly Present: ServiceSpec;
   /** What the return gives the service. Absent: the deploy did not have it, or see `IsForgotten`. */
   readonly Spec?: ServiceSpec;
+  /** With `Spec`: the revision that it comes from, and the commit of that revision's image. */
+  readonly Revision?: number;
+  readonly Commit?: string;
   /** Its spec in the deploy that the stack leaves, if the two deploys differ in it. */
   readonly Undone?: ServiceSpec;
   /** The deploy had the service, but that revision is gone. */

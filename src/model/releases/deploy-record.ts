@@ -20,6 +20,8 @@ export interface StackHistory {
   readonly left?: number;
   /** The target of a rollback that has begun, and has not ended. */
   readonly returningTo?: number;
+  /** When the leader last stored an outcome, ms since the epoch. That write changes no service. */
+  readonly judgedAt?: number;
   /** The last services that were removed, oldest first. Up to `removedNamesMax`. */
   readonly removed?: readonly RemovedService[];
 }
