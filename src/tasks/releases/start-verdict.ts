@@ -22,7 +22,7 @@ import { slotsOf } from '../slot.ts';
 import { isOnNode } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
-import { hasWorked } from './change.ts';
+import { getChangeTime, hasWorked } from './change.ts';
 import { revisedAt } from './migration.ts';
 
 /** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */
@@ -67,10 +67,15 @@ function judgeFailedStarts(view: ClusterView, service: Service): StartVerdict | 
   const hopeless = tried.flatMap((task) => findHopelessStarts(task) ?? []);
   const [latest] = hopeless.toSorted((one, other) => other.lastAt - one.lastAt);
   // A write since the last failure may have mended its cause, as by a login.
-  if (latest === undefined || hopeless.length < tried.length || latest.lastAt < service.meta.updatedAt)
-    return undefined;
+  if (latest === undefined || hopeless.length < tried.length || latest.lastAt < getWriteTime(service)) return undefined;
   const Message = describeFailedStarts(latest, spec.TaskTemplate.ContainerSpec.Image);
   return { Reason: latest.reason, Message, HasFailed: true, At: latest.lastAt };
+}
+
+/** Returns when the service was last written, leaving out the leader's note of an outcome. */
+function getWriteTime(service: Service): number {
+  const { meta, stackHistory } = service;
+  return stackHistory?.judgedAt === meta.updatedAt ? getChangeTime(service) : meta.updatedAt;
 }
 
 /** Returns the failed starts of the task's slot, unless waiting or another node may still help. */
