@@ -347,7 +347,7 @@ const refusedThere: readonly Difference[] = [
     example: layers(web('ports: null')),
     path: /^Compose refuses$/,
     accepts({ theirs, project }) {
-      const [, key] = /^validating .*\.(\w+) must be a/.exec(theirs) ?? [];
+      const [, key] = /\.(\w+)(?: must be a|: .*<nil>)/.exec(theirs) ?? [];
       return key !== undefined && readAll(project).includes(` ${key}: null`);
     },
   },

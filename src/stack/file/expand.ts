@@ -148,7 +148,8 @@ function build(value: unknown, paths: PathResolver): unknown {
   const contexts = isList(named) ? environment(named) : named;
   const withPath = ([id, key]: [string, unknown]) => [id, typeof key === 'string' && isPath(key) ? paths(key) : key];
   return {
-    ...entry,
+    // As everywhere, a key without a value leaves the earlier value.
+    ...Object.fromEntries(Object.entries(entry).filter(([, one]) => one !== null)),
     ...(typeof context === 'string' && isPath(context) && { context: paths(context) }),
     ...(isList(args) && { args: environment(args) }),
     ...((isList(hosts) || isMapOfTexts(hosts)) && { extra_hosts: extraHosts(hosts) }),

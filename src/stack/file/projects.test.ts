@@ -71,6 +71,13 @@ describe('no default of one file replaces what another says', () => {
     },
   );
 
+  test.each(overlays('build: { context: /own, target: t }', 'build: { context: null, target: null }'))(
+    'a key of build without a value says nothing: %j',
+    async (files) => {
+      expect((await plan(files)).loaded.file.services.a.build).toEqual({ context: '/own', target: 't' });
+    },
+  );
+
   const limits = 'deploy: { resources: { limits: { pids: 5, memory: 5m } } }';
   test.each([
     ['pids_limit: 5, mem_limit: 5m', 'pids_limit: -1, mem_limit: -1', {}],
