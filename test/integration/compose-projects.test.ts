@@ -7,10 +7,27 @@ import { compareProject } from '../compose/compare.ts';
 import { differences } from '../compose/differences.ts';
 import { entryForms, serviceForms } from '../compose/forms.ts';
 import { generateProject } from '../compose/generate.ts';
+import { parseSeeds } from '../sim/seed-range.ts';
 import { composeProgram } from '../support/compose.ts';
 import { isAll } from '../support/tier.ts';
 
 const compose = composeProgram();
+/** The single seeds each show a rare case, such as a secret with two sources, while the generator stays as it is. */
+const seeds = new Set([
+  ...parseSeeds(isAll ? '1..300' : '1..40'),
+  43,
+  56,
+  74,
+  77,
+  78,
+  84,
+  124,
+  132,
+  216,
+  288,
+  469,
+  496,
+]);
 
 test('the reference has a row for each listed difference, with its reason, and no other', () => {
   const page = readFileSync(new URL('../../docs/reference/compose.md', import.meta.url), 'utf8');
@@ -60,8 +77,7 @@ describe.skipIf(!compose)('beside Compose', () => {
 
   test('generated projects show no other, and most are valid for both', async () => {
     const results = [];
-    for (let seed = 1; seed <= (isAll ? 300 : 60); seed++)
-      results.push({ seed, ...(await compareProject(compose, generateProject(seed))) });
+    for (const seed of seeds) results.push({ seed, ...(await compareProject(compose, generateProject(seed))) });
     expect(results.flatMap(({ seed, unlisted }) => unlisted.map((one) => ({ seed, ...one })))).toEqual([]);
     expect(results.filter(({ refusedBy }) => refusedBy === 'none').length).toBeGreaterThan(0.7 * results.length);
   });

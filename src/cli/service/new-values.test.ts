@@ -10,6 +10,7 @@ test.each([
   ...['vm.max_map_count', 'fs/file-max', 'kernel.shmmax.x'].map(
     (name) => [sysctl(name), /set it on each node/] as const,
   ),
+  [{ hostname: '{{.Service.ID}}-{{.Task.Name}}-worker' }, /gives at least 66 characters, and Linux allows 64/],
 ])('%j is refused before any write', async (keys, refusal) => {
   const app = await project(stackWith(keys));
   expect(await app.deploy()).toMatchObject(says(1, refusal));
@@ -19,6 +20,8 @@ test.each([
 test.each([
   ...['UTC', 'CET', 'Europe/London', 'Etc/GMT+3', 'EST5EDT'].map(zone),
   ...['net/core/somaxconn', 'kernel.sem', 'kernel.shmmax', 'fs.mqueue.msg_max', 'kernel.domainname'].map(sysctl),
+  { hostname: '{{.Service.ID}}-{{.Task.Name}}-work' },
+  { hostname: '{{.Node.Hostname}}-{{.Task.Slot}}' },
 ])('%j passes', async (keys) => {
   expect(await (await project(stackWith(keys))).deploy()).toMatchObject({ code: 0 });
 });

@@ -7,6 +7,7 @@ import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
 import { ownLabels } from '../services/labels.ts';
 import type { ServiceSpec } from '../spec.ts';
+import { expandTemplate } from '../values/template.ts';
 
 /** Checks the values of `spec` that none of the `earlier` specs has. Errors: `invalid`. */
 export function checkNewValues(spec: ServiceSpec, earlier: readonly ServiceSpec[]): void {
@@ -24,6 +25,7 @@ interface Rule {
 const rules: readonly Rule[] = [
   { list: ({ Labels }) => [Labels[ownLabels.scheduleZone.name] ?? []].flat(), check: checkZone },
   { list: ({ TaskTemplate }) => Object.keys(TaskTemplate.ContainerSpec.Sysctls ?? {}), check: checkSysctl },
+  { list: listShortestHostname, check: checkHostnameLength },
 ];
 
 /** The names of three letters that the IANA database has. */
@@ -44,5 +46,32 @@ function checkSysctl(name: string): void {
   if (ownSysctls.test(name.replaceAll('/', '.'))) return;
   throw invalid(
     `the sysctl ${name} holds for a whole host, so no container can set it: remove it, and set it on each node, in a file of /etc/sysctl.d`,
+  );
+}
+
+/**
+ * Expands a hostname's template for the first slot, on a node with the shortest name. Lists nothing
+ * if only a node can tell the result.
+ */
+function listShortestHostname({ Name, Labels, TaskTemplate }: ServiceSpec): readonly string[] {
+  const { Hostname = '' } = TaskTemplate.ContainerSpec;
+  if (/\b(if|with)\b/.test(Hostname)) return [];
+  const ID = 'x'.repeat(25);
+  const context = {
+    Service: { ID, Name, Labels },
+    Node: { ID, Hostname: 'x', Platform: { Architecture: 'x', OS: 'x' } },
+    Task: { ID, Name: `${Name}.1.${ID}`, Slot: '1' },
+  };
+  try {
+    return [expandTemplate(Hostname, context, 'hostname')];
+  } catch {
+    return [];
+  }
+}
+
+function checkHostnameLength(name: string): void {
+  if (name.length <= 64) return;
+  throw invalid(
+    `the hostname's template gives at least ${name.length} characters, and Linux allows 64: use shorter parts, such as {{.Task.Slot}} in place of an id`,
   );
 }
