@@ -35,6 +35,7 @@ export class Folders {
   readonly #writers = new Set<Writer>();
   /** By service: when the cluster last had the time to learn of its files. */
   readonly #knownAt = new Map<string, number>();
+  readonly #lastHosts = new Map<string, string>();
   /** By service: until when a command may let it start without its files. */
   readonly #consentEnds = new Map<string, number>();
 
@@ -59,6 +60,11 @@ export class Folders {
     return this.#world.agents.filter(({ volumes }) => paths.some((path) => this.hasFiles(volumes.disk, path)));
   }
 
+  /** Whether the host on which the service last ran has died with its files. */
+  isLost(service: string): boolean {
+    return !this.hostsWith(service).some(({ name }) => name === this.#lastHosts.get(service));
+  }
+
   /** Call before the command is sent. The result undoes it. */
   giveUp(service: string): () => void {
     const before = this.#consentEnds.get(service) ?? -1;
@@ -75,6 +81,7 @@ export class Folders {
     if (!hasFiles && this.#isKnown(task.serviceName))
       this.#world.violate({ invariant: 'empties', text: `${name} in ${path}` });
     this.at(host.volumes.disk, path).add(path);
+    this.#lastHosts.set(task.serviceName, host.name);
     const writer = { task, host, startedAt: this.#now };
     this.#writers.add(writer);
     ended.addEventListener('abort', () => this.#writers.delete(writer));

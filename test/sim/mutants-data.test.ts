@@ -2,18 +2,22 @@
  * Mutants for the checks of files, bystanders and advice. As in `mutants.test.ts`, each scene
  * passes with the real product. None depends on what a seed draws.
  */
+
 import { afterEach, expect, test, vi } from 'vitest';
 import { seededRandom } from '../../src/lib/random.ts';
 import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as handover from '../../src/manager/orchestrator/reconcile/handover.ts';
 import * as update from '../../src/model/releases/update.ts';
+import type { Mount } from '../../src/model/spec.ts';
 import * as problems from '../../src/problems/services.ts';
 import { isOnNode } from '../../src/tasks/task.ts';
 import * as home from '../../src/volumes/home.ts';
 import { DependencyStore } from '../../src/worker/agent/assignments.ts';
 import { NodeTasks } from '../../src/worker/agent/tasks/node-tasks.ts';
+import { BindWatch } from '../../src/worker/agent/volumes/bind-watch.ts';
 import { VolumeReports } from '../../src/worker/agent/volumes/reports.ts';
 import { BackupRun } from './backup-run.ts';
+import { localRoot } from './folders.ts';
 import { BackupCommands } from './operator/backups.ts';
 import { Bystanders } from './operator/bystanders.ts';
 import { HostCommands } from './operator/hosts.ts';
@@ -21,6 +25,7 @@ import { Overlaps } from './operator/overlaps.ts';
 import { Remedies } from './operator/remedies.ts';
 import { ServiceCommands } from './operator/services.ts';
 import { Terminal } from './operator/terminal.ts';
+import { specOf } from './run.ts';
 import type { PoorAdvice } from './violations.ts';
 import type { WorldOptions } from './world.ts';
 
@@ -74,6 +79,14 @@ class OperatedRun extends BackupRun {
     await this.world.pass(1_000);
   }
 
+  /** `web` starts on a2 with this mount, and may then run anywhere. */
+  async deployWeb(mount: Mount): Promise<void> {
+    for (const Constraints of [['node.hostname==a2'], []]) {
+      const ContainerSpec = { Image: 'registry.example/web:1', Mounts: [mount] };
+      await this.put(specOf('web', [], [], { TaskTemplate: { ContainerSpec, Placement: { Constraints } } }), 4_000);
+    }
+  }
+
   reboot(name: string): void {
     this.host(name).powerOff();
     this.host(name).start();
@@ -102,7 +115,27 @@ interface Mutant {
   readonly complaint: RegExp;
 }
 
+const bind: Mount = { Type: 'bind', Source: `${localRoot}/web`, Target: '/files' };
+
+async function loseWebHost(run: OperatedRun): Promise<void> {
+  await run.powerOff('a2');
+  await run.world.pass(10_000);
+}
+
 const mutants: readonly Mutant[] = [
+  {
+    name: 'a node that starts a task on an empty bind',
+    prepare: (run) => run.deployWeb(bind),
+    mutate: () => vi.spyOn(BindWatch.prototype, 'check').mockResolvedValue(),
+    scenario: loseWebHost,
+    complaint: /^empties: /,
+  },
+  {
+    name: "a node that does not report a bind's first write",
+    mutate: () => vi.spyOn(BindWatch.prototype, 'begin').mockReturnValue(),
+    scenario: (run) => run.deployWeb(bind).then(() => loseWebHost(run)),
+    complaint: /^empties: /,
+  },
   {
     name: 'a host that boots a replaced task without waiting for a manager',
     prepare: (run) => run.replaceCopy(),

@@ -19,7 +19,7 @@ export class HostCommands {
   #backedUpAt = 0;
   #hasRestored = false;
   /** The hosts that are gone for good, and the volumes that they had. */
-  readonly #dead: { readonly name: string; readonly volumes: readonly string[] }[] = [];
+  readonly #dead: string[] = [];
   /** By volume: the disk with the folder that was lost last. */
   readonly #unmounted = new Map<string, { readonly host: AgentHost; readonly mount: () => Promise<void> }>();
 
@@ -29,11 +29,15 @@ export class HostCommands {
   }
 
   /** Drains a node with this volume, or ends the drain that is under way. */
-  async drain(volume: string): Promise<void> {
+  drain(volume: string): Promise<void> {
+    return this.drainOneOf(this.#terminal.world.files.holdersOf(volume).map(({ name }) => name));
+  }
+
+  async drainOneOf([first]: readonly string[]): Promise<void> {
     const { world, view } = this.#terminal;
     const drained = world.agents.find(({ name }) => view?.get('node', name)?.spec.Availability === 'drain');
     if (drained !== undefined) return this.setAvailability(drained.name, 'active');
-    return this.setAvailability(world.files.holdersOf(volume)[0]?.name ?? this.#terminal.anyHost(), 'drain');
+    return this.setAvailability(first ?? this.#terminal.anyHost(), 'drain');
   }
 
   async changeDataPath(): Promise<void> {
@@ -78,7 +82,7 @@ export class HostCommands {
   /** A worker with this volume dies for good. */
   loseHost(volume: string, spared: string): void {
     const names = this.#terminal.world.files.hostsWith(volume)?.map(({ name }) => name) ?? [];
-    this.#kill(names, spared);
+    this.kill(names, spared);
   }
 
   /** One end of a move dies for good, in a phase that chance alone would rarely hit. */
@@ -88,20 +92,19 @@ export class HostCommands {
     for (let looks = 0; looks < 400; looks++) {
       const move = [...(terminal.view?.list('move') ?? [])].findLast(({ volumes }) => volumes.includes(volume));
       if (move === undefined || hasEnded(move.phase)) return;
-      if (move.phase === phase) return this.#kill([terminal.oneIn(3) ? move.to : move.from], spared);
+      if (move.phase === phase) return this.kill([terminal.oneIn(3) ? move.to : move.from], spared);
       await sleep(terminal.world.clock, 50);
     }
   }
 
-  #kill(candidates: readonly string[], spared: string): void {
+  /** One of these workers dies for good. */
+  kill(candidates: readonly string[], spared: string): void {
     const { world } = this.#terminal;
     const host = world.agents.find(({ name }) => candidates.includes(name) && name !== spared && name.startsWith('a'));
     if (host === undefined || this.#dead.length === deadMax) return;
     world.trace(`${host.name} dies for good`);
     const volumes = world.files.volumes.filter((one) => host.volumes.disk.contents.has(one));
-    // A disk that is not mounted dies with its host, too.
-    const unmounted = [...this.#unmounted].flatMap(([volume, disk]) => (disk.host === host ? volume : []));
-    this.#dead.push({ name: host.name, volumes: [...new Set([...volumes, ...unmounted])] });
+    this.#dead.push(host.name);
     for (const name of volumes) world.files.destroyed(name, host);
     world.scrap(host);
     this.#excuseUnknown();
@@ -109,14 +112,14 @@ export class HostCommands {
 
   /** A restore brings a removed node back. */
   get listsDeadHost(): boolean {
-    return this.#dead.some(({ name }) => this.#terminal.view?.get('node', name) !== undefined);
+    return this.#dead.some((name) => this.#terminal.view?.get('node', name) !== undefined);
   }
 
-  /** This gives up only the data that no other host and no backup has. */
+  /** This gives up no data. */
   async removeDeadHost(): Promise<void> {
-    const dead = this.#dead.find(({ name }) => this.#terminal.view?.get('node', name) !== undefined);
+    const dead = this.#dead.find((name) => this.#terminal.view?.get('node', name) !== undefined);
     if (dead === undefined) return;
-    await this.#terminal.call(`forget ${dead.name}`, 'node.remove', { id: dead.name, force: true });
+    await this.#terminal.call(`forget ${dead}`, 'node.remove', { id: dead, force: true });
   }
 
   /** Removes the living node of a database by mistake, which gives no data up. False: there is none. */

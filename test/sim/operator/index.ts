@@ -3,6 +3,7 @@
  * faults. Backups and restores go on beside the later commands. `Files` judges what the containers
  * find, `Bystanders` what else a command touches, and `Remedies` the way back to health.
  */
+
 import { sleep } from '../../../src/lib/clock.ts';
 import { seededRandom } from '../../../src/lib/random.ts';
 import type { Service } from '../../../src/model/objects.ts';
@@ -11,6 +12,7 @@ import { mountsOf } from '../files.ts';
 import type { World } from '../world.ts';
 import { BackupCommands } from './backups.ts';
 import { Bystanders } from './bystanders.ts';
+import { FolderCommands } from './folders.ts';
 import { HostCommands } from './hosts.ts';
 import { createOrRemove, rotateSecret } from './objects.ts';
 import { Outside } from './outside.ts';
@@ -44,6 +46,8 @@ export class Operator {
   readonly #stacks: StackCommands | undefined;
   /** Another quarter has this. */
   readonly #site: SiteCommands | undefined;
+  /** Three runs of four have this, but not those below seed 200, on which rare pairs are listed. */
+  readonly #folders: FolderCommands | undefined;
   readonly #bystanders: Bystanders;
   readonly #remedies: Remedies;
   readonly #underWay: Promise<unknown>[] = [];
@@ -71,6 +75,8 @@ export class Operator {
     this.#upkeep = seed % 10 === 1 ? new UpkeepCommands(terminal, this.#hosts) : undefined;
     this.#stacks = seed % 20 === 16 ? new StackCommands(terminal) : undefined;
     this.#site = seed % 10 === 5 ? new SiteCommands(terminal) : undefined;
+    const hasFolders = Math.floor(seed / 200) % 4 !== 0;
+    this.#folders = hasFolders ? new FolderCommands(terminal, this.#services, this.#hosts) : undefined;
     this.#bystanders = new Bystanders(terminal);
     this.#remedies = new Remedies(terminal, { services: this.#services, hosts: this.#hosts, backups: this.#backups });
   }
@@ -80,6 +86,7 @@ export class Operator {
     await this.#outside.connect();
     this.#world.dataPaths.closeSomeTurns();
     await this.#site?.create();
+    await this.#folders?.create();
     for (let count = 0; count < 2; count++) await this.#services.create('service');
     if (this.#terminal.oneIn(4)) return;
     await sleep(this.#world.clock, 2_500);
@@ -102,6 +109,9 @@ export class Operator {
     this.#isActive = true;
     this.#beside(async () => {
       while (this.#isActive && this.#site !== undefined) await this.#site.act();
+    });
+    this.#beside(async () => {
+      while (this.#isActive && this.#folders !== undefined) await this.#folders.act();
     });
     this.#beside(async () => {
       while (this.#isActive) {

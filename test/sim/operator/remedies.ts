@@ -260,7 +260,10 @@ export class Remedies {
     const { spec } = terminal.view?.serviceByName(name) ?? advised;
     const mounts = mountsOf({ spec: spec.TaskTemplate, slot: Number(slot), serviceLabels: spec.Labels });
     const volumes = mounts.map(({ volume }) => volume);
-    await terminal.about(volumes, async () => {
+    const { folders } = terminal.world;
+    // To follow advice gives up only the files that no host has any more.
+    if (request.withoutData && folders.isLost(name)) folders.giveUp(name);
+    await terminal.about([...volumes, ...(volumes.length === 0 ? [advised.id] : [])], async () => {
       const judge = this.#outcomes.beginTaskMove(volumes, request);
       const { outcome, said } = await terminal.attempt(`move ${request.task}`, (backend) =>
         backend.call('task.move', request),

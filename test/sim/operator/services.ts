@@ -106,7 +106,7 @@ export class ServiceCommands {
   /** A release whose new code waits for a job, which may fail. */
   async migrate(service: Service, isBroken: boolean): Promise<void> {
     if (service.spec.Mode.Replicated === undefined) return;
-    const Name = `migrate-${applicationOf(service)?.name}`;
+    const Name = `migrate-${applicationOf(service)?.name ?? 'other'}`;
     const job = this.#terminal.view?.serviceByName(Name);
     const ContainerSpec = { Image: isBroken ? brokenImage : 'registry.example/migrate:1' };
     const TaskTemplate = { ContainerSpec, RestartPolicy: { Condition: 'none' } } as const;
@@ -133,7 +133,7 @@ export class ServiceCommands {
   }
 
   async rename(service: Service): Promise<void> {
-    const spec = { ...service.spec, Name: `${applicationOf(service)?.name}-renamed-${++this.#count}` };
+    const spec = { ...service.spec, Name: `${applicationOf(service)?.name ?? 'other'}-renamed-${++this.#count}` };
     const Constraints = this.#constraints(onlyReads(service));
     const { TaskTemplate } = this.#terminal.oneIn(3) ? withPlacement(spec, { Constraints }) : spec;
     if (await this.remove(service)) await this.#create('rename', { ...spec, TaskTemplate });
