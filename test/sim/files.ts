@@ -8,10 +8,14 @@
  * - no container starts beside a departing writer;
  * - only a host that hears no manager runs or starts a container on data that was given up.
  */
+
 import { defined } from '../../src/lib/defined.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
+import type { Service } from '../../src/model/objects.ts';
+import { isOneOff } from '../../src/model/services/one-off.ts';
 import { isTerminal } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
+import { mountKeptVolumes } from '../../src/model/volumes/kept.ts';
 import { isWanted } from '../../src/tasks/task.ts';
 import type { AgentHost } from './agent-host.ts';
 import type { World } from './world.ts';
@@ -28,6 +32,8 @@ const bootWaitMs = 10_000;
 /** A command that has had no effect after this long will have none. */
 const consentMs = 20_000;
 
+/** Where the operator's services have an anonymous volume. */
+export const anonymousFolder = '/kept';
 export const databaseFolder = '/var/lib/postgresql/data';
 
 /**
@@ -85,7 +91,10 @@ interface Use {
 export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec' | 'slot' | 'serviceLabels'>) {
   if ('tscluster.failover-delay' in serviceLabels) return [];
   return (spec.ContainerSpec.Mounts ?? [])
-    .filter(({ Type, VolumeOptions }) => Type === 'volume' && VolumeOptions?.DriverConfig?.Options === undefined)
+    .filter(
+      ({ Type, Source, VolumeOptions }) =>
+        Type === 'volume' && Source && VolumeOptions?.DriverConfig?.Options === undefined,
+    )
     .map(({ Source = '', Target, ReadOnly }) => ({
       volume: Source.replace('{{.Task.Slot}}', String(slot)),
       writes: ReadOnly !== true,
@@ -93,11 +102,27 @@ export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec
     }));
 }
 
+/** Finds the volume that the host has made for this very task. */
+export function findAnonymousVolume(task: AssignedTask, { volumes }: AgentHost): string | undefined {
+  const mount = task.spec.ContainerSpec.Mounts?.find(({ Target }) => Target === anonymousFolder);
+  return mount && !mount.Source && !isOneOff(task.serviceLabels)
+    ? volumes.disk.findAt(task, anonymousFolder)
+    : undefined;
+}
+
+/** The volumes of a slot of the service, with those that its user sees as kept. */
+export function mountsOfSlot(service: Service, slot: number) {
+  const { TaskTemplate, Labels } = service.spec;
+  return mountsOf({ spec: mountKeptVolumes(service, slot, TaskTemplate), slot, serviceLabels: Labels });
+}
+
 export class Files {
   readonly #world: World;
   /** By volume, oldest first. */
   readonly #histories = new Map<string, History[]>();
   readonly #uses = new Set<Use>();
+  /** The anonymous volumes whose first write the cluster may not know of. They may go with their task. */
+  readonly #unknown = new Set<string>();
   readonly #createdAt = new Map<string, number>();
   readonly #assignedAt = new Map<string, number>();
   readonly #startsFirst = new Set<string>();
@@ -109,7 +134,12 @@ export class Files {
   }
 
   get volumes(): readonly string[] {
-    return [...this.#histories.keys()];
+    return [...this.#histories.keys()].filter((volume) => !this.#unknown.has(volume));
+  }
+
+  /** From now on, the anonymous volume has to last like a named one. */
+  expectKept(volume: string): void {
+    this.#unknown.delete(volume);
   }
 
   /** The hosts that have the last write. Undefined: nothing was written. */
@@ -218,7 +248,11 @@ export class Files {
   }
 
   started(task: AssignedTask, host: AgentHost, ended: AbortSignal): void {
-    for (const mount of mountsOf(task)) {
+    const mounts = mountsOf(task);
+    for (const { volume } of mounts) this.expectKept(volume);
+    const own = findAnonymousVolume(task, host);
+    if (own !== undefined && !this.#histories.has(own)) this.#unknown.add(own);
+    for (const mount of own === undefined ? mounts : [{ volume: own, writes: true, isDatabase: false }]) {
       const use: Use = { ...mount, task, host, dismissedAt: never };
       this.#world.trace(`${nameOf(use)} starts on "${use.volume}": ${textOf(use) || 'nothing'}`);
       for (const other of this.#uses)
@@ -242,7 +276,12 @@ export class Files {
     }
     for (const [volume, histories] of this.#histories) {
       const last = histories.findLast(({ endedAt }) => endedAt === never);
-      if (last?.isReal === true && !last.isDeleted && this.hostsWith(volume)?.length === 0)
+      if (
+        last?.isReal === true &&
+        !last.isDeleted &&
+        !this.#unknown.has(volume) &&
+        this.hostsWith(volume)?.length === 0
+      )
         this.#world.fail(`no disk has the last write to "${volume}": ${last.text}`);
     }
   }

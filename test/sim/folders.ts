@@ -1,17 +1,19 @@
 /**
- * The folders that the only replica of a service has bound. Its container writes a file there as it
- * starts. The model knows the users' commands and the containers, and nothing of what the product
- * records. It checks that no later container of the service starts on an empty folder, unless a
- * command gave the files up.
+ * The files that the only replica of a service has in a bind or an anonymous volume. Its container
+ * writes there as it starts. The model knows the users' commands and the containers, and nothing of
+ * what the product records. It checks that no later container of the service starts on an empty
+ * folder or a new volume, unless a command gave the files up. `Files` follows such a volume's writes.
  *
  * A first write counts once its host has heard the leader for a while, since no manager can know of
  * it sooner. A recovery sets that knowledge back.
  */
+
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
 import { isOneOff } from '../../src/model/services/one-off.ts';
 import { isWanted } from '../../src/tasks/task.ts';
 import type { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
 import type { AgentHost } from './agent-host.ts';
+import { anonymousFolder, findAnonymousVolume } from './files.ts';
 import type { World } from './world.ts';
 
 /** The model follows the binds below these paths. Every host has the same files below the second. */
@@ -25,6 +27,8 @@ interface Writer {
   readonly task: AssignedTask;
   readonly host: AgentHost;
   readonly startedAt: number;
+  /** Absent: the files are in a bind. */
+  readonly volume?: string;
 }
 
 export class Folders {
@@ -36,6 +40,8 @@ export class Folders {
   /** By service: when the cluster last had the time to learn of its files. */
   readonly #knownAt = new Map<string, number>();
   readonly #lastHosts = new Map<string, string>();
+  /** By service: the anonymous volume that the cluster last had the time to learn of. */
+  readonly #knownVolumes = new Map<string, string>();
   /** By service: until when a command may let it start without its files. */
   readonly #consentEnds = new Map<string, number>();
 
@@ -74,26 +80,42 @@ export class Folders {
 
   started(task: AssignedTask, host: AgentHost, ended: AbortSignal): void {
     const path = findFolder(task);
-    if (path === undefined) return;
-    const name = `${task.serviceName}.${task.slot} (${task.id.slice(0, 6)} on ${host.name})`;
-    const hasFiles = this.hasFiles(host.volumes.disk, path);
-    this.#world.trace(`${name} starts on ${path}: ${hasFiles ? 'files' : 'nothing'}`);
-    if (!hasFiles && this.#isKnown(task.serviceName))
-      this.#world.violate({ invariant: 'empties', text: `${name} in ${path}` });
-    this.at(host.volumes.disk, path).add(path);
-    this.#lastHosts.set(task.serviceName, host.name);
-    const writer = { task, host, startedAt: this.#now };
+    const volume = isOneOff(task.serviceLabels) ? undefined : host.volumes.disk.findAt(task, anonymousFolder);
+    if (path !== undefined) this.#useFolder(task, host, path);
+    else if (volume !== undefined) this.#checkVolume(task, host);
+    else return;
+    const writer = { task, host, volume, startedAt: this.#now };
     this.#writers.add(writer);
     ended.addEventListener('abort', () => this.#writers.delete(writer));
   }
 
+  #useFolder(task: AssignedTask, host: AgentHost, path: string): void {
+    const hasFiles = this.hasFiles(host.volumes.disk, path);
+    this.#world.trace(`${nameOf(task, host)} starts on ${path}: ${hasFiles ? 'files' : 'nothing'}`);
+    if (!hasFiles && this.#isKnown(task.serviceName))
+      this.#world.violate({ invariant: 'empties', text: `${nameOf(task, host)} in ${path}` });
+    this.at(host.volumes.disk, path).add(path);
+    this.#lastHosts.set(task.serviceName, host.name);
+  }
+
+  #checkVolume(task: AssignedTask, host: AgentHost): void {
+    const known = this.#knownVolumes.get(task.serviceName);
+    const own = findAnonymousVolume(task, host);
+    if (own === undefined || known === undefined || own === known || !this.#isKnown(task.serviceName)) return;
+    if (!this.#world.files.isGivenUp(known))
+      this.#world.violate({ invariant: 'empties', text: `${nameOf(task, host)} gets "${own}" instead of "${known}"` });
+  }
+
   /** After every step. */
   step(): void {
-    for (const { task, host, startedAt } of this.#writers) {
+    for (const { task, host, volume, startedAt } of this.#writers) {
       const heardMs = Math.min(this.#world.contacts.getHeardMs(host.name), this.#now - startedAt);
       const stored = heardMs < reportMs ? undefined : this.#world.leader()?.process?.store.view.get('task', task.id);
-      if (stored !== undefined && isWanted(stored) && stored.leave === undefined)
-        this.#knownAt.set(task.serviceName, this.#now);
+      if (stored === undefined || !isWanted(stored) || stored.leave !== undefined) continue;
+      this.#knownAt.set(task.serviceName, this.#now);
+      if (volume === undefined) continue;
+      this.#knownVolumes.set(task.serviceName, volume);
+      this.#world.files.expectKept(volume);
     }
   }
 
@@ -118,4 +140,8 @@ function findFolder({ spec, serviceName, serviceLabels }: AssignedTask): string 
   );
   const source = sources.find((one) => [localRoot, sharedRoot].some((root) => one.startsWith(`${root}/`)));
   return source?.replace('{{.Service.Name}}', serviceName);
+}
+
+function nameOf({ serviceName, slot, id }: AssignedTask, host: AgentHost): string {
+  return `${serviceName}.${slot} (${id.slice(0, 6)} on ${host.name})`;
 }

@@ -7,6 +7,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { seededRandom } from '../../src/lib/random.ts';
 import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as handover from '../../src/manager/orchestrator/reconcile/handover.ts';
+import * as keptWrites from '../../src/manager/writes/kept-volumes.ts';
 import * as update from '../../src/model/releases/update.ts';
 import type { Mount } from '../../src/model/spec.ts';
 import * as problems from '../../src/problems/services.ts';
@@ -17,6 +18,7 @@ import { NodeTasks } from '../../src/worker/agent/tasks/node-tasks.ts';
 import { BindWatch } from '../../src/worker/agent/volumes/bind-watch.ts';
 import { VolumeReports } from '../../src/worker/agent/volumes/reports.ts';
 import { BackupRun } from './backup-run.ts';
+import { anonymousFolder } from './files.ts';
 import { localRoot } from './folders.ts';
 import { BackupCommands } from './operator/backups.ts';
 import { Bystanders } from './operator/bystanders.ts';
@@ -123,6 +125,12 @@ async function loseWebHost(run: OperatedRun): Promise<void> {
 }
 
 const mutants: readonly Mutant[] = [
+  {
+    name: 'a leader that keeps no anonymous volume',
+    mutate: () => vi.spyOn(keptWrites, 'keepVolumes').mockReturnValue(),
+    scenario: (run) => run.deployWeb({ Type: 'volume', Target: anonymousFolder }).then(() => loseWebHost(run)),
+    complaint: /^empties: .* instead of/,
+  },
   {
     name: 'a node that starts a task on an empty bind',
     prepare: (run) => run.deployWeb(bind),

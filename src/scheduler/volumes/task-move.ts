@@ -62,15 +62,22 @@ export function planTaskMove(context: MoveContext, request: ControlRequest<'task
   const lost = listLostVolumes(view, consumer).map(({ volume }) => volume);
   if (node !== undefined && !withoutData && lost.length === 0 && homes.every((home) => isAt(view, home, node)))
     return { consumer, target: node, isRepeated: true, leaving: [], switches: [], lost: [] };
+  // A slot that takes another copy of a lost volume keeps those that it can reach. Moves unite them.
+  const stays = (home: VolumeCopy) => !lost.includes(home.volume) && !isOutOfReach(view, home);
+  const kept = lost.length > 0 && !withoutData ? homes.filter(stays) : [];
+  const own = consumer.own.filter((volume) => !kept.some((home) => home.volume === volume));
   const nodes =
-    node === undefined ? listEmptyNodes(view, consumer, homes, lost) : [checkTarget(view, consumer, node, withoutData)];
+    node === undefined
+      ? listEmptyNodes(view, consumer, homes, lost)
+      : [checkTarget(view, { ...consumer, own }, node, withoutData)];
+  const left = homes.filter((home) => !kept.includes(home));
   const target = chooseNode(context, nodes, consumer.task);
   return {
     consumer,
     target,
     isRepeated: false,
     leaving: listLeavingTasks(view, consumer),
-    switches: homes.filter((home) => !isAt(view, home, target)).map((home) => planSwitch(view, consumer, home, target)),
+    switches: left.filter((home) => !isAt(view, home, target)).map((home) => planSwitch(view, consumer, home, target)),
     lost: lost.map((volume) => ({ volume, state: hasCopy(view, getCopy(view, target, volume)) ? 'bound' : 'chosen' })),
   };
 }
@@ -177,9 +184,9 @@ function listEmptyNodes(
 }
 
 /** Returns the node, or refuses it unless it has what the user asked for: a copy, or none. */
-function checkTarget(view: ClusterView, { task, slot, own }: VolumeConsumer, node: Node, withoutData: boolean): Node {
+function checkTarget(view: ClusterView, { slot, own }: VolumeConsumer, node: Node, withoutData: boolean): Node {
   const host = hostnameOf(node);
-  const marked = findMarkedVolume(task, node);
+  const marked = own.find((volume) => getCopy(view, node, volume).reported?.mark !== undefined);
   if (marked !== undefined)
     throw refused(
       `node ${host} has a copy of "${marked}" that a move left: to bring the data there, use tscluster volume move ${marked} ${host}`,

@@ -2,9 +2,11 @@
  * A further operator, whose services keep their files in no named volume. The first operator's
  * commands meet these services, too. `Folders` judges what their containers find.
  */
+
 import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { Mount, ServiceSpec } from '../../../src/model/spec.ts';
+import { anonymousFolder, mountsOfSlot } from '../files.ts';
 import { localRoot, sharedRoot } from '../folders.ts';
 import type { HostCommands } from './hosts.ts';
 import type { ServiceCommands } from './services.ts';
@@ -15,6 +17,7 @@ const boundOptions = { type: 'none', o: 'bind', device: `${localRoot}/${own}` };
 
 /** By the name of a service, which returns after its removal. */
 const mounts: Readonly<Record<string, Mount>> = {
+  notes: { Type: 'volume', Target: anonymousFolder },
   wiki: { Type: 'bind', Source: `${localRoot}/${own}`, Target: '/files' },
   media: { Type: 'bind', Source: `${sharedRoot}/${own}`, Target: '/files' },
   forum: {
@@ -36,7 +39,7 @@ export class FolderCommands {
     this.#terminal = terminal;
     this.#services = services;
     this.#hosts = hosts;
-    this.#names = [...new Set([1, 2].map(() => terminal.pick(Object.keys(mounts))))];
+    this.#names = ['notes', terminal.pick(['wiki', 'wiki', 'media', 'forum'])];
   }
 
   async create(): Promise<void> {
@@ -50,7 +53,9 @@ export class FolderCommands {
     const name = terminal.pick(this.#names);
     const service = terminal.view?.serviceByName(name);
     if (service === undefined) return this.#create(name);
-    const holders = terminal.world.folders.hostsWith(name).map((host) => host.name);
+    const { files, folders } = terminal.world;
+    const kept = mountsOfSlot(service, 1).flatMap(({ volume }) => files.holdersOf(volume));
+    const holders = [...folders.hostsWith(name), ...kept].map((host) => host.name);
     await terminal.pick<() => unknown>([
       () => services.act('restart', service),
       () => services.deploy(service),
@@ -59,21 +64,26 @@ export class FolderCommands {
       () => hosts.drainOneOf(holders),
       () => hosts.drainOneOf(holders),
       () => terminal.oneIn(2) && hosts.kill(holders, services.commonHost),
-      () => this.#startEmpty(service),
+      // The first operator gives volumes up.
+      () => mounts[name].Source && this.#startEmpty(service),
     ])();
   }
 
   async #create(Name: string): Promise<void> {
     const terminal = this.#terminal;
+    // Only a service of the same image gets a kept volume back, and only one that stops first keeps it.
+    const kept = [...(terminal.view?.list('volume') ?? [])].findLast(({ keptFor }) => keptFor?.service === Name);
+    const Image = `${kept?.keptFor.repository ?? `registry.example/${Name}`}:1`;
+    const mayOverlap = Boolean(mounts[Name].Source) && terminal.oneIn(3);
     const spec: ServiceSpec = {
       Name,
       Labels: {},
       Mode: { Replicated: { Replicas: 1 } },
       TaskTemplate: {
-        ContainerSpec: { Image: `registry.example/${Name}:1`, Mounts: [mounts[Name]] },
+        ContainerSpec: { Image, Mounts: [mounts[Name]] },
         RestartPolicy: { Condition: 'any', Delay: terminal.between(0, 2) * 1e9 },
       },
-      UpdateConfig: { Order: terminal.oneIn(3) ? 'start-first' : 'stop-first' },
+      UpdateConfig: { Order: mayOverlap ? 'start-first' : 'stop-first' },
     };
     await terminal.call(`create ${Name}`, 'service.create', { spec });
   }

@@ -8,7 +8,7 @@ import { sleep } from '../../../src/lib/clock.ts';
 import { seededRandom } from '../../../src/lib/random.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import { hasFiles, listCopies } from '../../../src/volumes/claims.ts';
-import { mountsOf } from '../files.ts';
+import { mountsOfSlot } from '../files.ts';
 import type { World } from '../world.ts';
 import { BackupCommands } from './backups.ts';
 import { Bystanders } from './bystanders.ts';
@@ -327,10 +327,8 @@ export class Operator {
   }
 }
 
-function volumesOf({ spec }: Service): readonly string[] {
-  const { Replicated } = spec.Mode;
+function volumesOf(service: Service): readonly string[] {
+  const { Replicated } = service.spec.Mode;
   const slots = Replicated ? Array.from({ length: Replicated.Replicas || 1 }, (_, at) => at + 1) : [0];
-  return slots
-    .flatMap((slot) => mountsOf({ spec: spec.TaskTemplate, slot, serviceLabels: spec.Labels }))
-    .map(({ volume }) => volume);
+  return slots.flatMap((slot) => mountsOfSlot(service, slot)).map(({ volume }) => volume);
 }

@@ -16,7 +16,7 @@ import { TaskState } from '../../../src/model/task-state.ts';
 import { serviceProblems } from '../../../src/problems/services.ts';
 import { isWanted } from '../../../src/tasks/task.ts';
 import { findUnsafeOrder } from '../advice-order.ts';
-import { mountsOf } from '../files.ts';
+import { mountsOfSlot } from '../files.ts';
 import type { BackupCommands } from './backups.ts';
 import type { HostCommands } from './hosts.ts';
 import { Outcomes } from './outcomes.ts';
@@ -257,8 +257,7 @@ export class Remedies {
   async #moveTask(request: ControlRequest<'task.move'>, advised: Service): Promise<void> {
     const terminal = this.#terminal;
     const [name = '', slot] = request.task.split('.');
-    const { spec } = terminal.view?.serviceByName(name) ?? advised;
-    const mounts = mountsOf({ spec: spec.TaskTemplate, slot: Number(slot), serviceLabels: spec.Labels });
+    const mounts = mountsOfSlot(terminal.view?.serviceByName(name) ?? advised, Number(slot));
     const volumes = mounts.map(({ volume }) => volume);
     const { folders } = terminal.world;
     // To follow advice gives up only the files that no host has any more.
