@@ -21,7 +21,9 @@ export function listLostVolumes(view: ClusterView, consumer: VolumeConsumer): re
   return consumer.own.flatMap((volume) => {
     const backup = findAwaited(view, consumer, listBackupRecords(view, volume));
     const lost = backup ?? findAwaited(view, consumer, listRemovedClaims(view, volume));
-    return lost === undefined ? [] : { volume, lineage: lost.lineage, backup };
+    // Without a backup, a slot waits at the old copy that a move has left, which says more.
+    const hasOldCopy = () => backup === undefined && findHome(view, consumer, volume)?.reported?.mark !== undefined;
+    return lost === undefined || hasOldCopy() ? [] : { volume, lineage: lost.lineage, backup };
   });
 }
 

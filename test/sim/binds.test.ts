@@ -173,7 +173,7 @@ test('an update that sends it to an empty folder fails, and leaves the old task 
 test('service run does not start on an empty folder either', async () => {
   const run = await BindRun.make();
   await run.shell.ok('service stop web');
-  await run.set('a1', 'drain');
+  run.setFiles('a1', false);
   const { code, stdout, stderr } = await run.shell.run('service run web -- true');
   expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining('has no files on this node')]);
 });

@@ -44,6 +44,20 @@ test('stack rm --volumes names each volume that it keeps, with a command that re
   expect(await list()).toEqual(['data', 'idle']);
 });
 
+test('stack rm --volumes also gives up a volume that was lost with its node, so the next deploy starts', async () => {
+  const scene = await Scene.make();
+  const compose = (constraints: string[]) => ({
+    services: { web: { image: 'v1', volumes: ['own:/own'], deploy: { ...quick, placement: { constraints } } } },
+    volumes: { own: {} },
+  });
+  await deploy(scene, { 'compose.yaml': compose(['node.hostname==a4']) });
+  scene.world.files.giveUp('shop_own', {});
+  scene.world.agents.find(({ name }) => name === 'a4').powerOff();
+  await scene.sh('node rm --force a4');
+  expect(await scene.shell.ok('stack rm --volumes shop')).toContain('Removing volume shop_own');
+  expect((await deploy(scene, { 'compose.yaml': compose([]) })).code).toBe(0);
+});
+
 test('stack rm --volumes says which other service still uses a volume that it keeps', async () => {
   const scene = await Scene.make();
   const services = { tool: { image: 'v1', volumes: ['data:/data:ro'], deploy: { replicas: 0 } } };

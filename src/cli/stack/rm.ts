@@ -10,7 +10,7 @@ import { describeError, describeNotFound } from '../describe-error.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readNode, readTask } from '../read-task.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
-import { keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
+import { declaresVolume, keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -131,7 +131,9 @@ async function findVolumes(
     client.volumes.list(),
     client.services.list(),
   ]);
-  const names = (labelled.Volumes ?? []).map(({ Name }) => Name);
+  // The next stack of this name would wait for a volume that was lost with a removed node.
+  const lost = (all.Lost ?? []).filter(({ Name, Slots }) => services.some((one) => declaresVolume(one, Name, Slots)));
+  const names = [...new Set([...(labelled.Volumes ?? []), ...lost].map(({ Name }) => Name))];
   const others = everyService.filter(({ Spec }) => Spec.Labels[stackLabel] !== stack);
   const kept = (all.Volumes ?? [])
     .filter((volume) => !names.includes(volume.Name) && listUsers(volume, services).length > 0)

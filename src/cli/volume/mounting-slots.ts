@@ -1,5 +1,6 @@
 /** Which services mount a volume, as a client can tell from the lists of services and volumes. */
 
+import { stackLabel } from '../../model/services/labels.ts';
 import type { ApiService } from '../../client/index.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { parseSlot } from '../../tasks/name.ts';
@@ -25,4 +26,13 @@ export function keepMountingSlots(
 export function mountsVolume({ ID, Spec, TsCluster }: ApiService, volume: string, slot?: number): boolean {
   if (TsCluster?.KeptVolumes?.some(({ Name }) => Name === volume)) return true;
   return listMounts(imaginedTask({ id: ID, spec: Spec }, slot), volume).length > 0;
+}
+
+/** Whether one of these slots is the service's, and mounts the volume as one of its own stack. */
+export function declaresVolume({ ID, Spec }: ApiService, volume: string, slots: readonly string[]): boolean {
+  return slots
+    .map(parseSlot)
+    .filter(({ service }) => service === Spec.Name)
+    .flatMap(({ number }) => listMounts(imaginedTask({ id: ID, spec: Spec }, number), volume))
+    .some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] === Spec.Labels[stackLabel]);
 }

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { createControlApi } from '../../manager/controlapi/index.ts';
+import { moveTask } from '../../manager/controlapi/volumes/task-move.ts';
 import { nginx, obedient, rests, World, worldOf } from '../../manager/orchestrator/testing/world.ts';
 import { decideMove, listForgottenMoves } from '../../manager/volumes/decide.ts';
 import { applyReport } from '../../manager/writes/claims.ts';
@@ -446,6 +447,20 @@ describe('a task with its own volume', () => {
     await release(world);
     await world.advance(1_000);
     expect(nodesOf(world)).toEqual(['n2']);
+  });
+
+  test('gets a node of its own from task move, although the slot before it is not placed yet', async () => {
+    const world = await worldOf(3);
+    await world.cluster(5);
+    const TaskTemplate = db('data-{{.Task.Slot}}', { Placement: { MaxReplicas: 1 } });
+    await world.spec('db', { TaskTemplate, ...replicas(3) });
+    for (const id of ['n1', 'n2', 'n3']) await control(world).call('node.remove', { id, force: true });
+    for (const id of ['n4', 'n5', 'n6']) await world.node(id);
+    await world.stop();
+    const hosts: string[] = [];
+    for (const slot of [1, 2, 3])
+      hosts.push((await moveTask(world, { task: `db.${slot}`, withoutData: true })).hostname);
+    expect(hosts.sort()).toEqual(['n4', 'n5', 'n6']);
   });
 
   test('gets no node when its service is removed while it waits', async () => {

@@ -17,14 +17,14 @@ import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findDefect, getCopy, hasFiles, isOutOfReach } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer, mayLiveOn } from '../../volumes/consumers.ts';
-import { findDataWait } from '../../volumes/data-notes.ts';
+import { findDataWait, listOwningSlots } from '../../volumes/data-notes.ts';
 import { findHomes, listOtherWriters, mayGiveUp, mayPartFrom } from '../../volumes/home.ts';
 import { listLostVolumes } from '../../volumes/lost.ts';
 import { findMarkedVolume } from '../../volumes/moves.ts';
 import { listBlockingOperations, refuseDuring } from '../../volumes/operations.ts';
 import { isReady } from '../node-info.ts';
 import { explanation } from '../refusal-text.ts';
-import { scheduleGroup } from '../schedule.ts';
+import { placeAt, scheduleGroup } from '../schedule.ts';
 import { type MoveContext } from './move-plan.ts';
 
 export interface TaskMovePlan {
@@ -202,12 +202,20 @@ function checkTarget(view: ClusterView, { slot, own }: VolumeConsumer, node: Nod
 /** Chooses a node with room for the task's successor, before any task stops. */
 export function chooseNode({ view, index, now }: MoveContext, nodes: readonly Node[], task: Task): Node {
   const successor = imagineSuccessor(view, task, now);
+  // An earlier command may have chosen a node for another slot, whose task is not there yet.
+  const service = view.get('service', task.serviceId);
+  const expected = (service === undefined ? [] : listOwningSlots(view, service)).flatMap((other) => {
+    const isAway = other.task.slot !== task.slot && index.infoOfTask(other.task.id) === undefined;
+    const info = isAway ? index.get(findHomes(view, other)[0]?.node.id ?? '') : undefined;
+    const next = imagineSuccessor(view, other.task, now);
+    return info !== undefined && placeAt(info, next) === undefined ? { nodeId: info.node.id, task: next } : [];
+  });
   const { placed, refusals } = scheduleGroup(
     nodes.flatMap(({ id }) => index.get(id) ?? []),
     [successor],
     now,
   );
-  for (const { nodeId } of placed) index.release(nodeId, successor.id);
+  for (const one of [...placed, ...expected]) index.release(one.nodeId, one.task.id);
   const node = nodes.find(({ id }) => id === placed[0]?.nodeId);
   if (node !== undefined) return node;
   throw refused(`${displayName(task, undefined)} cannot move: ${explanation(refusals)}`);
