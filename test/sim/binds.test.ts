@@ -1,6 +1,8 @@
 /** The only replica of a service stays with the files of its binds. `Folders` objects to an empty start. */
+
 import { expect, test } from 'vitest';
 import type { Mount, ServiceSpec } from '../../src/model/spec.ts';
+import { ClusterIndex, placeByVolumes } from '../../src/scheduler/index.ts';
 import { localRoot, sharedRoot } from './folders.ts';
 import { Run, specOf } from './run.ts';
 import { Shell } from './shell.ts';
@@ -98,6 +100,17 @@ test('it tries each node once, waits without using up its attempts, and comes ho
   await run.expectOn(['a1'], 15_000);
   expect(await run.readProblems()).not.toContain('web.1');
   expect((await run.shell.run('task move --without-data web.1')).stderr).toContain('does not wait for its data');
+});
+
+test('a task that waits does not start empty while its service is being removed', async () => {
+  const run = await BindRun.make();
+  await run.set('a1', 'drain');
+  await run.world.pass(5_000);
+  const task = run.tasks.find(({ nodeId }) => nodeId === '');
+  await run.shell.ok('service rm web');
+  const index = ClusterIndex.of(run.view.list('node'), [], 0);
+  const context = { view: run.view, index, now: 0, spec: undefined };
+  expect(placeByVolumes([task], context)).toEqual({ placed: [], waiting: [], free: [] });
 });
 
 test('it starts on the node to which its owner has copied the files', async () => {

@@ -4,7 +4,7 @@ import { pairs } from './operator/overlaps.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';
 
 const withRarePairs = [46, 71, 90, 195, 820_866];
-const withFolders = [200, 236];
+const withFolders = [231, 236];
 const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs, ...withFolders])];
 const results = new Map<number, Promise<Result>>();
 

@@ -15,7 +15,7 @@ import type { Move, MoveSpec } from '../../model/volumes/move.ts';
 import { listHeldNodeIds } from '../../model/volumes/volume-hold.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
-import { mayWriteToBind } from '../../tasks/volumes/binds.ts';
+import { listNeededSources, mayWriteToBind } from '../../tasks/volumes/binds.ts';
 import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
@@ -63,7 +63,8 @@ export function placeByVolumes(tasks: readonly Task[], context: PlacementContext
     const consumer = getConsumer(view, task, context.spec);
     // The task of a removed service is about to be removed, too. Until then it must not start
     // empty.
-    if (consumer === undefined && listLocalVolumes(view, task).length > 0) continue;
+    if (consumer === undefined && listLocalVolumes(view, task).length + listNeededSources(view, task).length > 0)
+      continue;
     const { info, among, wait, returning = task, leavesBehind } = decidePlacement(task, context);
     if (wait !== undefined) {
       waiting.push({ task, ...wait });

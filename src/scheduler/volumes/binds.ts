@@ -8,7 +8,13 @@ import type { BindHome } from '../../model/volumes/bind.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { adviseAfterRemoval, adviseOnReturn } from '../../tasks/node-removal.ts';
 import { mayRunOn } from '../../tasks/task.ts';
-import { findBindHome, findStoredHome, listDataBinds, listNeededSources } from '../../tasks/volumes/binds.ts';
+import {
+  expandSource,
+  findBindHome,
+  findStoredHome,
+  listDataBinds,
+  listNeededSources,
+} from '../../tasks/volumes/binds.ts';
 import { faultyAfterFailures, groupKey, type NodeInfo } from '../node-info.ts';
 import { describeRefusal } from '../refusal-text.ts';
 import { refusalAt } from '../schedule.ts';
@@ -100,8 +106,12 @@ function waitForFiles(
   const why = info === undefined ? 'it was removed' : refusal ? describeRefusal(task, info.node, refusal) : ofFitting;
   const hasOldNode = index.infos().some(({ node }) => node.status.state === 'ready' && !node.description?.checksBinds);
   const old = hasOldNode ? '; nodes of an earlier release cannot check for them, so upgrade those' : '';
-  const err = `waiting for its files in ${listed(needed)}, which were on node ${home.hostname} (${why})${old}`;
+  const err = `waiting for its files in ${showPaths(task, needed, info?.node)}, which were on node ${home.hostname} (${why})${old}`;
   return { err, until, waitsFor: { code: 'node', nodeId: home.nodeId, isForBinds: true } };
+}
+
+function showPaths(task: Task, sources: readonly string[], node: Node | undefined): string {
+  return listed(sources.map((source) => (node && expandSource(source, { ...task, nodeId: node.id }, node)) ?? source));
 }
 
 /** Lists the ways to the files of a task that waits for them, and last the way without them. */
@@ -129,6 +139,6 @@ function offerEmptyStart(task: Task): readonly Advice[] {
 export function warnOfBinds(view: ClusterView, task: Task): readonly string[] {
   const needed = listNeededSources(view, task);
   if (needed.length === 0) return [];
-  const summary = `${displayName(task, undefined)} has files in ${listed(needed)}, which do not move: unless another node has files there too, it will wait`;
+  const summary = `${displayName(task, undefined)} has files in ${showPaths(task, needed, view.get('node', task.nodeId))}, which do not move: unless another node has files there too, it will wait`;
   return [addAdvice(summary, offerEmptyStart(task).slice(1)).text];
 }

@@ -151,6 +151,7 @@ export class ServiceCommands {
     else files.recall(spec.Name);
     const outcome = await this.#terminal.call(`${verb} ${spec.Name}`, 'service.act', { verb, of: 'service', id });
     if (verb === 'stop' && outcome === 'done') files.dismiss(spec.Name);
+    if (verb === 'start' && outcome === 'refused') await this.#removeSecondServer(id);
   }
 
   async scale(service: Service, wanted?: number): Promise<void> {
@@ -158,6 +159,13 @@ export class ServiceCommands {
     const Replicas = wanted ?? this.#terminal.between(0, applicationOf(service)?.replicasMax ?? 1);
     const isDone = await this.update('scale', service, { Mode: { Replicated: { Replicas } } });
     if (isDone && Replicas === 0) this.#terminal.world.files.dismiss(service.spec.Name);
+    if (!isDone) await this.#removeSecondServer(service.id);
+  }
+
+  /** Another database has taken the volume while this one did not run, so one of them has to go. */
+  async #removeSecondServer(id: string): Promise<void> {
+    const service = this.#terminal.view?.get('service', id);
+    if (service !== undefined && /two database servers/i.test(this.#terminal.lastSaid)) await this.remove(service);
   }
 
   async constrain(service: Service): Promise<void> {

@@ -26,6 +26,8 @@ const refusals: readonly ErrorKind[] = ['invalid', 'not_found', 'already_exists'
 
 export class Terminal {
   readonly world: World;
+  /** The error of the last command that has ended. */
+  lastSaid = '';
   readonly #random: Random;
   /** By the id of a service or the name of a volume: until when a command on it may take effect. */
   readonly #commanded = new Map<string, number>();
@@ -97,6 +99,7 @@ export class Terminal {
     world.trace(`operator: ${what}`);
     const answer = await this.send(process, command);
     world.trace(`operator: ${what}: ${answer.outcome} ${answer.said}`);
+    this.lastSaid = answer.said;
     return answer;
   }
 
