@@ -1,7 +1,7 @@
 /** Which services mount a volume, as a client can tell from the lists of services and volumes. */
 
-import { stackLabel } from '../../model/services/labels.ts';
 import type { ApiService } from '../../client/index.ts';
+import { stackLabel } from '../../model/services/labels.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { parseSlot } from '../../tasks/name.ts';
 import { listMounts } from '../../tasks/volumes/volumes.ts';
