@@ -48,6 +48,8 @@ export interface FirstStartPlan extends Omit<FirstStart, 'state'> {
   /** The files that the image puts into an empty volume. */
   readonly imageFiles: readonly string[];
   readonly isAnonymous: boolean;
+  /** The next task may get this anonymous volume again. */
+  readonly mayBeKept?: true;
   /** The name of the task's service. Absent: 0.8.0 has made the plan. */
   readonly service?: string;
   readonly isInStack?: boolean;

@@ -8,13 +8,13 @@ import { defined } from '../../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { pollUntil } from '../../../lib/poll.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
-import { stackLabel } from '../../../model/services/labels.ts';
+import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
 import type { Mount } from '../../../model/spec.ts';
 import type { Listener } from '../../../model/task.ts';
 import { identifyDatabase, isBitnami, isTemporaryServer, isWithin } from '../../../model/volumes/database-servers.ts';
 import { databases, initScriptsFolder } from '../../../model/volumes/databases.ts';
 import { describeAcceptance, describeInterruptedStart, type FirstStart } from '../../../model/volumes/first-start.ts';
-import { isLocalVolume, isNamedVolume } from '../../../model/volumes/volume.ts';
+import { type AnonymousVolume, isLocalVolume, isNamedVolume } from '../../../model/volumes/volume.ts';
 import { readListeners } from '../../network/listeners.ts';
 import type { ImageConfig } from '../../registry/manifest.ts';
 import { resolveInRoot } from '../../storage/rootfs.ts';
@@ -40,6 +40,7 @@ export interface PreparedDatabase {
   /** The spec's mounts with their templates expanded, and the image's volumes. */
   readonly wanted: readonly Mount[];
   readonly mounts: readonly OciMount[];
+  readonly anonymous?: readonly AnonymousVolume[];
   withImage<T>(work: (root: string) => Promise<T>): Promise<T>;
 }
 
@@ -72,12 +73,15 @@ export async function planFirstStart(
   const imageFiles = await withImage(async (root) => listFiles(clock, await resolveInRoot(root, mount.Target)));
   const hasFiles = files.length >= filesMax || files.some((file) => !imageFiles.includes(file));
   if (hasFiles && pgData === undefined) return undefined;
-  const isWhole = isNamedVolume(mount) && !mount.VolumeOptions?.Subpath;
-  const [facts] = isWhole ? await volumes.list(false, mount.Source) : [];
+  const name = isNamedVolume(mount)
+    ? mount.Source
+    : prepared.anonymous?.find(({ target }) => isAt(bound, target))?.name;
+  const [facts] = name !== undefined && !mount.VolumeOptions?.Subpath ? await volumes.list(false, name) : [];
   return {
     folder: bound.source,
     imageFiles,
     isAnonymous: !mount.Source,
+    ...(!mount.Source && ownLabels.sticky.read(task.serviceLabels) && { mayBeKept: true }),
     isCertain: true,
     service: task.serviceName,
     isInStack: task.serviceLabels[stackLabel] !== undefined,
@@ -224,9 +228,10 @@ export class FirstStartWatch {
    */
   async #judgeEnd(isBroken: boolean): Promise<void> {
     const record = this.#record;
-    const { isAnonymous, resumes } = this.#plan;
-    // The next task gets a new anonymous volume, and so begins anew.
-    if ((record?.state !== 'open' && record?.state !== 'over') || isAnonymous || resumes) return;
+    const { isAnonymous, mayBeKept, resumes } = this.#plan;
+    // An anonymous volume is kept only once its task has run, which a health check delays.
+    const beginsAnew = isAnonymous && (mayBeKept !== true || (this.#isChecked && record?.state === 'open'));
+    if ((record?.state !== 'open' && record?.state !== 'over') || beginsAnew || resumes) return;
     const server = (await this.#readLastServer()) ?? record.server;
     if (server === 'final') return this.#save('over');
     if (server !== undefined) return this.#save('cut');
