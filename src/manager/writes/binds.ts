@@ -1,4 +1,6 @@
-/** Every change of a `BindHome` (`model/volumes/bind.ts`). Each function belongs in one transaction. */
+/**
+ * Every change of a `BindHome` (`model/volumes/bind.ts`). Each function belongs in one transaction.
+ */
 
 import { sameSpec } from '../../model/equal.ts';
 import type { Node, Task } from '../../model/objects.ts';

@@ -1,11 +1,13 @@
-/** The folders of hosts in which a service's only replica keeps files. `design/volumes.md` has why. */
+/**
+ * The folders of hosts in which a service's only replica keeps files. `design/volumes.md` has why.
+ */
 
 /**
  * Records where a service's only replica last ran, and which of its writable binds had files.
  *
  * 1. The next task goes to that node while the node is up and fits.
- * 2. Any node rejects the task if one of those folders is empty there. So shared storage fails over,
- *    and a share that is not mounted is noticed.
+ * 2. Any node rejects the task if one of those folders is empty there. So shared storage fails
+ *    over, and a share that is not mounted is noticed.
  * 3. A rejection uses up no attempt. Each node that fits is tried, and the task then waits.
  * 4. The record follows the folder: one that its task empties is no longer asked for.
  * 5. Only `task move --without-data` gives the files up.

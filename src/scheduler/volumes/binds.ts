@@ -1,4 +1,6 @@
-/** Places a task near the files of its binds (`model/volumes/bind.ts`), and advises on them. Pure. */
+/**
+ * Places a task near the files of its binds (`model/volumes/bind.ts`), and advises on them. Pure.
+ */
 
 import { listed } from '../../lib/listed.ts';
 import type { Node, Task } from '../../model/objects.ts';
@@ -66,7 +68,9 @@ export function placeByBinds(request: PlacementRequest, placement: VolumePlaceme
   return { ...placement, among, ...(further === undefined && only && { info: only }) };
 }
 
-/** Finds a task of a removed service of the same name, which may still write to the node's files. */
+/**
+ * Finds a task of a removed service of the same name, which may still write to the node's files.
+ */
 function findRemovedWriter(view: ClusterView, { serviceId, serviceName }: Task, node: Node): Task | undefined {
   return [...view.tasksOfNode(node.id)].find(
     (other) => other.serviceName === serviceName && other.serviceId !== serviceId && mayRunOn(other, node),

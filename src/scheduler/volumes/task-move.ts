@@ -62,7 +62,7 @@ export function planTaskMove(context: MoveContext, request: ControlRequest<'task
   const lost = listLostVolumes(view, consumer).map(({ volume }) => volume);
   if (node !== undefined && !withoutData && lost.length === 0 && homes.every((home) => isAt(view, home, node)))
     return { consumer, target: node, isRepeated: true, leaving: [], switches: [], lost: [] };
-  // A slot that takes another copy of a lost volume keeps those that it can reach. Moves unite them.
+  // A slot that takes another copy of a lost volume keeps those in reach. Moves unite them.
   const stays = (home: VolumeCopy) => !lost.includes(home.volume) && !isOutOfReach(view, home);
   const kept = lost.length > 0 && !withoutData ? homes.filter(stays) : [];
   const own = consumer.own.filter((volume) => !kept.some((home) => home.volume === volume));

@@ -14,8 +14,8 @@ const lookMsMax = 10_000;
 /** How long the report of a task's end waits for a file server. */
 const lastLookMs = 2_000;
 /**
- * A folder that its task has emptied counts as filled only after this many looks in a row. It may be
- * a queue, whose every change would otherwise be a write of the managers.
+ * A folder that its task has emptied counts as filled only after this many looks in a row. It may
+ * be a queue, whose every change would otherwise be a write of the managers.
  */
 const refillLooks = 6;
 
@@ -31,7 +31,9 @@ export class EmptyBindError extends ClusterError {
   }
 }
 
-/** Refuses a node that lacks files which the task needs. Creates nothing. Errors: `EmptyBindError`. */
+/**
+ * Refuses a node that lacks files which the task needs. Creates nothing. Errors: `EmptyBindError`.
+ */
 export async function checkBinds(folders: Folders, binds: readonly TaskBind[] = []): Promise<void> {
   for (const { path, needsFiles } of binds)
     if (needsFiles === true && (await folders?.hasBindFiles?.(path)) === false) throw new EmptyBindError(path);
@@ -58,7 +60,9 @@ export class BindWatch {
     this.#binds = binds;
   }
 
-  /** Takes over what the managers have sent last. A task that runs already is watched from now on. */
+  /**
+   * Takes over what the managers have sent last. A task that runs already is watched from now on.
+   */
   update(binds: readonly TaskBind[] = []): void {
     const isFirst = this.#binds.length === 0 && binds.length > 0;
     this.#binds = binds;
@@ -72,7 +76,9 @@ export class BindWatch {
     return checkBinds(this.#options.folders, own?.map((path) => ({ path, needsFiles: true })) ?? this.#binds);
   }
 
-  /** Begins to watch. Only a container that has passed `check` makes an empty folder the right one. */
+  /**
+   * Begins to watch. Only a container that has passed `check` makes an empty folder the right one.
+   */
   begin(): void {
     this.stop();
     this.#watching = new AbortController();
