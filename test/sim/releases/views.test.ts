@@ -25,6 +25,13 @@ test('a service whose new code waits for a migration is updating', async () => {
   expect((await rig.run('service ls')).text).toMatch(/shop_api .* api:2 +updating\n/);
 });
 
+test('a deploy that takes itself back advises no further rollback', async () => {
+  const rig = await Rig.open(describeShop({}, true));
+  const { text } = await rig.deploy({ migrate: 'bad:2', api: 'api:2' }, '--rollback-on-failure');
+  expect(text).toContain('the deploy has failed, and has rolled back shop_api');
+  expect(text).not.toContain('stack rollback');
+});
+
 test('the history tells a scaling apart from the revision before it', async () => {
   const rig = await openWeb(1);
   const readChanges = async () => (await rig.run('service history --format {{.Changes}} shop_web')).text.split('\n');
