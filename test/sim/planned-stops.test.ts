@@ -193,11 +193,13 @@ describe('a rollback skips the releases that have never served', () => {
     });
   });
 
-  test('but not one that began to serve after it was overtaken', async () => {
+  test('also a deploy that was overtaken before it served, which --to still reaches', async () => {
     const site = await openSite('good', { update_config: { order: 'stop-first', monitor: '3s' } });
     await site.begin('slow', 8_000);
     await site.begin('slow', 25_000, { deploy: { labels: ['a=b'] } });
-    await site.shell.ok('service rollback shop_web');
+    await site.shell.ok('stack rollback shop');
+    await site.reach('rollback_completed', 'good');
+    await site.shell.ok('stack rollback --to 2 shop');
     await site.reach('rollback_completed', 'slow');
   });
 
