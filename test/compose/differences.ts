@@ -161,25 +161,6 @@ const misread: readonly Difference[] = [
   },
   {
     subject:
-      'A variable, label, mount or the like that comes twice, by `extends` or in a top-level entry, with another value between',
-    reason: intended,
-    example: layers(
-      web(
-        'environment: [A=own], extends: b',
-        '  b: { extends: c, environment: [A=b] }\n  c: { image: x, environment: [A=own] }',
-      ),
-    ),
-    path: /^services\.\w+\.((build\.|deploy\.)?(environment|labels|args|sysctls)\..*|secrets|configs|volumes)$|^(networks|volumes)\.\w+\.labels\./,
-    accepts({ path, ours, theirs, project }) {
-      const listTargets = (value) =>
-        Array.isArray(value) ? value.map(({ target }) => target).sort() : value !== undefined;
-      const isExtending = countIn(project, new RegExp(`\n  ${path.split('.')[1]}: .*extends: `)) > 0;
-      const hasLayers = path.startsWith('services') ? isExtending : project.named.length > 2;
-      return hasLayers && isDeepStrictEqual(listTargets(ours), listTargets(theirs));
-    },
-  },
-  {
-    subject:
       '`!reset` on one variable, label or host, which an earlier file has in a list, or which two earlier files have merged',
     reason: intended,
     example: layers(web('environment: [A=1]'), web('environment: { A: !reset null }')),
@@ -243,6 +224,29 @@ const misread: readonly Difference[] = [
       theirs === 'none' &&
       (path.endsWith('OUTER') ? ours === 'outer' : ours === 'inner' && isOfInclude(path.split('.')[1], project)),
   },
+  {
+    subject:
+      'A variable, label, mount or the like that comes twice, by `extends` or in a top-level entry, with another value between',
+    reason: intended,
+    example: layers(
+      web(
+        'environment: [A=own], extends: b',
+        '  b: { extends: c, environment: [A=b] }\n  c: { image: x, environment: [A=own] }',
+      ),
+    ),
+    path: /^services\.\w+\.((build\.|deploy\.)?(environment|labels|args|sysctls)\..*|secrets|configs|volumes)$|^(networks|volumes)\.\w+\.labels\./,
+    accepts({ path, ours, theirs, project }) {
+      const listTargets = (value) =>
+        Array.isArray(value) ? value.map(({ target }) => target).sort() : value !== undefined;
+      const isExtending = countIn(project, new RegExp(`\n  ${path.split('.')[1]}: .*extends: `)) > 0;
+      const hasLayers = path.startsWith('services') ? isExtending : project.named.length > 2;
+      // Beside that, a secret or config keeps only its last target.
+      const stays = ({ source, target }) =>
+        ours.some((use) => use.target === target) || !ours.some((use) => use.source === source);
+      const kept = /\.(secrets|configs)$/.test(path) && ours ? theirs?.filter(stays) : theirs;
+      return hasLayers && isDeepStrictEqual(listTargets(ours), listTargets(kept));
+    },
+  },
 ];
 
 /** Whether an included file has the service, or the one that it extends. */
@@ -284,6 +288,18 @@ const refusedHere: readonly Difference[] = [
       const [, image] = /another service builds (\w+):latest differently/.exec(ours) ?? [];
       const users = [...theirValues].filter(([path, value]) => path.endsWith('.image') && value === image);
       return users.filter(([path]) => theirValues.has(path.replace(/image$/, 'build.context'))).length > 1;
+    },
+  },
+  {
+    subject: 'With `--build`, a secret of a build that is external or comes from a driver',
+    reason: 'The build runs on your machine, which lacks the content.',
+    example: layers(web('build: { secrets: [s] }', 'secrets: { s: { external: true } }')),
+    path: /^we refuse$/,
+    accepts({ ours, theirValues }) {
+      const [, key] = /build.secrets: the secret "(\w+)" needs a file/.exec(ours) ?? [];
+      return (
+        key !== undefined && ['file', 'environment'].every((source) => !theirValues.has(`secrets.${key}.${source}`))
+      );
     },
   },
   {
@@ -347,6 +363,7 @@ const refusedThere: readonly Difference[] = [
     example: layers(web('ports: null')),
     path: /^Compose refuses$/,
     accepts({ theirs, project }) {
+      if (/^panic: .* is nil/.test(theirs)) return / (context|pid|ipc|network_mode): null/.test(readAll(project));
       const [, key] = /\.(\w+)(?: must be a|: .*<nil>)/.exec(theirs) ?? [];
       return key !== undefined && readAll(project).includes(` ${key}: null`);
     },
