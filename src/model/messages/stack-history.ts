@@ -47,7 +47,7 @@ export interface ApiStackReturn {
 export interface ApiServiceReturn {
   readonly Name: string;
   readonly Present: ServiceSpec;
-  /** What the return gives the service. Absent: the deploy did not have it, or see `IsForgotten`. */
+  /** What the return gives the service. Absent: the deploy lacked it, or see `IsForgotten`. */
   readonly Spec?: ServiceSpec;
   /** With `Spec`: the revision that it comes from, and the commit of that revision's image. */
   readonly Revision?: number;
@@ -66,4 +66,18 @@ export interface ApiServiceReturn {
   readonly LaterWriters?: readonly string[];
   /** With `LaterWriters`: the return undoes more than the last deploy. */
   readonly NeedsChoice?: true;
+}
+
+/** Where the rollback of a service goes. It has either `to` or `toDeploy`. */
+export interface RollbackTarget {
+  /** The number of a revision, see `service history`. The number of replicas stays. */
+  readonly to?: number;
+  /** With `to`: the service returns to its spec and size before this, its last deploy. */
+  readonly deploy?: number;
+  /** With `to`, which is then ignored: a job keeps its spec and does not run. */
+  readonly takeBack?: boolean;
+  /** The deploy to which the service's stack is returning. */
+  readonly toDeploy?: number;
+  /** With `toDeploy`: the secrets return too. */
+  readonly withSecrets?: boolean;
 }
