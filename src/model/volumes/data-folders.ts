@@ -13,8 +13,8 @@ import type { Database } from './databases.ts';
 type Subject = Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>;
 
 /**
- * Finds the volume or bind with a database's files to which the service writes. It need not be known
- * as their server, since an owner's script may start one.
+ * Finds the volume or bind with a database's files to which the service writes. It need not be
+ * known as their server, since an owner's script may start one.
  */
 export function dataFolderOf(spec: Subject): { readonly target: string; readonly database: Database } | undefined {
   if (!ownLabels.database.read(spec.Labels)) return undefined;

@@ -37,7 +37,8 @@ export async function markStaleBuilds(
     if (own?.Commit === undefined || sources === undefined || entry.Commit !== undefined) return entry;
     const New = await readCommit(sources.context, ctx.env);
     if (New === undefined) return entry;
-    // A deploy does not write an unchanged job, so only the image's other services know of a rebuild.
+    // A deploy does not write an unchanged job, so only the image's other services know of a
+    // rebuild.
     const alike = running.filter(({ Spec }) => imageIn(Spec) === imageIn(own.Spec));
     const commits = new Set([own.Commit, ...alike.flatMap(({ RebuiltFrom }) => RebuiltFrom ?? [])]);
     const why = await findDifference(ctx, sources, commits, New);

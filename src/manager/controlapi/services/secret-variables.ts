@@ -7,7 +7,9 @@ import { listSecretVariables, secretVariablesKind, toVariable } from '../../../m
 import type { SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
-/** Checks the variables of a spec that is about to be written. `serviceId` is absent for a new one. */
+/**
+ * Checks the variables of a spec that is about to be written. `serviceId` is absent for a new one.
+ */
 export function checkVariables(view: ClusterView, spec: ServiceSpec, serviceId = ''): void {
   const variables = listSecretVariables(spec.TaskTemplate.ContainerSpec);
   for (const [name, { SecretID, SecretName }] of variables)

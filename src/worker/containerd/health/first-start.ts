@@ -187,7 +187,9 @@ export class FirstStartWatch {
     if (this.isOpen) await this.#save('over');
   }
 
-  /** Records which server the container runs, until its first start has ended or `stopped` aborts. */
+  /**
+   * Records which server the container runs, until its first start has ended or `stopped` aborts.
+   */
   async follow(view: ContainerView, stopped: AbortSignal): Promise<void> {
     this.#view = view;
     const signal = AbortSignal.any([stopped, this.#ended.signal]);
