@@ -41,6 +41,8 @@ export interface ApiStackReturn {
   readonly RouteSecrets: readonly SecretChange[];
   /** One of the deploy's migrations or one-time jobs has not succeeded. */
   readonly LacksRun?: true;
+  /** The last deploy that has worked among those that this one followed. */
+  readonly Further?: number;
 }
 
 /** All its specs have their passwords masked. */

@@ -18,6 +18,8 @@ export interface StackHistory {
   readonly present: number;
   /** The deploy that a rollback has left for the present one. Absent: no rollback has led here. */
   readonly left?: number;
+  /** That rollback was the one of `--rollback-on-failure`, and no user has asked for one since. */
+  readonly isAutomatic?: true;
   /** The target of a rollback that has begun, and has not ended. */
   readonly returningTo?: number;
   /** When the leader last stored an outcome, ms since the epoch. That write changes no service. */
