@@ -1,7 +1,7 @@
 /** The exit code of a deploy and its entry in the history come from one verdict of the leader. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { MemoryExecutor } from '../../../src/worker/executor/memory.ts';
-import { describeServer, Rig } from './rig.ts';
+import { completed, describeServer, Rig } from './rig.ts';
 
 const describeNew = (image: string, more = {}) => describeServer(image, { 'x-progress-deadline': undefined, ...more });
 const describeSite = (image: string, port: number) => describeNew(image, { 'x-routes': [`a.test:${port},tls=off`] });
@@ -85,4 +85,37 @@ test('a route whose node cannot tell where the program listens fails neither', a
   const rig = await open();
   for (const { programs } of rig.world.agents) programs.showsListeners = false;
   expect(await deploy(rig, describeSite('good', 8080))).toMatchObject({ code: 0, outcome: 'worked' });
+});
+
+const nowhere = { placement: { constraints: ['node.labels.gpu == yes'] } };
+
+test.each([
+  ['a missing image', describeServer('absent:1')],
+  ['a service that crashes', describeServer('bad:1')],
+  ['a service that fits no node', describeServer('api:1', { deploy: nowhere })],
+  ['a job that fits no node', describeServer('once:1', { deploy: { mode: 'replicated-job', ...nowhere } })],
+])('%s fails the command and the entry at its own deadline', async (_, added) => {
+  expect(await deploy(await open(), added)).toEqual({
+    code: 1,
+    text: expect.stringContaining('no progress within the progress deadline'),
+    outcome: 'failed: shop_added: no progress within the progress deadline',
+  });
+});
+
+test('the deadline of an entry counts from the end of a long migration, and a late start still works', async () => {
+  const rig = await open();
+  rig.services.migrate = { image: 'long:1', restart: 'no', 'x-progress-deadline': '12s' };
+  rig.refuse('api:1', 'added');
+  await deploy(rig, describeServer('api:1', { depends_on: { migrate: completed } }), '--detach');
+  for (const [waitMs, outcome] of [
+    [20_000, /^unfinished/],
+    [16_000, /^unfinished: shop_added/],
+    [12_000, /^failed: shop_added/],
+  ] as const) {
+    await rig.world.pass(waitMs);
+    expect(await rig.read('stack history --format {{.Outcome}} shop')).toMatch(outcome);
+  }
+  rig.refused.clear();
+  await rig.world.pass(40_000);
+  expect(await readOutcome(rig)).toBe('worked');
 });
