@@ -125,6 +125,7 @@ test.each([
   ['shared storage', [bind(`${sharedRoot}/web`)], {}],
   ['a socket', [bind('/run/app.sock')], {}],
   ['logs', [bind('/srv/web/logs'), bind('/srv/web/out', '/var/log/nginx')], {}],
+  ['scratch files', [bind('/tmp/web')], {}],
   ['a cache', [bind('/srv/web/out', '/app/.cache')], {}],
   ['a read-only bind', [{ ...bind('/srv/web/out'), ReadOnly: true }], {}],
   ['x-sticky: false', [bind('/srv/web/out')], { Labels: { 'tscluster.sticky': 'false' } }],
@@ -134,6 +135,15 @@ test.each([
   await run.world.pass(11_000);
   run.host('a1').powerOff();
   await run.expectOn(elsewhere, 12_000);
+});
+
+test('a database waits for its files below /tmp', async () => {
+  const run = await BindRun.make([bind('/tmp/pgdata', '/var/lib/postgresql/data')]);
+  run.setFiles('a1', true, '/tmp/pgdata');
+  await run.world.pass(11_000);
+  run.host('a1').powerOff();
+  await run.expectOn([], 12_000);
+  expect(await run.readProblems()).toContain('web.1 is waiting for its files in /tmp/pgdata');
 });
 
 test('a folder that its task has emptied is not asked for, in a restart or in a failover', async () => {
