@@ -44,6 +44,7 @@ test.each<[string, string[], (volume: Volume) => unknown, object]>([
   ['a link', [], ({ folder }) => symlinkSync('/', join(folder, 'link')), written],
   ['a copy with its old time', [], ({ make }) => utimesSync(make('copy'), 1, 1), written],
   ["a file beside the image's", ['z/a'], ({ make }) => make('b'), mixed],
+  ["a file beside Git's placeholders", ['.keep', 'a/.gitkeep', 'b/.gitignore'], ({ make }) => make('db'), written],
   ["a write to the image's file", ['a'], ({ folder }) => appendFileSync(join(folder, 'a'), 'row'), mixed],
 ])('what %s counts as', async (_, files, act, expected) => {
   const volume = await fill(...files);

@@ -23,6 +23,8 @@ const entriesMax = 200_000;
 /** All searches of a node together take one part in so many of its time. */
 const restFactor = 50;
 const disposableFolder = /^(\.?cache|tmp|logs?|node_modules)$/;
+/** These only hold an empty folder in Git, so no later image misses its own. */
+const placeholder = /(^|\/)\.(keep|gitkeep|gitignore)$/;
 
 /** Spaces out the searches of a node, so that large volumes which nobody writes cost little. */
 export class WriteFinder {
@@ -65,7 +67,7 @@ async function findWrites(search: WriteSearch): Promise<Writes> {
       const { birthtimeMs, ctimeMs, mtimeMs } = await lstat(posix.join(folder, path));
       const isNew = (birthtimeMs || ctimeMs) > filledAt;
       isWritten ||= isNew || Math.min(mtimeMs, ctimeMs) > filledAt;
-      hasImageFiles ||= !isNew;
+      hasImageFiles ||= !isNew && !placeholder.test(path);
       if (isWritten && hasImageFiles) break;
     }
   } catch {
