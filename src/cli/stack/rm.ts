@@ -59,7 +59,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
   const tellStops = createStopTeller(ctx, client, services);
   const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
-  for (const { kind, name, remove } of removals) {
+  const carryOut = async ({ kind, name, remove }: Removal): Promise<void> => {
     ctx.stdout.write(`Removing ${kind} ${name}\n`);
     try {
       // Networks and volumes stay until the last task of the removed services has stopped.
@@ -70,14 +70,18 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
       ctx.stderr.write(`Failed to remove ${kind} ${name}: ${describeError(error)}\n`);
       ctx.fail(1);
     }
-  }
+  };
+  for (const removal of removals) await carryOut(removal);
   printWarnings(ctx, { Warnings: kept });
-  if (detach !== false) return;
+  if (!waits) return;
   await waitUntil(ctx, { ...wait, pollMs }, async () => {
     if (!(await mayRun(client, services))) return true;
     await tellStops();
     return false;
   });
+  // A task that first writes to an anonymous volume as it stops gives the stack one more.
+  for (const late of volumes ? (await findVolumes(client, stack, [])).own : [])
+    if (!own.some(({ name }) => name === late.name)) await carryOut(late);
 }
 
 /** Makes a function that names the tasks of these removed services which are slow to stop. */
