@@ -164,6 +164,17 @@ export class Client {
     }
   }
 
+  /** Starts the tasks empty that wait for a volume of a removed node, as `node rm` advises. */
+  async giveUpLostVolumes(): Promise<void> {
+    for (;;) {
+      const backend = this.#world.leader()?.process?.manager.backend;
+      for (const { id, status } of backend?.view.list('task') ?? [])
+        if (status.err?.includes('which no node has'))
+          await this.#call(backend, 'task.move', { task: id, withoutData: true });
+      await sleep(this.#world.clock, 1_000);
+    }
+  }
+
   /** A fault may have swallowed a promotion, or may still demote. So this repeats without end. */
   promoteManagers(): void {
     for (const { name } of this.#world.managers) void this.setRole(name, 'manager');

@@ -44,6 +44,7 @@ describe('a node that was removed by force while no manager could reach it', () 
     await world.pass(60_000);
     expect(agent.attempts).toBe(attempts); // also after a restart
     for (const manager of world.managers) world.run(manager.start());
+    world.run(world.client.giveUpLostVolumes());
     await world.until(() => world.wrongService(), 60_000);
   });
 

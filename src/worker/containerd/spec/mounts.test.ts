@@ -33,7 +33,7 @@ async function written(content: string, templating: Pick<ConfigSpec, 'Templating
   let files: readonly TaskFile[] = [];
   await taskMounts({
     task,
-    image: { volumes: [] },
+    image: { volumes: [], env: [], entrypoint: [], command: [] },
     templates: templateContext(task, { hostname: 'h1', platform: { architecture: 'x86_64', os: 'linux' } }),
     dependencies: {
       secret: () => ({ spec: { Name: 'st_pw', Labels: {}, Data: base64('hush') } }),
@@ -68,7 +68,7 @@ test('templates in the options and labels of a volume are expanded for its task'
   const make = async (request: unknown) => (made.push(request), '/volume');
   await taskMounts({
     task: { ...task, spec: { ContainerSpec: { Image: 'x', Mounts } } },
-    image: { volumes: [] },
+    image: { volumes: [], env: [], entrypoint: [], command: [] },
     templates: templateContext(task, { hostname: 'h1', platform: { architecture: 'x86_64', os: 'linux' } }),
     volumes: { use: make },
     canProtectSubmounts: async () => true,

@@ -95,7 +95,7 @@ async function tcpServer(answer: (data: Buffer) => Buffer | undefined = () => un
 }
 
 test.each([
-  ['{{upper .Name | lower | title}}', 'Web.1.t1'],
+  ['{{upper .Name | lower | title}}', 'Web.1.T1'],
   ['{{index (split .ImageName ":") 1}}/{{index (split .ImageName ":") 2}}', '1/'],
   ['{{join (split .Name ".") "-"}}{{pad (truncate .ID 2) 1 0}}', 'web-1-t1 c0'],
   ['{{json .ContainerLabels}}', '{"tier":"front"}'],
