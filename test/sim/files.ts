@@ -87,13 +87,16 @@ interface Use {
   dismissedAt: number;
 }
 
-/** The volumes that a task of this slot has to wait for. */
+/**
+ * The volumes that a task of this slot has to wait for. A volume that the cluster has a record of,
+ * such as a kept one, reaches its node with an empty list of options.
+ */
 export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec' | 'slot' | 'serviceLabels'>) {
   if ('tscluster.failover-delay' in serviceLabels) return [];
   return (spec.ContainerSpec.Mounts ?? [])
     .filter(
       ({ Type, Source, VolumeOptions }) =>
-        Type === 'volume' && Source && VolumeOptions?.DriverConfig?.Options === undefined,
+        Type === 'volume' && Source && Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length === 0,
     )
     .map(({ Source = '', Target, ReadOnly }) => ({
       volume: Source.replace('{{.Task.Slot}}', String(slot)),
