@@ -132,6 +132,13 @@ const mutants: readonly Mutant[] = [
     complaint: /^empties: .* instead of/,
   },
   {
+    name: 'a task that does not wait for its kept volume',
+    prepare: (run) => run.deployWeb({ Type: 'volume', Target: anonymousFolder }),
+    mutate: () => vi.spyOn(home, 'findHomes').mockReturnValue([]),
+    scenario: loseWebHost,
+    complaint: /^files: .* web\.1 .* sees nothing/,
+  },
+  {
     name: 'a node that starts a task on an empty bind',
     prepare: (run) => run.deployWeb(bind),
     mutate: () => vi.spyOn(BindWatch.prototype, 'check').mockResolvedValue(),
