@@ -9,6 +9,7 @@ import { groupBy } from '../../lib/group-by.ts';
 import { quote } from '../../lib/text.ts';
 import type { RunMark, SavedClaim } from '../../model/backups/backup.ts';
 import type { Labels } from '../../model/spec.ts';
+import type { KeptOwner } from '../../model/volumes/kept.ts';
 import type { Snapshot } from './repository.ts';
 
 /**
@@ -49,6 +50,8 @@ export interface VolumeNote extends SavedClaim {
   readonly hostname: string;
   /** Absent: the volume has no labels, or the backup has not saved them. */
   readonly labels?: Labels;
+  /** Whose anonymous volume it is, since nothing else names it once its stack is gone. */
+  readonly kept?: KeptOwner | undefined;
 }
 
 export interface SavedVolume extends VolumeNote, Part {
@@ -99,9 +102,9 @@ export class RunWriter {
     this.#number = (parseRuns(filterOwnSnapshots(present, clusterId)).at(-1)?.number ?? 0) + 1;
   }
 
-  volume(part: number, { volume, lineage, generation, slots, createdAt, hostname, labels }: VolumeNote): Header {
+  volume(part: number, { volume, lineage, generation, slots, createdAt, hostname, labels, kept }: VolumeNote): Header {
     const tags = { part, volume, lineage, generation, slot: slots, created: createdAt, node: hostname };
-    return this.#header(`/volume-${volume}.tar`, { ...tags, label: encodeLabels(labels) });
+    return this.#header(`/volume-${volume}.tar`, { ...tags, label: encodeLabels(labels), kept: encodeOwner(kept) });
   }
 
   images(part: number): Header {
@@ -184,6 +187,23 @@ function parseVolumeNote(snapshot: Snapshot): VolumeNote {
     createdAt: Number(readTag(snapshot, 'created')) || 0,
     hostname: readTag(snapshot, 'node'),
     ...defined({ labels: decodeLabels(readTagValues(snapshot, 'label')) }),
+    ...defined({ kept: decodeOwner(readTagValues(snapshot, 'kept')) }),
+  };
+}
+
+function encodeOwner(owner: KeptOwner | undefined): readonly string[] {
+  return owner === undefined ? [] : encodeLabels({ ...owner, slot: String(owner.slot) });
+}
+
+function decodeOwner(tags: readonly string[]): KeptOwner | undefined {
+  const { service, repository, slot, target, filledBy, stack } = decodeLabels(tags) ?? {};
+  if (!service || !repository || !slot || !target) return undefined;
+  return {
+    service,
+    repository,
+    slot: /^\d+$/.test(slot) ? Number(slot) : slot,
+    target,
+    ...defined({ filledBy, stack }),
   };
 }
 

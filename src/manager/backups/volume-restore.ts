@@ -41,6 +41,7 @@ import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
 import type { Transaction } from '../store/port.ts';
 import { adoptRestored } from '../writes/backups.ts';
+import { restoreKeptVolume } from '../writes/kept-volumes.ts';
 import { askToLeave } from '../writes/leave.ts';
 import { abandonHolds, beginHold, endHold } from '../writes/volume-holds.ts';
 import type { SavedVolume } from './catalogue.ts';
@@ -240,7 +241,11 @@ export class VolumeRestore {
     const givenUp = findPresentCopy(tx, this.#saved);
     adoptRestored(tx, this.#saved, target);
     endHold(tx, this.#hold.id);
-    return givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp]);
+    const { kept } = this.#saved;
+    return [
+      ...(givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp])),
+      ...(kept === undefined ? [] : restoreKeptVolume(tx, volume, kept)),
+    ];
   }
 
   /**
