@@ -73,6 +73,10 @@ describe('a rollback on the first deploy', () => {
     [rollBack, on(1, { told: [], serving: typo.serving }), refused(typo)],
   ];
   const lost = (faults: object, tag = 1) => on(tag, { faults, serving: { web: 'down' } });
+  const startAfterMend = (serving: object) => [
+    ...afterTypo,
+    [run('stack start shop'), on(1, { serving }), on(1, { serving, code: 1 })],
+  ];
 
   test.each([
     ['refuses', again(refused()), 'accepted'],
@@ -82,7 +86,47 @@ describe('a rollback on the first deploy', () => {
     ['leaves a mistyped password', [...afterTypo, [run('stack start shop'), on(1), lost(typo.faults)]], 'accepted'],
     ['excuses no outage with a good password', [...afterTypo, [run('stack start shop'), on(1), lost({})]], 'down'],
     ['excuses no outage after a good deploy', [...afterTypo, [deploy(3), on(3), lost(typo.faults, 3)]], 'down'],
+    ['lets a start report the outage of both builds', startAfterMend({ web: 'down' }), 'accepted'],
+    ['lets no start fail once the service is back', startAfterMend({}), 'exit 1'],
+    ['lets no start fail for another service', startAfterMend({ worker: 'down' }), 'exit 1'],
   ])('%s', (_, rows, found) => expect(judge(rows)).toBe(found));
+});
+
+describe('a rollback after a rotation, which leaves the stopped web on a revoked password', () => {
+  const takenBack = [...returning, 'Not undone: … the content that was taken back from shop_web. To set it back'];
+  const stopped = { serving: { web: 'stopped' } };
+  const crashed = { faults: { worker: 'second' } };
+  const lost = { serving: { web: 'down' }, faults: { web: 'first' } };
+  const play = ({ rotated = { ...stopped, ...crashed }, told = takenBack, last = lost, between = [] }) => [
+    [step({ does: 'write', password: 'second' }), on(1, rotated)],
+    ...deployed(2),
+    [rollBack, on(1, { told: returning, ...stopped }), on(1, { told, ...stopped })],
+    ...between,
+    [run('stack start shop'), on(1), on(1, last)],
+  ];
+
+  test.each([
+    ['does so if the new one has crashed the worker', {}, 'accepted'],
+    ['may not if it has crashed nothing', { rotated: stopped }, 'down'],
+    ['may not if web has served with it', { rotated: { ...crashed, serving: { web: 'web:1 second' } } }, 'down'],
+    ['has to say so', { told: returning }, 'down'],
+    ['excuses no outage with a good password', { last: { ...lost, faults: {} } }, 'down'],
+    ['excuses no outage with the new password', { last: { ...lost, faults: { web: 'second' } } }, 'down'],
+    ['excuses no outage after a later deploy', { between: deployed(1) }, 'down'],
+  ])('%s', (_, change, found) => expect(judge(play(change))).toBe(found));
+});
+
+describe('a deploy that 0.8.0 rolls back', () => {
+  const denied = step({ does: 'deny', image: 'web:2' }, ...deploy(2).actions);
+
+  test.each([
+    ['stays if one node is denied an image', denied, on(2), 'accepted'],
+    ['stays for no other reason', deploy(2), on(2), 'otherwise,otherwise'],
+    ['may not leave a service behind', denied, on(2, { images: { web: 'web:1' } }), 'otherwise'],
+    ['may not leave an old task', denied, on(2, { serving: { web: 'web:1 first + web:2 first' } }), 'otherwise'],
+    ['may not leave a service down', denied, on(2, { serving: { web: 'down' } }), 'down,exit 0'],
+    ['may not exit with 1', denied, on(2, { code: 1 }), 'otherwise,otherwise'],
+  ])('%s', (_, one, now, found) => expect(judge([[one, on(1, { code: 1 }), now]])).toBe(found));
 });
 
 test.each([

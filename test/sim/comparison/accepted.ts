@@ -5,7 +5,7 @@
 import type { Difference } from './differences.ts';
 import { findRightTarget, lacksEarlierDeploy } from './lineage.ts';
 import { down, type Ending, type List, type Outcome } from './list.ts';
-import { asksForCode, isNamed, listServing } from './mixes.ts';
+import { asksForCode, isNamed, listFiles, listServing } from './mixes.ts';
 
 /** One list, played on both builds. */
 export interface Pair {
@@ -75,14 +75,66 @@ function isRefusalAtFirstDeploy({ at, kind, subject }: Difference, pair: Pair): 
   return kind === 'otherwise' && servesImage(pair, at, subject, pair.candidate.outcomes[step].images[subject]);
 }
 
-/** Whether a service is down on a password that crashes it, and that a refused rollback has left. */
+/** Returns the password in the spec of a service, if the service crashes with it. */
+function readBadPassword(outcome: Outcome | undefined, key: string): string | undefined {
+  return outcome?.faults[key]?.match(/^\w+$/)?.[0];
+}
+
+/**
+ * Whether a service is down on a password that crashes it, and that a refused rollback has left.
+ * Its update stays paused after a mend, which later commands report while it is down on both builds.
+ */
 function isPasswordAfterRefusal({ at, kind, subject }: Difference, pair: Pair): boolean {
   const step = findRollback(pair, at);
   if (step === undefined || !isRightlyRefused(pair, step)) return false;
   const [then, now] = [pair.candidate.outcomes[step], pair.candidate.outcomes[at]];
-  const hasKept = (key: string) => /^\w+$/.test(now?.faults[key] ?? '') && now.faults[key] === then.faults[key];
-  if (kind === 'down') return hasKept(subject);
-  return (kind === 'exit 1' || kind === 'slow') && Object.keys(now.faults).some(hasKept);
+  const left = Object.keys(then.faults).filter((key) => readBadPassword(then, key) !== undefined);
+  const hasKept = (key: string) => now.faults[key] === then.faults[key];
+  const isDownOnBoth = (key: string) => [now, pair.base.outcomes[at]].every(({ serving }) => serving[key] === down);
+  if (kind === 'down') return left.includes(subject) && hasKept(subject);
+  return (kind === 'exit 1' && left.some(isDownOnBoth)) || (['exit 1', 'slow'].includes(kind) && left.some(hasKept));
+}
+
+/**
+ * Whether a service is down on a revoked password, because a rollback has said that it takes the
+ * later one from it. That one has crashed code, and the service has never served with it.
+ */
+function isOnEarlierPassword({ at, kind, subject }: Difference, { list, candidate: { outcomes } }: Pair): boolean {
+  const hasReturned = (key: string): boolean => {
+    const old = readBadPassword(outcomes[at], key);
+    const told = new RegExp(`content that was taken back from [^.]*\\bshop_${key}\\b`);
+    const step = outcomes.findLastIndex(
+      (one, step) => step <= at && one.rollback?.told.some((line) => told.test(line)),
+    );
+    const actions = list.steps.slice(0, step + 1).flatMap((one) => one.actions);
+    const later = actions.findLast(({ does }) => does === 'write')?.password;
+    const before = outcomes.slice(0, step);
+    return (
+      old !== undefined &&
+      step >= 0 &&
+      outcomes[at].serving[key] === down &&
+      old !== later &&
+      !list.steps.slice(step + 1, at + 1).some((one) => one.actions.some(({ does }) => does === 'deploy')) &&
+      before.some(({ faults }) => Object.values(faults).includes(later)) &&
+      !before.some((one) => readPassword(one, key) === later)
+    );
+  };
+  return kind === 'down' ? hasReturned(subject) : kind === 'slow' && Object.keys(outcomes[at].faults).some(hasReturned);
+}
+
+/** Whether a deploy has brought its release although one node is denied an image, where the base has failed. */
+function isKeptBesideDeniedNode({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const { list, base, candidate } = pair;
+  const release = listFiles(list, at).at(-1);
+  const now = candidate.outcomes[at];
+  return (
+    kind === 'otherwise' &&
+    list.steps[at].actions.some(({ does }) => does === 'deny') &&
+    base.outcomes[at].code === 1 &&
+    now.code === 0 &&
+    Object.keys(release).every((key) => now.images[key] === release[key]) &&
+    servesImage(pair, at, subject, release[subject])
+  );
 }
 
 /** Whether the step that gives the worker a second replica on its volume has failed, and has left the worker as it was. */
@@ -117,6 +169,18 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     reason: 'A rotation is no deploy. On 0.8.0, a repeated rollback gave up a password that had crashed code since.',
     changelog: 'It then takes back no `secret update` either',
     covers: isPasswordAfterRefusal,
+  },
+  {
+    name: 'a rollback gives up a password that has crashed code',
+    reason: 'Nothing tells it from a typo. 0.8.0 kept it if it was set before the undone deploy.',
+    changelog: 'gives up a `secret update` that has crashed code',
+    covers: isOnEarlierPassword,
+  },
+  {
+    name: 'a release stays although one node is denied its image',
+    reason: 'The other node runs it. The client of 0.8.0 gave up before that node was tried.',
+    changelog: 'A release is not rolled back because one node is denied its image',
+    covers: isKeptBesideDeniedNode,
   },
   {
     name: 'a second replica on a volume is refused',
