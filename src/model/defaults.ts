@@ -111,7 +111,7 @@ export function nanosToMs(nanos: number): number {
   return Math.round(nanos / 1e6);
 }
 
-export function replicasOf(spec: ServiceSpec): number {
+export function replicasOf(spec: Pick<ServiceSpec, 'Mode'>): number {
   return spec.Mode.Replicated?.Replicas ?? 1;
 }
 
@@ -123,7 +123,10 @@ export function stopGraceMs(spec: TaskSpec): number {
  * Returns the size of a replicated job. Without a total every concurrent task completes once, as in
  * Docker's API.
  */
-export function jobSizeOf(spec: ServiceSpec): { readonly maxConcurrent: number; readonly totalCompletions: number } {
+export function jobSizeOf(spec: Pick<ServiceSpec, 'Mode'>): {
+  readonly maxConcurrent: number;
+  readonly totalCompletions: number;
+} {
   const maxConcurrent = spec.Mode.ReplicatedJob?.MaxConcurrent ?? 1;
   return { maxConcurrent, totalCompletions: spec.Mode.ReplicatedJob?.TotalCompletions ?? maxConcurrent };
 }

@@ -1,6 +1,6 @@
 /** Which old task a slot copies while the service's new code is held. Pure. */
 
-import { sameSpec } from '../../model/equal.ts';
+import { sameMode, sameSpec } from '../../model/equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { revisionId } from '../../model/releases/revisions.ts';
 import { isScaled } from '../../model/releases/update.ts';
@@ -49,7 +49,7 @@ export function findOldCodeTemplate(view: ClusterView, service: Service, now: nu
   const { id, spec, previousSpec = spec } = service;
   // A change of the mode or the replicas that came with the new code may not suit the old code, so
   // the slots that it adds get no copy.
-  const isResized = !isScaled(previousSpec, spec) && !sameSpec(previousSpec.Mode, spec.Mode);
+  const isResized = !isScaled(previousSpec, spec) && !sameMode(previousSpec.Mode, spec.Mode);
   if (isResized && autoscaleOf(spec) === undefined) return undefined;
   return [...view.tasksOfService(id)].findLast(
     (task) =>

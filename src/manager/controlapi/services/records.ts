@@ -1,6 +1,6 @@
 /** What a change of a service leaves for `service history` and `stack rollback`. */
 import { defined } from '../../../lib/defined.ts';
-import { sameSpec } from '../../../model/equal.ts';
+import { sameMode } from '../../../model/equal.ts';
 import type { DeployRecords } from '../../../model/messages/control.ts';
 import { findBuild, noteScaling, revisionsOf } from '../../../model/releases/revisions.ts';
 import type { BuildRecord, DeployStep, NumberedStep, Service } from '../../../model/services/service.ts';
@@ -31,7 +31,7 @@ export function recorded(
     ...(before && step && followsInterim(before, step) ? withPreviousOf(before, draft) : draft),
     ...(isRevised &&
       by !== undefined && { author: defined({ revision: After.Revision, name: by, commit: step?.Commit }) }),
-    ...(!isRevised && !sameSpec(before.spec.Mode, draft.spec.Mode) && { scaling: noteScaling(before, now, by) }),
+    ...(!isRevised && !sameMode(before.spec.Mode, draft.spec.Mode) && { scaling: noteScaling(before, now, by) }),
     ...(!isRevised && commit !== undefined && { builds: noteRebuild(draft, commit) }),
     ...(variables && { variables: { Names: variables, At: now } }),
     ...(step && { deployed: { ...step, At: now, After, ...(Before && { Before }) } }),
