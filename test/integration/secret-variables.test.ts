@@ -1,5 +1,5 @@
 /** A secret as a variable, through the command line and the API on a store in memory. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -33,7 +33,7 @@ async function makeCluster() {
       toVariable(variable, SecretName, view.get('secret', SecretID).spec.Data),
     );
   const countWrites = () => [...view.list('secret'), ...view.list('service')].map(({ meta }) => meta.version);
-  return { api, cli, deploy, readContainer, readVariables, countWrites };
+  return { api, cwd, cli, deploy, readContainer, readVariables, countWrites };
 }
 
 const asUrl = { secrets: [{ source: 'url', 'x-env': 'URL' }] };
@@ -77,6 +77,25 @@ test('a stack file sets variables beside the file, and the plan names them', asy
   const before = countWrites();
   await deploy({ secrets });
   expect(countWrites()).toEqual(before);
+});
+
+test('a later file gives the variable to another secret', async () => {
+  const { cwd, cli, readContainer, readVariables } = await makeCluster();
+  for (const name of ['dev', 'prod']) {
+    const web = { image: 'x', secrets: [{ source: name, 'x-env': 'URL' }] };
+    writeFileSync(join(cwd, name), JSON.stringify({ services: { web }, secrets: { [name]: { content: name } } }));
+  }
+  expect((await cli('stack deploy -d --resolve-image never -c dev -c prod app')).code).toBe(0);
+  expect(readVariables()).toEqual(['URL=prod']);
+  expect(readContainer().Secrets.map(({ File }) => File.Name)).toContain('dev');
+});
+
+test('a one-off may set the variable itself', async () => {
+  const { api, deploy, readContainer, readVariables } = await makeCluster();
+  await deploy({ secrets: [...asUrl.secrets, { source: 'url', 'x-env': 'SECOND' }] });
+  await api.post('/tscluster/services/app_web/one-off', { Env: ['URL=mine'] });
+  const name = [...api.node.store.view.list('service')].find(({ spec }) => spec.Name !== 'app_web')?.spec.Name;
+  expect([readContainer(name).Env, readVariables(name)]).toEqual([['URL=mine'], ['SECOND=postgres://one']]);
 });
 
 test('the flags add, rotate and remove a variable', async () => {

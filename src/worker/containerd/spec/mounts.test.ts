@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
+import { toReferences } from '../../../model/services/secret-variables.ts';
 import type { ConfigSpec } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { templateContext } from '../../../tasks/name.ts';
@@ -25,7 +26,7 @@ async function written(content: string, templating: Pick<ConfigSpec, 'Templating
       ContainerSpec: {
         Image: 'x',
         Env: ['LEVEL=info', 'NAME=web-{{.Task.Slot}}'],
-        Secrets: [{ SecretID: 'a', SecretName: 'st_pw', File: file('password') }],
+        Secrets: toReferences([{ SecretID: 'a', SecretName: 'st_pw', File: file('password'), variable: 'PW' }]),
         Configs: [{ ConfigID: 'b', ConfigName: 'st_conf', File: file('/conf') }],
       },
     },
@@ -49,6 +50,7 @@ test('a config that is a template is expanded for its task, with the task’s va
   const content = 'on {{.Node.Hostname}}: {{ env "NAME" }} {{env "LEVEL"}}{{env "NONE"}} {{ secret "password" }}';
   expect(await written(content, { Templating: { Name: 'golang' } })).toBe('on h1: web-2 info hush');
   expect(await written(content, {})).toBe(content);
+  expect(await written('{{env "PW"}}', { Templating: { Name: 'golang' } })).toBe('hush');
   await expect(written('{{secret "other"}}', { Templating: { Name: 'golang' } })).rejects.toThrow(
     'a template names secret "other", which the service does not have',
   );
