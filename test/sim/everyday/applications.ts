@@ -93,14 +93,14 @@ function fromSpecs(name: string, specs: readonly ServiceSpec[]): Application {
 function fromStackFile(path: string): readonly Application[] {
   const { services, secrets = {} } = parse(readFileSync(join(stacks, path), 'utf8'), { merge: true });
   if (services === undefined) return [];
-  const deploy = (cluster: SmallCluster, release: number, flags = '--detach') => {
+  const deploy = (cluster: SmallCluster, release: number) => {
     const overrides = Object.entries(services).map(([key, { image = `registry.example/${key}:1` }]) => [
       key,
       { image, environment: { [releaseVariable]: String(release) } },
     ]);
     writeFileSync(join(cluster.shell.dir, 'release.yml'), JSON.stringify({ services: Object.fromEntries(overrides) }));
     const files = `--env-file passwords -c '${join(stacks, path)}' -c release.yml`;
-    return cluster.sh(`stack deploy --resolve-image never ${flags} ${files} ${stack}`);
+    return cluster.sh(`stack deploy --resolve-image never ${files} ${stack}`);
   };
   const application: Application = {
     name: `stacks/${path}`,
@@ -112,7 +112,7 @@ function fromStackFile(path: string): readonly Application[] {
         if (external) await cluster.sh(`secret create ${name} -`, 'password');
       await deploy(cluster, 1);
     },
-    update: (cluster) => deploy(cluster, 2, '--wait'),
+    update: (cluster) => deploy(cluster, 2),
     rollBack: (cluster) => cluster.sh(`stack rollback ${stack}`),
   };
   return [application];

@@ -124,7 +124,12 @@ async function restoreElsewhere(cluster: SmallCluster): Promise<void> {
 async function restoreVolume(cluster: SmallCluster, volume: string, flags = ''): Promise<void> {
   const end = cluster.world.restores.begin({ kind: 'restore', of: { volume }, force: true });
   cluster.reads.length = 0;
-  await cluster.sh(`volume restore --force ${flags} ${volume}`).finally(() => end(undefined));
+  const isOneOfSeveral = cluster.services.some(({ spec: { TaskTemplate } }) => {
+    const names = (TaskTemplate.ContainerSpec.Mounts ?? []).flatMap((one) => (one.Type === 'volume' ? one.Source : []));
+    return names.length > 1 && names.includes(volume);
+  });
+  const partial = isOneOfSeveral ? '--partial' : '';
+  await cluster.sh(`volume restore --force ${partial} ${flags} ${volume}`).finally(() => end(undefined));
   expectFirstRead(cluster, volume, cluster.repository.archives(volume).at(-1).text);
   await cluster.settle();
 }
