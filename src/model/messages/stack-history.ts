@@ -62,6 +62,8 @@ export interface ApiServiceReturn {
   readonly IsOneTime?: true;
   /** No deploy has recorded its present spec. */
   readonly IsChangedByHand?: true;
+  /** The entry is one by hand, and gives it other code than the deploy before that entry. */
+  readonly IsOffDeploy?: true;
   /** The present versions of secrets and configs that stay. */
   readonly Keeps?: readonly FileVersion[];
   /** The other images that may have run on its volumes since. */
