@@ -159,6 +159,14 @@ describe('a mix of releases that both builds have', () => {
     ['passes if the command names the service', mixed('Not undone: shop_worker is new, and stays'), ''],
   ])('%s', (_, outcome, found) => expect(judge([...deployed(2), [rollBack, outcome]])).toBe(found));
 
+  test.each([
+    ['passes if the service had that code before a deploy', 'worker:2', ''],
+    ['fails if it had not', 'worker:3', 'mix'],
+  ])('with a service that is named as changed between two deploys %s', (_, worker, found) => {
+    const told = [...returning, 'Not undone: what a change by hand or a rollback had done to shop_worker. Deploy 3'];
+    expect(judge([...deployed(2, 3), [rollBack, on(1, { told, images: { worker } })]])).toBe(found);
+  });
+
   test('fails if the job shows it only in the night', () => {
     const images = { cron: 'tick:1' };
     const night = [step({ does: 'pass the night' }), on(1, { images, serving: { cron: 'tick:2 first' } })];

@@ -8,7 +8,8 @@ import type { Action, Ending, List, Outcome, Rollback } from './list.ts';
 export type Release = Outcome['images'];
 
 /** The lines under `Not undone` that speak of something else than a service's code. */
-const otherTopics = /^Not undone: (the (name|data|migration)|what the job)|keeps the updated content/;
+const otherTopics =
+  /^Not undone: (the (name|data|migration)|what the job|what a change by hand)|keeps the updated content/;
 
 /** The command has changed nothing, or says that it ends on no single deploy. */
 const namesMix = /^Not rolling back|nothing was rolled back|^Not undone: deploy \d+ has served only in part/;
@@ -32,10 +33,23 @@ export function listFiles({ services, steps }: List, at: number): Release[] {
   return files;
 }
 
-/** Lists what a user has asked for up to a step: each file, and the stack after each change by hand. */
+/** Whether the command has said that it returns the service to a state between two deploys. */
+function isApart({ told }: Rollback, key: string): boolean {
+  return told.some((line) => new RegExp(`^Not undone: what a change by hand .*\\bshop_${key}\\b`).test(line));
+}
+
+/**
+ * Lists what a user has asked for up to a step: each file, and the stack after each change by hand.
+ * The services that the step's rollback names as apart may have what they had before a deploy.
+ */
 function listReleases(list: List, { outcomes }: Ending, at: number): Release[] {
   const byHand = outcomes.slice(0, at).filter((_, earlier) => list.steps[earlier].actions.some(isByHand));
-  return [...listFiles(list, at), ...byHand.map(({ images }) => images)];
+  const asked = [...listFiles(list, at), ...byHand.map(({ images }) => images)];
+  const apart = outcomes
+    .slice(0, at)
+    .filter((_, earlier) => list.steps[earlier + 1].actions.some(({ does }) => does === 'deploy'))
+    .map(({ images }) => Object.entries(images).filter(([key]) => isApart(outcomes[at].rollback, key)));
+  return [...asked, ...asked.flatMap((release) => apart.map((own) => ({ ...release, ...Object.fromEntries(own) })))];
 }
 
 /** Lists the images that serve in a service. None: it is down, stopped or at 0 replicas. */
@@ -52,7 +66,9 @@ export function isNamed({ told }: Rollback, key: string): boolean {
 /** Whether each service has the release in its spec, and with `mustServe` in its containers too. */
 export function hasRelease(outcome: Outcome, rollback: Rollback, release: Release, mustServe: boolean): boolean {
   // No rollback runs a migration again.
-  const keys = Object.keys(outcome.images).filter((key) => key !== 'migrate' && !isNamed(rollback, key));
+  const keys = Object.keys(outcome.images)
+    .filter((key) => key !== 'migrate' && !isNamed(rollback, key))
+    .filter((key) => key in release || !isApart(rollback, key));
   return keys.every((key) =>
     [outcome.images[key], ...(mustServe ? listServing(outcome, key) : [])].every((image) => image === release[key]),
   );
