@@ -106,7 +106,7 @@ export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec
 }
 
 /** Finds the volume that the host has made for this very task. */
-export function findAnonymousVolume(task: AssignedTask, { volumes }: AgentHost): string | undefined {
+function findAnonymousVolume(task: AssignedTask, { volumes }: AgentHost): string | undefined {
   const mount = task.spec.ContainerSpec.Mounts?.find(({ Target }) => Target === anonymousFolder);
   return mount && !mount.Source && !isOneOff(task.serviceLabels)
     ? volumes.disk.findAt(task, anonymousFolder)
@@ -191,6 +191,11 @@ export class Files {
   /** The time of the first write to the present data. */
   existsSince(volume: string): number {
     return this.#of(volume).findLast(({ isReal }) => isReal)?.realSince ?? never;
+  }
+
+  /** Whether the task got its node before that time, and its host may not have heard since. */
+  isUnheardSince(task: AssignedTask, host: AgentHost, time: number): boolean {
+    return (this.#assignedAt.get(task.id) ?? never) < time && this.#world.contacts.getHeardMs(host.name) <= startMs;
   }
 
   /** Call before the command is sent. */

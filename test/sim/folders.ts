@@ -5,7 +5,8 @@
  * folder or a new volume, unless a command gave the files up. `Files` follows such a volume's writes.
  *
  * A first write counts once its host has heard the leader for a while, since no manager can know of
- * it sooner. A recovery sets that knowledge back.
+ * it sooner. A recovery sets that knowledge back. A host that hears no manager may still start a
+ * task that it got before then, and that the leader has replaced.
  */
 
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
@@ -13,7 +14,7 @@ import { isOneOff } from '../../src/model/services/one-off.ts';
 import { isWanted } from '../../src/tasks/task.ts';
 import type { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
 import type { AgentHost } from './agent-host.ts';
-import { anonymousFolder, findAnonymousVolume } from './files.ts';
+import { anonymousFolder } from './files.ts';
 import type { World } from './world.ts';
 
 /** The model follows the binds below these paths. Every host has the same files below the second. */
@@ -39,6 +40,8 @@ export class Folders {
   readonly #writers = new Set<Writer>();
   /** By service: when the cluster last had the time to learn of its files. */
   readonly #knownAt = new Map<string, number>();
+  /** By service: when it first had that time. */
+  readonly #knownSince = new Map<string, number>();
   readonly #lastHosts = new Map<string, string>();
   /** By service: the anonymous volume that the cluster last had the time to learn of. */
   readonly #knownVolumes = new Map<string, string>();
@@ -82,7 +85,7 @@ export class Folders {
     const path = findFolder(task);
     const volume = isOneOff(task.serviceLabels) ? undefined : host.volumes.disk.findAt(task, anonymousFolder);
     if (path !== undefined) this.#useFolder(task, host, path);
-    else if (volume !== undefined) this.#checkVolume(task, host);
+    else if (volume !== undefined) this.#checkVolume(task, host, volume);
     else return;
     const writer = { task, host, volume, startedAt: this.#now };
     this.#writers.add(writer);
@@ -92,18 +95,25 @@ export class Folders {
   #useFolder(task: AssignedTask, host: AgentHost, path: string): void {
     const hasFiles = this.hasFiles(host.volumes.disk, path);
     this.#world.trace(`${nameOf(task, host)} starts on ${path}: ${hasFiles ? 'files' : 'nothing'}`);
-    if (!hasFiles && this.#isKnown(task.serviceName))
+    const isOutdated = this.#isOutdated(task, host);
+    if (!hasFiles && this.#isKnown(task.serviceName) && !isOutdated)
       this.#world.violate({ invariant: 'empties', text: `${nameOf(task, host)} in ${path}` });
     this.at(host.volumes.disk, path).add(path);
-    this.#lastHosts.set(task.serviceName, host.name);
+    if (!isOutdated) this.#lastHosts.set(task.serviceName, host.name);
   }
 
-  #checkVolume(task: AssignedTask, host: AgentHost): void {
+  #checkVolume(task: AssignedTask, host: AgentHost, own: string): void {
     const known = this.#knownVolumes.get(task.serviceName);
-    const own = findAnonymousVolume(task, host);
-    if (own === undefined || known === undefined || own === known || !this.#isKnown(task.serviceName)) return;
-    if (!this.#world.files.isGivenUp(known))
+    if (known === undefined || own === known || !this.#isKnown(task.serviceName)) return;
+    if (!this.#world.files.isGivenUp(known) && !this.#isOutdated(task, host))
       this.#world.violate({ invariant: 'empties', text: `${nameOf(task, host)} gets "${own}" instead of "${known}"` });
+  }
+
+  /** Whether the leader has replaced the task, whose host got it before the files were known. */
+  #isOutdated(task: AssignedTask, host: AgentHost): boolean {
+    const stored = this.#world.leader()?.process?.store.view.get('task', task.id);
+    const knownSince = this.#knownSince.get(task.serviceName) ?? -1;
+    return (stored === undefined || !isWanted(stored)) && this.#world.files.isUnheardSince(task, host, knownSince);
   }
 
   /** After every step. */
@@ -112,6 +122,8 @@ export class Folders {
       const heardMs = Math.min(this.#world.contacts.getHeardMs(host.name), this.#now - startedAt);
       const stored = heardMs < reportMs ? undefined : this.#world.leader()?.process?.store.view.get('task', task.id);
       if (stored === undefined || !isWanted(stored) || stored.leave !== undefined) continue;
+      const isNew = !this.#isKnown(task.serviceName) || volume !== this.#knownVolumes.get(task.serviceName);
+      if (isNew) this.#knownSince.set(task.serviceName, this.#now);
       this.#knownAt.set(task.serviceName, this.#now);
       if (volume === undefined) continue;
       this.#knownVolumes.set(task.serviceName, volume);

@@ -89,6 +89,31 @@ class OperatedRun extends BackupRun {
     }
   }
 
+  /**
+   * The host of the first task of `web` is cut off just before its start, and a successor writes
+   * elsewhere. The result lets that start go on.
+   */
+  async outrunFirstTask(mount: Mount): Promise<() => Promise<void>> {
+    let resume: () => void;
+    for (const { name, executor } of this.world.agents) {
+      const make = executor.controller.bind(executor);
+      executor.controller = (task, dependencies) => {
+        const controller = make(task, dependencies);
+        const start = async (signal: AbortSignal) => {
+          if (task.serviceName === 'web' && resume === undefined) {
+            this.world.network.cut(name);
+            await new Promise<void>((resolve) => (resume = resolve));
+          }
+          return controller.start(signal);
+        };
+        return { ...controller, start };
+      };
+    }
+    const ContainerSpec = { Image: 'registry.example/web:1', Mounts: [mount] };
+    await this.put(specOf('web', [], [], { TaskTemplate: { ContainerSpec } }), 15_000);
+    return () => (resume(), this.world.pass(1_000));
+  }
+
   reboot(name: string): void {
     this.host(name).powerOff();
     this.host(name).start();
@@ -118,6 +143,7 @@ interface Mutant {
 }
 
 const bind: Mount = { Type: 'bind', Source: `${localRoot}/web`, Target: '/files' };
+const anonymous: Mount = { Type: 'volume', Target: anonymousFolder };
 
 async function loseWebHost(run: OperatedRun): Promise<void> {
   await run.powerOff('a2');
@@ -128,15 +154,29 @@ const mutants: readonly Mutant[] = [
   {
     name: 'a leader that keeps no anonymous volume',
     mutate: () => vi.spyOn(keptWrites, 'keepVolumes').mockReturnValue(),
-    scenario: (run) => run.deployWeb({ Type: 'volume', Target: anonymousFolder }).then(() => loseWebHost(run)),
+    scenario: (run) => run.deployWeb(anonymous).then(() => loseWebHost(run)),
     complaint: /^empties: .* instead of/,
   },
   {
     name: 'a task that does not wait for its kept volume',
-    prepare: (run) => run.deployWeb({ Type: 'volume', Target: anonymousFolder }),
+    prepare: (run) => run.deployWeb(anonymous),
     mutate: () => vi.spyOn(home, 'findHomes').mockReturnValue([]),
     scenario: loseWebHost,
     complaint: /^files: .* web\.1 .* sees nothing/,
+  },
+  {
+    name: 'a late start without the files, on a host that hears a manager',
+    mutate: ({ world }) => {
+      const { healAll } = world.network;
+      vi.spyOn(world.network, 'healAll').mockImplementation(() => (ignoreAssignments(), healAll.call(world.network)));
+    },
+    async scenario(run) {
+      const resume = await run.outrunFirstTask(anonymous);
+      run.world.network.healAll();
+      await run.world.pass(10_000);
+      await resume();
+    },
+    complaint: /^empties: .* instead of/,
   },
   {
     name: 'a node that starts a task on an empty bind',
@@ -301,6 +341,23 @@ test.each(mutants)('the checkers notice $name', async (mutant) => {
   };
   await play(false);
   expect(await play(true).catch(({ kind, message }) => `${kind}: ${message}`)).toMatch(mutant.complaint);
+});
+
+test.each([anonymous, bind])('a late start on a host that is cut off takes no files from a $Type', async (mount) => {
+  const run = await OperatedRun.make();
+  const listRunning = () =>
+    run.world.agents.flatMap(({ name, executor }) =>
+      executor.running().flatMap((id) => (run.view.get('task', id)?.serviceName === 'web' ? name : [])),
+    );
+  const resume = await run.outrunFirstTask(mount);
+  const home = listRunning();
+  await resume();
+  expect(listRunning()).toHaveLength(2);
+  run.world.network.healAll();
+  await run.world.pass(15_000);
+  run.world.run(run.services.act('restart', run.view.serviceByName('web')));
+  await run.world.pass(10_000);
+  expect(listRunning()).toEqual(home);
 });
 
 test.each([
