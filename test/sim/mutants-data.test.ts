@@ -13,6 +13,7 @@ import type { Mount } from '../../src/model/spec.ts';
 import * as problems from '../../src/problems/services.ts';
 import { isOnNode } from '../../src/tasks/task.ts';
 import * as home from '../../src/volumes/home.ts';
+import * as lost from '../../src/volumes/lost.ts';
 import { DependencyStore } from '../../src/worker/agent/assignments.ts';
 import { NodeTasks } from '../../src/worker/agent/tasks/node-tasks.ts';
 import { BindWatch } from '../../src/worker/agent/volumes/bind-watch.ts';
@@ -242,7 +243,10 @@ const mutants: readonly Mutant[] = [
       await run.moveTo('a2');
       run.world.files.giveUp('data', {});
     },
-    mutate: (run) => run.host('a1').volumes.disk.moves.mark('data', undefined),
+    mutate(run) {
+      vi.spyOn(lost, 'listLostVolumes').mockReturnValue([]);
+      return run.host('a1').volumes.disk.moves.mark('data', undefined);
+    },
     scenario: (run) => run.remove('a2'),
     complaint: /^files: .* sees write \d+ on a1/,
   },
