@@ -137,6 +137,19 @@ test.each([
   expect(judge([[run('service scale shop_worker=2'), on(1), now]], worker)).toBe(found);
 });
 
+test.each([
+  ['may show the release of the rollback', 'tick:1', 'accepted'],
+  ['may show no other', 'tick:3', 'otherwise'],
+])('after a change of another service by hand, the night %s', (_, image, verdict) => {
+  const services = { web: { image: 'web:1' }, worker: { image: 'worker:1' }, cron: { image: 'tick:1' } };
+  const steps = [deploy(2), rollBack, run('service rollback shop_web'), step({ does: 'pass the night' })];
+  const images = { cron: 'tick:1' };
+  const [base, candidate] = ['tick:2', image].map((cron) => ({
+    outcomes: [on(2), on(1, { images, told: returning }), on(1), on(1, { images, serving: { cron: `${cron} first` } })],
+  }));
+  expect(judgePair({ list: { services, steps }, base, candidate }, acceptedKinds).verdict).toBe(verdict);
+});
+
 test('an unchanged password may not exit with 1 after a failed deploy', () => {
   const rows = [
     [deploy(2), on(1, { code: 1 })],

@@ -4,7 +4,7 @@
  */
 import type { Difference } from './differences.ts';
 import { findRightTarget, lacksEarlierDeploy } from './lineage.ts';
-import { down, type Ending, type List, type Outcome } from './list.ts';
+import { type Action, down, type Ending, type List, type Outcome } from './list.ts';
 import { asksForCode, isNamed, listFiles, listServing } from './mixes.ts';
 
 /** One list, played on both builds. */
@@ -23,11 +23,15 @@ export interface AcceptedKind {
   covers(difference: Difference, pair: Pair): boolean;
 }
 
-/** Finds the last rollback up to a step. Undefined: somebody has asked for code since. */
-function findRollback({ list, candidate }: Pair, at: number): number | undefined {
+/**
+ * Finds the last rollback up to a step. Undefined: somebody has asked for code since. No list changes
+ * the scheduled job by hand, and only a night shows its code, so for that `subject` only deploys count.
+ */
+function findRollback({ list, candidate }: Pair, at: number, subject?: string): number | undefined {
+  const ends = (action: Action) => (subject === 'cron' ? action.does === 'deploy' : asksForCode(action));
   for (let step = at; step >= 0; step--) {
     if (candidate.outcomes[step]?.rollback !== undefined) return step;
-    if (list.steps[step].actions.some(asksForCode)) break;
+    if (list.steps[step].actions.some(ends)) break;
   }
   return undefined;
 }
@@ -47,7 +51,7 @@ function servesImage({ base, candidate }: Pair, at: number, key: string, image: 
 /** Whether a service serves other code than on the base, because it has returned to the right deploy with all others. */
 function isOnWholeDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
   const { list, base, candidate } = pair;
-  const step = findRollback(pair, at);
+  const step = findRollback(pair, at, subject);
   const release = step === undefined ? undefined : findRightTarget(list, candidate, step);
   if (kind !== 'otherwise' || release === undefined) return false;
   const [before, now] = [base.outcomes[at], candidate.outcomes[at]];
