@@ -82,7 +82,7 @@ test('the old content passes after one of two services has rolled back by itself
 test.each([['old', 'new'], ['new']])('after stack rollback, the file %s passes, and then %s', async (...passwords) => {
   const { shell, deploy } = await open({ web: user() });
   await deploy('new');
-  await shell.ok('stack rollback shop');
+  await shell.ok('stack rollback --with-secrets shop');
   for (const password of passwords) expect(await deploy(password)).toMatchObject({ code: 0 });
 });
 
