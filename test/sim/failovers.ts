@@ -197,6 +197,9 @@ export class Failovers {
     if (!mayOverlap || !this.#wasReady(old.nodeId, since) || old.status.state !== TaskState.running) return;
     // An update that starts first still has the task before it, or its stand-in.
     if (this.#slotOf(old).some((task) => (task.id === old.replaces || task.isStandIn) && runs(task))) return;
+    // Its stand-in may have yet to start, but a new task that does not listen serves nobody.
+    const isSilent = this.#world.agents.some(({ programs }) => programs.listSilent().some(({ id }) => id === old.id));
+    if (isSilent && this.#slotOf(old).some((task) => task.isStandIn && isLive(task))) return;
     const next = this.#slotOf(old).filter(({ meta }) => meta.createdAt >= since);
     if (next.length > 0 && next.every(({ runningSince }) => runningSince === undefined))
       this.#world.fail(`${old.id} leaves ${old.nodeId} before its successor runs`);

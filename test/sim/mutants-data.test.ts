@@ -377,3 +377,12 @@ test.each([
   await run.followAdvice().catch(({ kind }) => found.push(kind));
   expect(found).toEqual(outcome);
 });
+
+test.each([true, false])('a failed restore may arrive half a minute late only if cut off: %s', async (isCutOff) => {
+  const { world } = await OperatedRun.make();
+  if (isCutOff) world.network.cut('a1');
+  world.restores.begin({ kind: 'restore', of: { volume: 'data' }, force: true })(undefined);
+  await world.pass(30_000);
+  world.restores.arrived('data', 'the archive', 'a1', true);
+  expect(world.files.isGivenUp('data')).toBe(isCutOff);
+});

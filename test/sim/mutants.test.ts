@@ -18,6 +18,7 @@ import * as proof from '../../src/tasks/releases/awaited-ports.ts';
 import * as serving from '../../src/tasks/serving.ts';
 import * as home from '../../src/volumes/home.ts';
 import { ClaimGate } from '../../src/worker/agent/volumes/claim-gate.ts';
+import { Programs } from './programs.ts';
 import { Run, specOf } from './run.ts';
 import { cutOff, overload } from './storms.ts';
 
@@ -73,6 +74,24 @@ const site = (image: string, Order: 'stop-first' | 'start-first') => ({
   Labels: { 'tscluster.routes': 'a.test:80,tls=off', 'tscluster.update.progress-deadline': '20s' },
   TaskTemplate: { ContainerSpec: { Image: `registry.example/${image}` } },
 });
+
+/** Drains the node of an update's new task while the stand-in of the old one waits to start. */
+async function drainOnTrial(run: Run): Promise<void> {
+  const shop = (image: string) => {
+    const spec = single(image);
+    const TaskTemplate = { ...spec.TaskTemplate, RestartPolicy: { Condition: 'any', Delay: 20e9 } } as const;
+    const UpdateConfig = { ...spec.UpdateConfig, Monitor: 30e9 };
+    return { ...spec, Name: 'shop', TaskTemplate, UpdateConfig, EndpointSpec: {} };
+  };
+  const listTasks = () => [...run.view.tasksOfService(run.view.serviceByName('shop').id)];
+  await run.put(shop('shop:1'));
+  await run.put(shop('deaf:2'), 3_000);
+  const [old, fresh] = listTasks();
+  run.host(old.nodeId).executor.exit(old.id, 1);
+  await run.until('it has a stand-in', () => listTasks().some(({ isStandIn }) => isStandIn), 5_000);
+  await run.set(fresh.nodeId, 'drain');
+  await run.until('the new task has left', () => !run.host(fresh.nodeId).executor.isRunning(fresh.id), 20_000);
+}
 
 /** Deploys `db` with an image that its node is still trying to pull. */
 async function pullInVain(run: Run): Promise<void> {
@@ -229,6 +248,12 @@ const mutants: readonly Mutant[] = [
       await run.world.pass(10_000);
     },
     complaint: /leaves a1 before its successor runs/,
+  },
+  {
+    name: 'a drain that stops the only task that listens, because its port counts as closed',
+    mutate: () => vi.spyOn(Programs.prototype, 'listSilent').mockReturnValue([]),
+    scenario: drainOnTrial,
+    complaint: /leaves a\d before its successor runs/,
   },
   {
     name: 'a stop that does not wait for the routes of other nodes',

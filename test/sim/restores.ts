@@ -10,6 +10,8 @@ import type { World } from './world.ts';
 
 /** A node that was frozen or cut off may finish an import this long after its command has failed. */
 const lateMs = 20_000;
+/** A host that has heard the leader for this long has got all that was sent to it before. */
+const newsMs = 1_000;
 
 interface Arrival {
   readonly volume: string;
@@ -32,6 +34,8 @@ interface Command {
 export class Restores {
   readonly #world: World;
   #commands: readonly Command[] = [];
+  /** By host: the commands that may go on, and since whose end it has heard no leader. */
+  readonly #unheard = new Map<string, readonly Command[]>();
   readonly #lastTexts = new Map<string, string>();
   /** By `restoringLine`: the restores that were begun on a host, and have not arrived there. */
   readonly #unfinished = new Set<string>();
@@ -63,6 +67,8 @@ export class Restores {
     return (job) => {
       const mayGoOn = job === undefined || (job.Failures.length > 0 && job.Lines.length > 0);
       command.endsAt = this.#world.clock.monotonic() + (mayGoOn ? lateMs : 0);
+      for (const { name } of mayGoOn ? this.#world.agents : [])
+        this.#unheard.set(name, [...(this.#unheard.get(name) ?? []), command]);
       for (const line of job?.Lines ?? []) {
         const begun = /^restoring [^:]+:/.exec(line.toLowerCase())?.[0];
         const hasArrived = command.arrivals.some(({ volume, host }) => restoringLine(volume, host) === begun);
@@ -74,6 +80,8 @@ export class Restores {
 
   /** After every step. */
   step(): void {
+    for (const host of this.#unheard.keys())
+      if (this.#world.contacts.getHeardMs(host) > newsMs) this.#unheard.delete(host);
     if (this.#commands.length === 0) return;
     this.#commands = this.#commands.filter(({ endsAt }) => endsAt >= this.#world.clock.monotonic());
     for (const { of, volumes } of this.#commands)
@@ -88,7 +96,9 @@ export class Restores {
       this.#world.violate({ invariant: 'overwrites', text: `"${volume}" on ${host}` });
       asking.volumes.add(volume);
     }
-    const commands = this.#commands.filter(({ volumes }) => volumes.has(volume));
+    const commands = [...this.#commands, ...(this.#unheard.get(host) ?? [])].filter(({ volumes }) =>
+      volumes.has(volume),
+    );
     const consent = commands.length > 0 ? this.#world.files.giveUp(volume, { text, lastHost: host }) : undefined;
     this.#lastTexts.set(volume, text);
     this.#world.trace(`${host} has restored "${volume}": ${text}`);
