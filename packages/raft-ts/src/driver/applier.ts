@@ -21,6 +21,8 @@ interface ApplierHost extends Pick<LoopHost, 'run' | 'fail'> {
   readonly conf: ConfState;
   /** Runs before a membership change is applied, since the change may remove a peer. */
   readonly beforeConfig: () => void;
+  /** Whether a later snapshot is on disk, or on its way there. */
+  readonly isSuperseded: (snapshot: SnapshotMeta) => boolean;
 }
 
 interface JointWaiter {
@@ -132,7 +134,8 @@ export class Applier<R> {
     const { chunks } = await snapshots.open(snapshot.id).catch(rethrow);
     await machine.restore(snapshot, chunks);
     await log.compact(snapshot.index).catch(rethrow);
-    await snapshots.prune(1, snapshot.id).catch(rethrow);
+    // Several later ones may wait for their restore. The last of them removes the rest.
+    if (!this.#host.isSuperseded(snapshot)) await snapshots.prune(1, snapshot.id).catch(rethrow);
     this.#host.run(() => {
       this.#restores -= 1;
       this.#applied = { term: snapshot.term, index: snapshot.index };

@@ -51,6 +51,7 @@ export function partsOf<R>(settings: Settings<R>, { log, from, applied }: Recove
     applied,
     conf: from.conf,
     beforeConfig: () => outbox.flushAll(),
+    isSuperseded: (snapshot): boolean => compaction.isSuperseded(snapshot),
   });
   const sent = () => void compaction.prune().catch(host.fail);
   const sender = new SnapshotSender(settings, core, { ...host, metrics, sent });

@@ -274,6 +274,27 @@ describe('compaction', () => {
     await caughtUp(cluster);
   });
 
+  test('keeps the snapshots that wait for their restore', async () => {
+    const { cluster } = await withLatecomer();
+    const leader = await cluster.untilLeader();
+    const { log, machine } = cluster.member(4);
+    const append = log.append.bind(log);
+    let release = () => {};
+    const held = new Promise<void>((resolve) => (release = resolve));
+    // The disk hangs, so the leader sends one snapshot after the other.
+    log.append = (batch) => held.then(() => append(batch));
+    await cluster.finish(leader.changeMembers(addLearner(4)));
+    for (let round = 0; round < 4; round++) {
+      await cluster.runtime.advance(5000);
+      for (let i = 0; i < 100; i++) await cluster.propose(String(i));
+    }
+    release();
+    await cluster.runtime.advance(1000);
+    expect(cluster.member(4).fault).toBeUndefined();
+    expect(machine.restores).toBeGreaterThan(2);
+    await caughtUp(cluster);
+  });
+
   test('keeps snapshot files that are being sent', async () => {
     const { cluster, stores } = await withLatecomer({ snapshotStallMs: 60_000, snapshotEveryEntries: 10 });
     const leader = await cluster.untilLeader();
