@@ -103,9 +103,8 @@ export class HostCommands {
     const host = world.agents.find(({ name }) => candidates.includes(name) && name !== spared && name.startsWith('a'));
     if (host === undefined || this.#dead.length === deadMax) return;
     world.trace(`${host.name} dies for good`);
-    const volumes = world.files.volumes.filter((one) => host.volumes.disk.contents.has(one));
     this.#dead.push(host.name);
-    for (const name of volumes) world.files.destroyed(name, host);
+    for (const name of host.volumes.disk.contents.keys()) world.files.destroyed(name, host);
     world.scrap(host);
     this.#excuseUnknown();
   }
