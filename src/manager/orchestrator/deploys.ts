@@ -4,7 +4,7 @@
  */
 
 import type { DeployOutcome } from '../../model/releases/deploy-record.ts';
-import { findDeploy } from '../../model/releases/deploys.ts';
+import { findDeploy, getWriteTime } from '../../model/releases/deploys.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import { readStack, type Stack, withOutcome } from '../../tasks/releases/stack-return.ts';
@@ -98,5 +98,7 @@ function isNews(stored: Stack, judged: Stack): boolean {
 
 function keepOutcome(tx: Transaction, name: string): void {
   const stack = readStack(tx, name, tx.now);
-  if (stack !== undefined) writeHistory(tx, name, { ...withOutcome(stack).history, judgedAt: tx.now });
+  const keeper = stack?.services.find(({ stackHistory }) => stackHistory !== undefined);
+  if (stack === undefined || keeper === undefined) return;
+  writeHistory(tx, name, { ...withOutcome(stack).history, judged: { at: tx.now, writtenAt: getWriteTime(keeper) } });
 }

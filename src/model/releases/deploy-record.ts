@@ -22,8 +22,11 @@ export interface StackHistory {
   readonly isAutomatic?: true;
   /** The target of a rollback that has begun, and has not ended. */
   readonly returningTo?: number;
-  /** When the leader last stored an outcome, ms since the epoch. That write changes no service. */
-  readonly judgedAt?: number;
+  /**
+   * When the leader last stored an outcome, and when the service that has this record was last
+   * written otherwise, both in ms since the epoch.
+   */
+  readonly judged?: { readonly at: number; readonly writtenAt: number };
   /** The last services that were removed, oldest first. Up to `removedNamesMax`. */
   readonly removed?: readonly RemovedService[];
 }

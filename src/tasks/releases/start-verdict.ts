@@ -5,6 +5,7 @@
 
 import { effectiveUpdateConfig } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { getWriteTime } from '../../model/releases/deploys.ts';
 import { isUpdating } from '../../model/releases/update.ts';
 import { listRoutedPorts } from '../../model/routes/routing.ts';
 import { hasSchedule } from '../../model/services/job.ts';
@@ -22,7 +23,7 @@ import { slotsOf } from '../slot.ts';
 import { isOnNode } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
-import { getChangeTime, hasWorked } from './change.ts';
+import { hasWorked } from './change.ts';
 import { revisedAt } from './migration.ts';
 
 /** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */
@@ -70,12 +71,6 @@ function judgeFailedStarts(view: ClusterView, service: Service): StartVerdict | 
   if (latest === undefined || hopeless.length < tried.length || latest.lastAt < getWriteTime(service)) return undefined;
   const Message = describeFailedStarts(latest, spec.TaskTemplate.ContainerSpec.Image);
   return { Reason: latest.reason, Message, HasFailed: true, At: latest.lastAt };
-}
-
-/** Returns when the service was last written, leaving out the leader's note of an outcome. */
-function getWriteTime(service: Service): number {
-  const { meta, stackHistory } = service;
-  return stackHistory?.judgedAt === meta.updatedAt ? getChangeTime(service) : meta.updatedAt;
 }
 
 /** Returns the failed starts of the task's slot, unless waiting or another node may still help. */
