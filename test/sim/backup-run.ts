@@ -87,7 +87,6 @@ export class BackupRun extends Run {
   async save(): Promise<string> {
     const { ID, Failures, Warnings } = await this.work({ kind: 'run' });
     expect([...Failures, ...Warnings]).toEqual([]);
-    await this.world.pass(1_500); // the nodes remove their drafts
     return ID;
   }
 

@@ -26,6 +26,8 @@ export class SimRepository {
   fault: 'stalls' | 'fails' | 'full' | 'damaged' | undefined;
   /** Another program prunes it. */
   isLocked = false;
+  /** How often it was checked without a snapshot. */
+  checks = 0;
   /** The ids that a listing leaves out, as restic does with a snapshot that it cannot load. */
   readonly unreadable = new Set<string>();
   /** Each call that would change it. */
@@ -80,6 +82,7 @@ export class SimRepository {
     return {
       withoutCache: () => this.open(process),
       checkWritable: async (signal) => {
+        this.checks += 1;
         await reach(signal);
         await reach(signal); // it writes a lock, and removes it
         if (this.isLocked) throw failed('repository is already locked exclusively');
@@ -94,6 +97,7 @@ export class SimRepository {
         await reach(signal);
         const bytes = await abortable(buffer(input), signal);
         await reach(signal);
+        if (this.isLocked) throw failed('repository is already locked exclusively');
         if (this.fault === 'full') throw failed('no space left on device');
         this.#checkRun(this.add(header, bytes), process);
       },
