@@ -9,6 +9,7 @@ import type { NetworkProblem, Node, NodeDescription, NodeState, NodeStatus } fro
 import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { applyReport } from '../writes/claims.ts';
+import { completeRemovals } from '../writes/volume-removal.ts';
 
 /** Absent fields keep their value. */
 export interface NodeUpdate {
@@ -95,7 +96,10 @@ export class NodeWriter {
 
 function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, evenIfSame: boolean): void {
   if (update?.earlierStep !== undefined) keepEncryption(tx, nodeId, update.earlierStep);
-  if (update?.volumes !== undefined) applyReport(tx, nodeId, update.volumes);
+  if (update?.volumes !== undefined) {
+    applyReport(tx, nodeId, update.volumes);
+    completeRemovals(tx, nodeId);
+  }
   const node = tx.get('node', nodeId);
   if (node === undefined || update === undefined) return;
   const { networkProblems: reported = [], readmission: asked, ...rest } = node;

@@ -181,14 +181,17 @@ export function transferClaim(
 
 /**
  * Binds the claims of a task whose container starts, since the folders of its volumes then exist.
- * The node's report of those folders may come later, or never if the node dies.
+ * The node's report of those folders may come later, or never if the node dies. A copy that is in
+ * use again is no longer being deleted.
  */
 export function bindClaims(tx: Transaction, task: Task): void {
   const { state } = task.status;
   if (!hasContainer(task) || state === TaskState.shutdown) return;
   for (const claim of tx.get('node', task.nodeId)?.claims ?? []) {
-    if ((claim.state === 'reserved' || claim.state === 'chosen') && usesAny(task, [claim.volume]))
-      putClaim(tx, task.nodeId, claim.volume, { ...claim, state: 'bound' });
+    const isNew = claim.state === 'reserved' || claim.state === 'chosen';
+    if (!(isNew || claim.isDeleting) || !usesAny(task, [claim.volume])) continue;
+    const { isDeleting: _, ...rest } = claim;
+    putClaim(tx, task.nodeId, claim.volume, { ...rest, state: isNew ? 'bound' : claim.state });
   }
 }
 
