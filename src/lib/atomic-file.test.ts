@@ -1,5 +1,5 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
+import { type FileHandle, open, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -25,6 +25,25 @@ test('a durable write syncs the file, then the folders that have a new entry', a
   expect(synced.splice(0)).toEqual(['volumes/data/volume.json.new', 'volumes/data']);
   await writeAtomically(path, '3', { durable: false });
   expect(synced).toEqual([]);
+});
+
+test('many durable writes on a slow disk leave half of the thread pool free', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'tscluster-files-'));
+  const handle = await open(root);
+  await handle.close();
+  const syncs = { now: 0, most: 0 };
+  const spy = vi.spyOn(Object.getPrototypeOf(handle), 'sync').mockImplementation(async () => {
+    syncs.most = Math.max(syncs.most, ++syncs.now);
+    await vi.waitUntil(() => syncs.most >= 2, { interval: 1, timeout: 60_000 });
+    await stat(root);
+    syncs.now -= 1;
+  });
+  onTestFinished(() => {
+    spy.mockRestore();
+    rmSync(root, { recursive: true });
+  });
+  await Promise.all(Array.from({ length: 50 }, (_, at) => writeAtomically(join(root, `${at}`), '')));
+  expect(syncs.most).toBe(2);
 });
 
 test.each([false, true])('a write that fails leaves the old file and nothing else (shared: %s)', async (shared) => {

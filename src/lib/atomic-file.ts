@@ -2,6 +2,13 @@ import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { newId } from './ids.ts';
 import { realRandom } from './real.ts';
+import { Semaphore } from './semaphore.ts';
+
+/**
+ * A sync holds one of the four threads of the pool for as long as a busy disk takes. The syncs of
+ * many volumes get half of them, so that Raft's log does not queue behind them all.
+ */
+const syncs = new Semaphore(2);
 
 export interface WriteOptions {
   /** False skips the syncs: a power cut may then leave the old content, or none. */
@@ -27,7 +34,7 @@ export async function writeAtomically(
   try {
     try {
       await writeFile(file, data);
-      if (durable) await file.sync();
+      if (durable) await syncs.run(() => file.sync());
     } finally {
       await file.close();
     }
@@ -77,5 +84,5 @@ export async function makeFolder(path: string, mode = 0o777): Promise<string | u
 
 export async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, 'r');
-  await folder.sync().finally(() => folder.close());
+  await syncs.run(() => folder.sync()).finally(() => folder.close());
 }

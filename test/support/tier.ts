@@ -14,7 +14,7 @@ export function hasTier(tier: Tier): boolean {
 
 /**
  * CI leaves these out. They repeat what other files prove: in the words of the guides and the demo,
- * and with a real earlier release.
+ * with a real earlier release, and at full size.
  */
 export const e2eOutsideCi = [
   'first-steps',
@@ -25,6 +25,7 @@ export const e2eOutsideCi = [
   'demo',
   'backups-upgrade',
   'kept-volumes',
+  'many-files',
   'restore-upgrade',
   'stopped-upgrade',
 ].map((name) => `test/e2e/${name}.test.ts`);

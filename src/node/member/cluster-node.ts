@@ -4,7 +4,6 @@
  */
 
 import { X509Certificate } from 'node:crypto';
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
@@ -32,6 +31,7 @@ import { caDigest, parseJoinToken } from '../../pki/join-token.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
 import { GrpcDialer } from '../../rpc/client.ts';
 import type { AgentActivity } from '../../worker/agent/agent.ts';
+import { removeTree } from '../../worker/system/files.ts';
 import { fetchState } from '../recovery/offsite.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from '../recovery/recovery.ts';
 import { buildRehearsalBackup } from '../recovery/rehearsal.ts';
@@ -341,7 +341,7 @@ export class ClusterNode implements NodeBackend {
     this.#isStopped = false;
     await this.#identities.remove();
     await removeRaftFiles(this.#options.dataDir);
-    await rm(join(this.#options.dataDir, 'tasks'), { recursive: true, force: true });
+    await removeTree(join(this.#options.dataDir, 'tasks'));
   }
 
   #assertNoMember(): void {

@@ -1,12 +1,13 @@
 /** Room that the daemon sets aside, so that it can start on a full disk: `design/recovery.md`. */
 import { existsSync } from 'node:fs';
-import { rm, statfs, writeFile } from 'node:fs/promises';
+import { statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
+import { removeTree } from '../../worker/system/files.ts';
 import { run } from '../../worker/system/run.ts';
 
 const spare = { bytes: 32e6, inodes: 200 };
@@ -93,7 +94,7 @@ export class SpareRoom {
       await run('fallocate', ['-l', `${spare.bytes}`, join(this.#folder, 'bytes')]);
     } catch (error) {
       this.#log.warn('no room is set aside for a start on a full disk', { reason: messageOf(error) });
-      await rm(this.#folder, { recursive: true, force: true }).catch(() => {});
+      await removeTree(this.#folder).catch(() => {});
     }
   }
 }

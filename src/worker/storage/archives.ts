@@ -14,9 +14,9 @@ import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { nameOldCopy } from '../../model/volumes/replaced-copy.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../model/volumes/volume.ts';
 import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../executor/port.ts';
-import { namesIn } from '../system/files.ts';
+import { hasEntries } from '../system/files.ts';
 import { checkRoom, measureRoom, refuseInnerMounts, watchRoom } from './confined.ts';
-import { type DraftOf, Drafts } from './drafts.ts';
+import type { DraftOf, Drafts } from './drafts.ts';
 import { listMountsIn, mountTable } from './mount-table.ts';
 import { chooseSnapshotDisk, findDisk } from './own-disks.ts';
 import { takeSnapshot } from './snapshot.ts';
@@ -30,6 +30,11 @@ export interface ArchivesOptions {
   readonly clock: Clock;
   readonly records: VolumeRecords;
   readonly swaps: Swaps;
+  /**
+   * The folders in which archives are unpacked, so that a volume gets all files or none. Snapshots
+   * lie there too.
+   */
+  readonly drafts: Drafts;
   /** The queue of each volume. A task that asks for a volume waits in its queue. */
   readonly queues: SerialQueues<string>;
   readonly refuseUsed: (name: string) => Promise<void>;
@@ -57,15 +62,9 @@ export class Archives implements VolumeArchives {
   readonly #options: ArchivesOptions;
   readonly #busy = new Set<string>();
   readonly #imports = new Map<string, { readonly facts: VolumeFacts; readonly done: Promise<void> }>();
-  /**
-   * The folders in which archives are unpacked, so that a volume gets all files or none. Snapshots
-   * lie there too.
-   */
-  readonly #drafts: Drafts;
 
   constructor(options: ArchivesOptions) {
     this.#options = options;
-    this.#drafts = new Drafts(options.directory);
   }
 
   export(request: VolumeExport): Promise<void> {
@@ -77,7 +76,7 @@ export class Archives implements VolumeArchives {
   }
 
   async #export(request: Packing, failure: AbortController): Promise<void> {
-    const { directory, clock, isUsed } = this.#options;
+    const { directory, drafts, clock, isUsed } = this.#options;
     const { name, isLive, write, onProgress, signal } = request;
     const sendFrom = async (root: string) => {
       const end = await pack(join(root, name), request, clock);
@@ -95,11 +94,7 @@ export class Archives implements VolumeArchives {
     await this.#checkSource(name);
     if (isLive) return sendFrom(directory);
     const hasRoom = async () => succeeds(checkRoom(await chooseSnapshotDisk(directory, name), 0));
-    if (
-      (await isUsed(name)) &&
-      (await hasRoom()) &&
-      (await this.#drafts.during([name], chooseSnapshotDisk, sendSnapshot))
-    )
+    if ((await isUsed(name)) && (await hasRoom()) && (await drafts.during([name], chooseSnapshotDisk, sendSnapshot)))
       return;
     signal.throwIfAborted();
     // Without a snapshot, the pause lasts until the client has read all.
@@ -107,7 +102,7 @@ export class Archives implements VolumeArchives {
   }
 
   save(request: VolumesSave): Promise<void> {
-    const { directory, clock } = this.#options;
+    const { directory, drafts, clock } = this.#options;
     const { names, isLive, write, onChanged } = request;
     const failure = new AbortController();
     return unlessStalled(clock, 'the backup', (onStep, stalled) => {
@@ -130,7 +125,7 @@ export class Archives implements VolumeArchives {
         if (isLive) return sendFrom(() => directory, 0);
         // A snapshot is taken even if no task runs, since a task that starts must not wait for the
         // upload.
-        await this.#drafts.during(names, chooseSnapshotDisk, async (into) => {
+        await drafts.during(names, chooseSnapshotDisk, async (into) => {
           const pausedMs = await this.#snapshot({ ...request, failure, onProgress, signal }, into);
           for (const name of names) await this.#checkSource(name);
           await this.#watchRoomDuring(names.map(into), failure, () => sendFrom(into, pausedMs));
@@ -197,7 +192,7 @@ export class Archives implements VolumeArchives {
       if (isKind(error, 'failed_precondition')) return { refusal: error.message };
       throw error;
     }
-    await this.#drafts.swept;
+    await this.#options.drafts.swept;
     // The room is not reported during an export, import or backup, because the room of its draft
     // comes back: a restore ends a backup that is under way.
     const wasBusy = this.#busy.size > 0;
@@ -293,12 +288,13 @@ export class Archives implements VolumeArchives {
   }
 
   async #isFilled(name: string): Promise<boolean> {
-    return (await namesIn(join(this.#options.directory, name, '_data'))).length > 0;
+    const { directory, records } = this.#options;
+    return (await records.hasFiles(name)) && hasEntries(join(directory, name, '_data'));
   }
 
   async #fill(request: VolumeImport, { name, labels, createdAt, usedBy }: VolumeFacts): Promise<void> {
-    const { directory, records, swaps, clock } = this.#options;
-    await this.#drafts.during([name], findDisk, async (draftOf) => {
+    const { directory, records, swaps, drafts, clock } = this.#options;
+    await drafts.during([name], findDisk, async (draftOf) => {
       const [draft, files] = [draftOf(name), join(draftOf(name), '_data')];
       await makeFolder(files);
       await unpack(draft, request, clock);

@@ -3,9 +3,9 @@
  * fetch all of them, and a provider bills each request.
  */
 
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checkRoom } from '../../../worker/storage/confined.ts';
+import { removeTree } from '../../../worker/system/files.ts';
 import { runUnqueued } from '../../../worker/system/run.ts';
 
 /** 10,000 snapshots take about a tenth of this limit. */
@@ -69,7 +69,7 @@ export class ResticCache {
   async #emptyIfUnused(): Promise<void> {
     if (this.#borrowers > 0) return;
     this.#borrowers += 1;
-    await rm(this.#folder, { recursive: true, force: true }).catch(() => {});
+    await removeTree(this.#folder).catch(() => {});
     this.#borrowers -= 1;
     this.#isSpoilt = false;
   }

@@ -4,7 +4,7 @@
 
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,6 +14,7 @@ import { ClusterError, type ErrorKind, messageOf } from '../../../lib/errors.ts'
 import { adaptToOldRestic, type ResticEnv } from '../../../model/backups/restic-env.ts';
 import { formatDuration } from '../../../model/values/duration.ts';
 import { embed } from '../../../worker/system/embedded.ts';
+import { removeTree } from '../../../worker/system/files.ts';
 import { gather, gatheredBytes } from '../../../worker/system/gather.ts';
 import { findProgram, notInstalled } from '../../../worker/system/programs.ts';
 import { type Running, start } from '../../../worker/system/run.ts';
@@ -121,7 +122,7 @@ async function connect(
     return { socket, running };
   } finally {
     server.close();
-    void rm(folder, { recursive: true, force: true }).catch(() => {});
+    void removeTree(folder).catch(() => {});
   }
 }
 
