@@ -1,6 +1,14 @@
 import type { Cluster, Config, Network, Node, Secret, Service, TableName, Tables, Task } from './objects.ts';
 
 /**
+ * What services are found by. The key of `dependency` is the lower-case name of a service that they
+ * depend on. That of `port` is a published port such as `tcp/80`, that of `host` the host of a
+ * route, and that of `history` the stack whose history they keep. The key of `template` is the type
+ * of a mount whose source is a template.
+ */
+export type ServiceIndex = 'dependency' | 'port' | 'host' | 'history' | 'template';
+
+/**
  * Reads the cluster's state. Values that are read between two awaits are consistent. After an
  * await, read again. Objects are frozen.
  */
@@ -34,6 +42,7 @@ export interface ClusterView {
   tasksOfSlot(serviceId: string, slot: number): readonly Task[];
   /** Services with this stack label. */
   servicesOfStack(name: string): Iterable<Service>;
+  servicesBy(index: ServiceIndex, key: string): Iterable<Service>;
   servicesUsingSecret(secretId: string): Iterable<Service>;
   servicesUsingConfig(configId: string): Iterable<Service>;
   /** Services with a mount of this source. Templates are not expanded. */

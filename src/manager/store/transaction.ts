@@ -19,7 +19,7 @@ import type {
 } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { FileKind } from '../../model/services/file-versions.ts';
-import type { Change } from '../../model/view.ts';
+import type { Change, ServiceIndex } from '../../model/view.ts';
 import type { Document } from './codec.ts';
 import { deepFreeze } from './freeze.ts';
 import type { Draft, Transaction } from './port.ts';
@@ -215,6 +215,10 @@ export class OpenTransaction implements Transaction {
 
   servicesOfStack(name: string): Iterable<Service> {
     return this.#merge('service', this.#base.servicesOfStack(name), this.#over.servicesOfStack(name));
+  }
+
+  servicesBy(index: ServiceIndex, key: string): Iterable<Service> {
+    return this.#merge('service', this.#base.servicesBy(index, key), this.#over.servicesBy(index, key));
   }
 
   servicesUsingSecret(secretId: string): Iterable<Service> {

@@ -93,6 +93,14 @@ export function collectUpstream(view: ClusterView, first: string, onlyMigrations
   return names;
 }
 
+/** Lists the service `first`, if it exists, and all that depend on it, also by way of others. */
+export function listDownstream(view: ClusterView, first: string): readonly Service[] {
+  const names = new Set([first]);
+  // The loop also visits the names that it adds.
+  for (const name of names) for (const { spec } of view.servicesBy('dependency', name.toLowerCase())) names.add(spec.Name);
+  return [...names].flatMap((name) => view.serviceByName(name) ?? []);
+}
+
 function wantsTasks({ spec: { Mode, Labels } }: Service): boolean {
   return Mode.Replicated?.Replicas !== 0 && !hasSchedule(Labels);
 }

@@ -9,7 +9,9 @@ import { hasServed } from './trial.ts';
 
 /** Whether a service has failed with this version of a secret, or was rolled back from it. */
 export function hasFailedWith(view: ClusterView, version: Secret, now: number): boolean {
-  return [...view.list('service')].some((service) => {
+  const versions = [...view.list('secret')].filter(({ spec }) => spec.Name === version.spec.Name);
+  const users = versions.flatMap(({ id }) => [...view.servicesUsingSecret(id)]);
+  return users.some((service) => {
     const used = listVersions(service.spec.TaskTemplate).find(
       ({ Kind, Name }) => Kind === 'secret' && Name === version.spec.Name,
     );

@@ -4,7 +4,7 @@ import { isStopped } from '../../../model/services/stopped.ts';
 import { imageWithoutDigest } from '../../../model/values/image-reference.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { sameStack } from '../../../tasks/releases/change.ts';
-import { listRequiredMigrations } from '../../../tasks/releases/dependencies.ts';
+import { listDownstream, listRequiredMigrations } from '../../../tasks/releases/dependencies.ts';
 import { getHold } from '../../../tasks/releases/hold.ts';
 import { isRetried, isSetAside } from '../../../tasks/releases/migration.ts';
 import { findReleaseWait, isInterrupted } from '../../../tasks/releases/order.ts';
@@ -13,12 +13,13 @@ import type { Transaction } from '../../store/port.ts';
 
 /**
  * Warns of held code that a write keeps held or releases, by comparing the holds before and after
- * the write. Only the stacks of `written` are compared, because a limited access must not hear of
- * other stacks.
+ * the write. Only `written` and their dependants in the same stacks are compared, because a limited
+ * access must not hear of other stacks.
  */
 export function warnOfHolds(before: ClusterView, tx: Transaction, written: readonly Service[]): string[] {
-  return [...tx.list('service')].flatMap((service) => {
-    if (getHold(tx, service) === undefined || !written.some((one) => sameStack(one, service))) return [];
+  const reached = written.flatMap((one) => listDownstream(tx, one.spec.Name).filter((other) => sameStack(one, other)));
+  return [...new Set(reached)].flatMap((service) => {
+    if (getHold(tx, service) === undefined) return [];
     const earlier = before.get('service', service.id);
     if (earlier === undefined || isStopped(service) || isSetAside(tx, service)) return [];
     return describeChange(before, earlier, tx, service) ?? [];
