@@ -1,3 +1,4 @@
+import type { Clock } from '../../lib/clock.ts';
 import { outOfSequence } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
@@ -19,6 +20,8 @@ export interface ControlApiOptions {
   readonly store: Store;
   readonly random: Random;
   readonly log: Log;
+  /** Cuts long work into turns. Absent in tests that need none. */
+  readonly clock?: Clock;
   /** Makes a new join token for one role, with the hash of the given root certificate. */
   readonly makeJoinToken: (caPem: string) => string;
   readonly makeUnlockKey: () => string;

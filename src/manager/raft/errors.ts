@@ -2,6 +2,7 @@
 import { NodeClosed, NotLeaderError, OutcomeUnknown, ProposalDropped, TransferFailed } from 'raft-ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { noLeaderMessage } from '../consensus.ts';
+import { tooLarge } from '../store/codec.ts';
 
 export { noLeaderMessage };
 
@@ -27,7 +28,7 @@ export function fromTransfer(error: unknown): unknown {
 function fromDropped(error: ProposalDropped): ClusterError {
   switch (error.reason) {
     case 'too-large':
-      return new ClusterError('invalid', "raft: raft message is too large and can't be sent", { cause: error });
+      return tooLarge();
     case 'queue-full':
     case 'too-much-uncommitted':
     case 'too-many-reads':

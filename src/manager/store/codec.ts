@@ -152,19 +152,27 @@ const internedTotalCharsMax = 8 * 1024 * 1024;
  * versions that updates are written against.
  */
 export function encodeEntry(changes: readonly Change[], now: number, state: State, origin?: Origin): Uint8Array {
-  const shared: string[] = [];
-  const writer = new SharedWriter((text) => shared.push(text));
-  const written = JSON.stringify(changes.map((change) => encodeChange(change, state, writer)));
-  const header = JSON.stringify({ v: formatVersion, now, shared: shared.length, origin });
   // The bytes do not come from Buffer's pool: Raft keeps thousands of entries, and each would keep
   // up to 64 KiB of the pool alive.
-  const bytes = utf8.encode([header, ...shared, written].join('\n'));
+  const bytes = utf8.encode(formatEntry(changes, now, state, origin));
   if (bytes.length > entryBytesMax) throw tooLarge();
   return bytes;
 }
 
-export function tooLarge(): ClusterError {
-  return new ClusterError('invalid', "raft: raft message is too large and can't be sent");
+/** Returns the text of an entry, whatever its size. */
+export function formatEntry(changes: readonly Change[], now: number, state: State, origin?: Origin): string {
+  const shared: string[] = [];
+  const writer = new SharedWriter((text) => shared.push(text));
+  const written = JSON.stringify(changes.map((change) => encodeChange(change, state, writer)));
+  const header = JSON.stringify({ v: formatVersion, now, shared: shared.length, origin });
+  return [header, ...shared, written].join('\n');
+}
+
+export function tooLarge(what = 'the change'): ClusterError {
+  return new ClusterError(
+    'invalid',
+    `${what} is too large: one change of the cluster's state has at most ${entryBytesMax / 2 ** 20} MiB. Move large labels or variables into a config. A change of a service also stores its present spec, so if that is the large one, remove the service and create it again`,
+  );
 }
 
 function encodeChange(change: Change, state: State, shared: SharedWriter): unknown[] {

@@ -25,6 +25,11 @@ export interface Transaction extends ClusterView {
   update<T extends TableName>(table: T, draft: Draft<T>): void;
   /** Removes the object. Does nothing when the object is gone. */
   remove(table: TableName, id: string): void;
+  /**
+   * Returns the bytes of an entry with the objects that were written since the last call. Only for
+   * a transaction that is never proposed.
+   */
+  measure(): number;
 }
 
 export interface CommitEvent {

@@ -20,7 +20,7 @@ import type {
 import { tableNames } from '../../model/objects.ts';
 import type { FileKind } from '../../model/services/file-versions.ts';
 import type { Change, ServiceIndex } from '../../model/view.ts';
-import type { Document } from './codec.ts';
+import { type Document, formatEntry } from './codec.ts';
 import { deepFreeze } from './freeze.ts';
 import type { Draft, Transaction } from './port.ts';
 import type { Row } from './state.ts';
@@ -87,6 +87,12 @@ export class OpenTransaction implements Transaction {
     if (first !== undefined && more.length === 0) return toList(this.#change(first.table, first.id));
     const ids = new Map(this.#journal.map((undo) => [`${undo.table}/${undo.id}`, undo]));
     return [...ids.values()].flatMap(({ table, id }) => toList(this.#change(table, id)));
+  }
+
+  measure(): number {
+    const changes = this.written();
+    this.mark();
+    return Buffer.byteLength(formatEntry(changes, this.now, this.#base));
   }
 
   mark(): void {

@@ -4,10 +4,10 @@
  */
 
 import { routesOf } from '../routes/routing.ts';
-import { listPublishedPorts, toPublishedKey } from './port-conflict.ts';
-import { ownLabels, stackLabel } from './labels.ts';
-import type { Service } from './service.ts';
 import type { ServiceIndex } from '../view.ts';
+import { ownLabels, stackLabel } from './labels.ts';
+import { listPublishedPorts, toPublishedKey } from './port-conflict.ts';
+import type { Service } from './service.ts';
 
 const serviceIndexes: Readonly<Record<ServiceIndex, (service: Service) => readonly string[]>> = {
   dependency: ({ spec }) => ownLabels.dependsOn.read(spec.Labels).map(({ name }) => name.toLowerCase()),
@@ -20,5 +20,7 @@ const serviceIndexes: Readonly<Record<ServiceIndex, (service: Service) => readon
 
 /** Lists the service's keys in all indexes, each as `INDEX KEY`. */
 export function listIndexKeys(service: Service): readonly string[] {
-  return Object.entries(serviceIndexes).flatMap(([index, listKeys]) => listKeys(service).map((key) => `${index} ${key}`));
+  return Object.entries(serviceIndexes).flatMap(([index, listKeys]) =>
+    listKeys(service).map((key) => `${index} ${key}`),
+  );
 }

@@ -97,8 +97,23 @@ export function collectUpstream(view: ClusterView, first: string, onlyMigrations
 export function listDownstream(view: ClusterView, first: string): readonly Service[] {
   const names = new Set([first]);
   // The loop also visits the names that it adds.
-  for (const name of names) for (const { spec } of view.servicesBy('dependency', name.toLowerCase())) names.add(spec.Name);
+  for (const name of names)
+    for (const { spec } of view.servicesBy('dependency', name.toLowerCase())) names.add(spec.Name);
   return [...names].flatMap((name) => view.serviceByName(name) ?? []);
+}
+
+/** Moves each service's dependencies, also those by way of others, before that service. */
+export function putDependenciesFirst(view: ClusterView, services: readonly Service[]): readonly Service[] {
+  const given = new Set(services.map(({ id }) => id));
+  const [seen, sorted]: [Set<string>, Service[]] = [new Set(), []];
+  const visit = (service: Service | undefined): void => {
+    if (service === undefined || seen.has(service.id)) return;
+    seen.add(service.id);
+    for (const { name } of ownLabels.dependsOn.read(service.spec.Labels)) visit(view.serviceByName(name));
+    if (given.has(service.id)) sorted.push(service);
+  };
+  for (const service of services) visit(service);
+  return sorted;
 }
 
 function wantsTasks({ spec: { Mode, Labels } }: Service): boolean {
