@@ -2,7 +2,7 @@
  * Sends answers. JSON is sent as a Buffer, because Fastify adds `; charset=utf-8` to the content
  * type of strings, and docker then prints error bodies raw.
  */
-import type { FastifyReply } from 'fastify';
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import { detailsHeader, encodeDetails } from '../lib/error-details.ts';
 import { ClusterError, detailsOf, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
@@ -51,7 +51,7 @@ export class Responder {
    * may contain secrets, because dockerode repeats bodies there.
    */
   error(reply: FastifyReply, error: unknown, method: string, url: string): FastifyReply {
-    const { status, message } = describe(error);
+    const { status, message } = describe(error, reply.request);
     if (status === 500) this.#log.error('request failed', { method, path: url.split('?', 1)[0], error: message });
     const details = encodeDetails(detailsOf(error));
     if (details !== undefined) void reply.header(detailsHeader, details);
@@ -59,10 +59,17 @@ export class Responder {
   }
 }
 
-function describe(error: unknown): { status: number; message: string } {
+function describe(error: unknown, request: FastifyRequest): { status: number; message: string } {
   if (error instanceof ClusterError) return { status: httpStatus[error.kind], message: error.message };
   const status = statusOf(error);
-  return { status, message: messageOf(error) };
+  return { status, message: status === 413 ? describeLargeBody(request) : messageOf(error) };
+}
+
+function describeLargeBody({ routeOptions: { bodyLimit, url = '' } }: FastifyRequest): string {
+  const limit = `Request body is too large: the limit is ${bodyLimit / 2 ** 20} MiB`;
+  if (url.startsWith('/tscluster/plan/'))
+    return `${limit} for all that a deploy changes, and secrets, configs and uploads count a third more than their size. Add them in several deploys, or create them first and mark them as external`;
+  return url === '/tscluster/restore' ? limit : `${limit}. Put large data into an image or a volume`;
 }
 
 /** Returns the status that Fastify's own errors (body too large and the like) carry, else 500. */

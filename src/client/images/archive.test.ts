@@ -121,3 +121,21 @@ test('an archive that is cut anywhere is refused', async () => {
   for (let size = 256; size <= whole.length - 1024; size += 256)
     await expect(read(whole.subarray(0, size))).rejects.toThrow(/ends in the middle|its end is missing/);
 });
+
+test.each<[string, (layers: string[]) => Files]>([
+  ['Docker', (layers) => savedFiles(['shop/web:1'], layers)],
+  [
+    'an OCI layout',
+    (layers) => {
+      const own = manifestOf(configOf(layers), ...layers);
+      return {
+        ...blobs(configOf(layers), ...layers, own),
+        'index.json': indexOf(entry('manifest.v1+json', own, named)),
+      };
+    },
+  ],
+])('an archive of %s with too many layers is refused before any upload, and names the limit', async (_, make) => {
+  const layers = Array.from({ length: 257 }, (_, at) => `layer ${at}`);
+  await expect(read(make(layers))).rejects.toThrow('the image has 257 layers, and at most 256 are supported: join');
+  expect((await read(make(layers.slice(1))))[0].image.layers).toHaveLength(256);
+});

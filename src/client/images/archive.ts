@@ -8,6 +8,7 @@ import { posix } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { asList, isRecord } from '../../lib/record.ts';
 import {
+  checkLayerCount,
   type Descriptor,
   type ImagePlatform,
   indexTypes,
@@ -83,6 +84,7 @@ async function listedImages(files: ArchiveFiles): Promise<ArchivedImage[]> {
       return layer;
     });
     if (layers.length !== diffIds.length) throw damaged('manifest.json');
+    checkLayerCount(layers.length);
     // Plain layers stay plain: another version of gzip would give an image another digest.
     const manifest = written(manifestTypes[1], {
       config: describe('config.v1+json', config),
@@ -138,7 +140,7 @@ async function layoutImage(files: ArchiveFiles, entry: Descriptor): Promise<Loca
   return index;
 }
 
-function manifestOf(files: ArchiveFiles, entry: Descriptor) {
+async function manifestOf(files: ArchiveFiles, entry: Descriptor) {
   const { mediaType, digest } = entry;
   const read = (body: Buffer) => ({
     mediaType,
@@ -147,6 +149,8 @@ function manifestOf(files: ArchiveFiles, entry: Descriptor) {
     body,
     manifest: parseManifest(body, mediaType),
   });
+  const listLayers = (body: Buffer) => asList((jsonOf(body) as { layers?: unknown }).layers);
+  checkLayerCount((await parsed(files, pathOf(entry), listLayers)).length);
   return parsed(files, pathOf(entry), read);
 }
 

@@ -69,7 +69,17 @@ export function parseManifest(body: Uint8Array, mediaType: string): Manifest {
   }
   const config = fields['config'];
   if (!isRecord(config)) throw invalid('manifest');
+  if (Array.isArray(fields['layers'])) checkLayerCount(fields['layers'].length);
   return { kind: 'image', config: descriptor(config), layers: list(fields['layers'], layersMax).map(descriptor) };
+}
+
+/** Errors: `failed_precondition`, if an image has too many layers. */
+export function checkLayerCount(count: number): void {
+  if (count <= layersMax) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `the image has ${count} layers, and at most ${layersMax} are supported: join steps of its Dockerfile, or copy its files into a last stage`,
+  );
 }
 
 export function parseImageConfig(body: Uint8Array): ImageConfig {
