@@ -31,7 +31,8 @@ const stepRules = object<DeployStep>(
 
 /** Reads our own parameters, with which `stack deploy` creates and updates services. */
 export function deployStep(request: FastifyRequest): DeployRecords {
-  return { ...readStep(request), ...readCommit(request), ...readVariables(request) };
+  const replaces = param(request, 'replaces');
+  return { ...readStep(request), ...readCommit(request), ...readVariables(request), ...(replaces && { replaces }) };
 }
 
 function readVariables(request: FastifyRequest): DeployRecords {
