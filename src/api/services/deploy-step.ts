@@ -2,6 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import type { DeployRecords } from '../../model/messages/control.ts';
 import type { SecretChange } from '../../model/releases/deploy-record.ts';
+import { routesMax } from '../../model/routes/route.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';
 import { type DeployStep, removedNamesMax, secretChangesMax } from '../../model/services/service.ts';
 import { fitVariables } from '../../model/services/variable-record.ts';
@@ -25,6 +26,7 @@ const stepRules = object<DeployStep>(
     RouteSecrets: list(secretChange),
     Commit: string,
     KeyLabels: list(string),
+    WorkedPorts: list(unsigned),
   },
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
@@ -52,6 +54,7 @@ function readStep(request: FastifyRequest): DeployRecords {
   if ((step.RouteSecrets?.length ?? 0) > secretChangesMax) throw invalid(`step: at most ${secretChangesMax} secrets`);
   if (step.KeyLabels?.some((name) => name.length > keyLabelLengthMax) || (step.KeyLabels?.length ?? 0) > keyLabelsMax)
     throw invalid(`step: at most ${keyLabelsMax} labels of ${keyLabelLengthMax} characters`);
+  if ((step.WorkedPorts?.length ?? 0) > routesMax) throw invalid(`step: at most ${routesMax} ports`);
   if (step.Commit !== undefined) checkCommit(step.Commit);
   return { step };
 }

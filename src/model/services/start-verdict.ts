@@ -5,7 +5,7 @@ import type { FailureReason } from '../task.ts';
 /** Sent as it is in `ServiceStatus`. Waiting commands and the history of deploys both go by it. */
 export interface StartVerdict {
   /**
-   * `route-port`: the program listens, but not where a route leads. `first-start`: a database's
+   * `route-port`: the program does not listen where a route leads. `first-start`: a database's
    * first start was interrupted. A later release may have more values.
    */
   readonly Reason: FailureReason | 'route-port' | 'first-start';

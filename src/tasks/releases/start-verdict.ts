@@ -5,18 +5,18 @@
 
 import { effectiveUpdateConfig } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { getWriteTime } from '../../model/releases/deploys.ts';
+import { findDeploy, findHistory, getWriteTime } from '../../model/releases/deploys.ts';
 import { isUpdating } from '../../model/releases/update.ts';
 import { listRoutedPorts } from '../../model/routes/routing.ts';
 import { hasSchedule } from '../../model/services/job.ts';
-import { ownLabels } from '../../model/services/labels.ts';
+import { ownLabels, stackLabel } from '../../model/services/labels.ts';
 import type { StartVerdict } from '../../model/services/start-verdict.ts';
 import { isStopped } from '../../model/services/stopped.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import type { FailedStarts } from '../../model/task.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { findClosedCause, locateListener } from '../closed-port.ts';
+import { describeClosedPort, findClosedCause, locateListener } from '../closed-port.ts';
 import { describeFailedStarts, getFailedStarts } from '../failed-starts.ts';
 import { isHealthyOn } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
@@ -32,6 +32,8 @@ const failingMs = 30_000;
 const listenMs = 10_000;
 /** How long a program gets that listens on another port. Some open a port for metrics first. */
 const otherPortMs = 60_000;
+/** How long a route that has worked may stay closed. */
+const returnMs = 60_000;
 
 /** Returns the verdict on the service's present spec. Undefined: nothing speaks against it. */
 export function judgeStart(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
@@ -89,34 +91,63 @@ function judgeRoutedPorts(view: ClusterView, service: Service, now: number): Sta
     isHealthyOn(task, view.get('node', task.nodeId)),
   );
   if (running.length === 0) return undefined;
-  const verdicts = ports.flatMap((port) => judgePort(port, running, service, now) ?? []);
+  const verdicts = ports.flatMap((port) => judgePort(view, port, running, service, now) ?? []);
   return verdicts.find(({ HasFailed }) => HasFailed) ?? verdicts[0];
 }
 
 /**
  * Fails a port that all tasks refuse while the program listens elsewhere. A program that listens
- * nowhere gets time to show where it will, and never fails.
+ * nowhere gets time to show where it will, and fails only a route that worked before its deploy.
  */
-function judgePort(port: number, running: readonly Task[], service: Service, now: number): StartVerdict | undefined {
+function judgePort(
+  view: ClusterView,
+  port: number,
+  running: readonly Task[],
+  service: Service,
+  now: number,
+): StartVerdict | undefined {
   if (running.some(({ status }) => status.routed?.open.includes(port))) return undefined;
-  const At = findPortDeadline(port, running, service, now);
-  const cause = findClosedCause(port, running);
+  const isLost = isRefused(port, running) && hasWorkedBeforeDeploy(view, port, service);
+  const At = findPortDeadline(port, running, service, { now, isLost });
+  const cause = findClosedCause(port, running) ?? (isLost ? describeClosedPort(port) : undefined);
   if (now < At) return { Reason: 'route-port', Message: cause ?? `port ${port} is not open yet`, HasFailed: false, At };
   return cause === undefined ? undefined : { Reason: 'route-port', Message: cause, HasFailed: true, At };
 }
 
-/** Returns until when these tasks may keep the port closed. */
-function findPortDeadline(port: number, running: readonly Task[], service: Service, now: number): number {
+function isRefused(port: number, running: readonly Task[]): boolean {
+  return running.every(({ status }) => status.routed?.closed.includes(port));
+}
+
+/** Whether a route to the port worked before the stack's present deploy, which has yet to work. */
+function hasWorkedBeforeDeploy(view: ClusterView, port: number, { spec, deployed }: Service): boolean {
+  if (deployed?.WorkedPorts?.includes(port) !== true) return false;
+  const history = findHistory([...view.servicesOfStack(spec.Labels[stackLabel] ?? '')]);
+  return history?.present === deployed.Number && findDeploy(history, deployed.Number)?.outcome?.state !== 'worked';
+}
+
+/** Returns how long a route that has worked may stay closed after a change of this service. */
+export function getReturnMs(labels: Labels): number {
+  return Math.min(returnMs, ownLabels.progressDeadline.read(labels));
+}
+
+/** Returns until when these tasks may keep the port closed. `isLost`: its route has worked. */
+function findPortDeadline(
+  port: number,
+  running: readonly Task[],
+  service: Service,
+  { now, isLost }: { readonly now: number; readonly isLost: boolean },
+): number {
   const { spec } = service;
   const { monitorMs } = effectiveUpdateConfig(spec.UpdateConfig);
   // The oldest task counts, or the restarts of one replica would put the verdict off for ever.
   const runningSince = running.reduce((first, task) => Math.min(first, task.runningSince ?? now), now);
   // A new task reports its ports when it starts, unless its node cannot check them. For an older
   // task, the node's next check may still find the port of a changed route closed.
-  if (!running.every(({ status }) => status.routed?.closed.includes(port)))
-    return revisedAt(service) + (runningSince < revisedAt(service) ? listenMs : monitorMs);
+  if (!isRefused(port, running)) return revisedAt(service) + (runningSince < revisedAt(service) ? listenMs : monitorMs);
   const slowMs = hasOwnDeadline(spec) ? ownLabels.progressDeadline.read(spec.Labels) : otherPortMs;
-  const patienceMs = locateListener(port, running) === 'other-port' ? slowMs : listenMs;
+  const nowhereMs = isLost ? getReturnMs(spec.Labels) : listenMs;
+  const place = locateListener(port, running) ?? 'nowhere';
+  const patienceMs = { 'other-port': slowMs, 'other-address': listenMs, nowhere: nowhereMs }[place];
   return Math.max(revisedAt(service), runningSince) + monitorMs + patienceMs;
 }
 

@@ -1,5 +1,6 @@
 /** The exit code of a deploy and its entry in the history come from one verdict of the leader. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { RoutesClient } from '../../../src/client/routes.ts';
 import { MemoryExecutor } from '../../../src/worker/executor/memory.ts';
 import { completed, describeServer, Rig } from './rig.ts';
 
@@ -41,6 +42,20 @@ async function deploy(rig: Rig, added: object, flags = '--wait') {
 async function readOutcome(rig: Rig): Promise<string> {
   const { text } = await rig.run('stack history --format {{.Outcome}} shop');
   return text.split('\n')[0];
+}
+
+/** Answers for the proxies, which the simulator lacks: a route accepts where its program does. */
+function fakeProxies({ world }: Rig): void {
+  const { list } = RoutesClient.prototype;
+  const countAccepting = ({ ServiceID, Port }) =>
+    [...world.leader().process.store.view.tasksOfService(ServiceID)].filter(({ status }) =>
+      status.routed?.open.includes(Port),
+    ).length;
+  const spy = vi.spyOn(RoutesClient.prototype, 'list').mockImplementation(async function () {
+    const all = await list.call(this);
+    return { ...all, Routes: all.Routes.map((route) => ({ ...route, AcceptingTasks: countAccepting(route) })) };
+  });
+  onTestFinished(() => spy.mockRestore());
 }
 
 const failures = [
@@ -85,6 +100,44 @@ test('a route whose node cannot tell where the program listens fails neither', a
   const rig = await open();
   for (const { programs } of rig.world.agents) programs.showsListeners = false;
   expect(await deploy(rig, describeSite('good', 8080))).toMatchObject({ code: 0, outcome: 'worked' });
+});
+
+test.each([
+  ['moves to a new service that never listens', { added: describeNew('good'), heir: describeSite('deaf', 80) }],
+  ['gets a wrong port, on a node that cannot tell', { added: describeSite('good', 8080) }],
+])('a route that has worked and %s fails both, until it is mended', async (_, changed) => {
+  const rig = await open();
+  for (const { programs } of rig.world.agents) programs.showsListeners = false;
+  fakeProxies(rig);
+  for (const flags of ['--wait', '--detach']) {
+    delete rig.services.heir;
+    expect(await deploy(rig, describeSite('good', 80), '--prune')).toMatchObject({ code: 0, outcome: 'worked' });
+    Object.assign(rig.services, changed);
+    const { code, outcome } = await deploy(rig, changed.added, flags);
+    if (flags === '--detach') await rig.world.pass(80_000);
+    else expect([code, outcome]).toEqual([1, expect.stringMatching(/failed/)]);
+    const closed = expect.stringMatching(/failed.*is closed/);
+    expect([await readOutcome(rig), await deploy(rig, changed.added)]).toMatchObject([
+      closed,
+      { code: 1, outcome: closed },
+    ]);
+  }
+});
+
+test.each([
+  ['a new service', undefined],
+  ['a service that is scaled up', 2],
+])('%s fails both while one replica fits no node', async (_, before) => {
+  const rig = await open();
+  const describeSpread = (replicas: number) =>
+    describeServer('api:1', { deploy: { replicas, placement: { max_replicas_per_node: 1 } } });
+  if (before !== undefined) await deploy(rig, describeSpread(before));
+  expect(await deploy(rig, describeSpread(3))).toMatchObject({
+    code: 1,
+    outcome: expect.stringMatching(/^served in part, failed: shop_added: no progress/),
+  });
+  await rig.run('service scale shop_added=2');
+  expect(await readOutcome(rig)).toBe('worked');
 });
 
 const nowhere = { placement: { constraints: ['node.labels.gpu == yes'] } };
