@@ -2,7 +2,8 @@
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { Listeners } from '../../../lib/listeners.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
-import { busyTasksOf } from './plan.ts';
+import { busyTasksOf, type Observed, type ObservedServer } from './plan.ts';
+import { backendOf } from './server-names.ts';
 import type { ProxySocket } from './socket.ts';
 
 const readEveryMs = 250;
@@ -19,16 +20,23 @@ export class BusyTasks {
   /** Runs one reading at a time, so that an earlier one cannot replace a later one. */
   readonly #readings = new SerialQueue();
   #socket: ProxySocket | undefined;
+  #servers: Observed['servers'] = new Map();
   #cancel: Cancel | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Reads from HAProxy which tasks are busy: now, and again until none is. */
-  follow(socket: ProxySocket): Promise<void> {
+  /**
+   * Reads from HAProxy which tasks are busy: now, and again until none is. `servers` are those
+   * after a sync. Only the backends whose disabled servers may have requests are read again.
+   */
+  follow(socket: ProxySocket, servers?: Observed['servers']): Promise<void> {
     this.#socket = socket;
-    return this.#readings.run(() => this.#read(socket));
+    return this.#readings.run(() => {
+      this.#servers = servers ?? this.#servers;
+      return this.#read(socket);
+    });
   }
 
   stop(): void {
@@ -38,13 +46,20 @@ export class BusyTasks {
   }
 
   async #read(socket: ProxySocket): Promise<void> {
-    const servers = await socket.servers();
+    const earlier = this.#servers;
+    const draining = [...earlier].filter(
+      ([, server]) => hasJustLeft(server) || (!server.isEnabled && server.sessions > 0),
+    );
+    const servers = await socket.servers({
+      servers: earlier,
+      staleBackends: draining.map(([name]) => backendOf(name)),
+    });
+    this.#servers = servers;
     const ids = busyTasksOf(servers, await socket.streams());
     if (this.#socket === undefined) return;
     this.#set(ids);
     this.#cancel?.();
-    const hasJustLeft = [...servers.values()].some(({ isEnabled, seconds }) => !isEnabled && seconds <= connectSeconds);
-    if (ids.length === 0 && !hasJustLeft) return;
+    if (ids.length === 0 && ![...servers.values()].some(hasJustLeft)) return;
     // If a reading fails, no task is busy: a proxy that has ended, or hangs, finishes no request.
     this.#cancel = this.#clock.timer(readEveryMs, () => void this.follow(socket).catch(() => this.#set([])));
   }
@@ -54,4 +69,8 @@ export class BusyTasks {
     this.ids = ids;
     this.changed.emit();
   }
+}
+
+function hasJustLeft({ isEnabled, seconds }: ObservedServer): boolean {
+  return !isEnabled && seconds <= connectSeconds;
 }

@@ -6,9 +6,10 @@ import { privateDirectory } from '../../system/memory-folder.ts';
 import { findProgram } from '../../system/programs.ts';
 import { run } from '../../system/run.ts';
 import type { SiteCertificate } from './certificates.ts';
+import { shareChecks } from './checks.ts';
 import { configText, mapNames, type ProxySetup, pathsIn } from './config.ts';
 import { dropCachedCode } from './page-cache.ts';
-import type { Plan } from './plan.ts';
+import { nothingObserved, type Plan } from './plan.ts';
 
 export interface Start {
   readonly program: string;
@@ -70,13 +71,14 @@ async function writeFiles(setup: ProxySetup, { stamp, plan, certificates }: Star
   await write(paths.hostMap, 'closing false\n');
   for (const name of mapNames)
     await write(paths.map(name), [...plan.maps[name]].map((row) => `${row.join(' ')}\n`).join(''));
+  const shared = shareChecks(plan.servers, nothingObserved);
   const servers = new Map<string, string[]>();
-  for (const [fullName, options] of plan.servers) {
+  for (const [fullName, options] of shared.servers) {
     const [backend = '', name] = fullName.split('/');
     if (!servers.has(backend)) servers.set(backend, []);
     servers.get(backend)?.push(`${name} ${options}`);
   }
-  await write(paths.config, configText(setup, stamp, servers));
+  await write(paths.config, configText(setup, stamp, servers, shared.checks));
 }
 
 async function removeKeyFiles(dir: string): Promise<void> {
