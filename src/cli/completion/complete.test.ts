@@ -34,3 +34,9 @@ test.each([
   const found = await complete(['-H', `unix://${daemon.socket}`, ...line.split(' ')], world);
   expect(found.map((candidate) => candidate.split('\t')[0])).toEqual(expected);
 });
+
+test('the names of volumes make no node measure them', async () => {
+  daemon.on('GET', '/volumes', () => ({ Volumes: [{ Name: 'data' }] }));
+  expect(await complete(['-H', `unix://${daemon.socket}`, 'volume', 'rm', ''], world)).toEqual(['data']);
+  expect(daemon.requests.filter(({ path }) => path === '/volumes').map(({ query }) => query)).toEqual([{}]);
+});
