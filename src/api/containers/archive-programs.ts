@@ -13,6 +13,11 @@ import { pass } from '../upgrade.ts';
 
 const errorCharsMax = 500;
 const statChunksMax = 16;
+/**
+ * The smallest piece of an upload that goes to the node. Docker's client sends each header and each
+ * padding by itself, and a message costs far more than its bytes.
+ */
+const uploadBytesMin = 64 * 1024;
 
 export interface Transfer {
   readonly stat: PathStat;
@@ -21,6 +26,10 @@ export interface Transfer {
 }
 
 type Open = () => Promise<NodeStream>;
+
+export function passArchive(input: Readable, stream: NodeStream): Promise<void> {
+  return pass(input, (bytes) => stream.write(channels.input, bytes), uploadBytesMin);
+}
 
 export async function copyByPrograms(open: Open, request: CopyRequest): Promise<Transfer> {
   const { taskId, action, path, givesToUser } = request;
@@ -74,7 +83,7 @@ async function* run(open: Open, taskId: string, args: readonly string[], input?:
     if (message.kind === 'exit') exitCode = message.exitCode;
   });
   stream.send(request);
-  if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));
+  if (input !== undefined) void passArchive(input, stream);
   try {
     for await (const { channel, bytes } of stream.chunks()) {
       if (channel === channels.output) yield Buffer.from(bytes);

@@ -3,16 +3,14 @@
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid, isKind, messageOf } from '../../lib/errors.ts';
 import type { CopyRequest, FromNode, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
 import { noSuchFile } from '../../model/messages/node-stream.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
-import { pass } from '../upgrade.ts';
 import { checkedArchive } from './archive-check.ts';
-import { copyByPrograms, type Transfer } from './archive-programs.ts';
+import { copyByPrograms, passArchive, type Transfer } from './archive-programs.ts';
 import { auditor, shortened } from './audit.ts';
 import { findContainer } from './find.ts';
 import { answer, openStream } from './node.ts';
@@ -109,7 +107,7 @@ export async function* exchange(
     isDone ||= message.kind === 'exit';
     onMessage?.(message);
   });
-  if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));
+  if (input !== undefined) void passArchive(input, stream);
   for await (const { bytes } of stream.chunks()) yield Buffer.from(bytes);
   if (!isDone) throw new ClusterError('unavailable', 'the connection to the node broke');
 }
